@@ -2,8 +2,8 @@
 
     .venv-dev/bin/python -m benchmarks.browser_wallet [--runs N]
 
-Run `bin/test` once before, which installs Node.js. Results are medians in milliseconds. The processor time is
-that of the device alone, and is not available in browsers.
+First install Node.js with `python3 -m bin._bootstrap node`. Results are medians in milliseconds. The
+processor time is that of the device alone, and is not available in browsers.
 """
 
 import argparse

@@ -18,6 +18,8 @@ _GLOBAL = (
     "bin/_bootstrap.py",
     "bin/_common.sh",
     "tests/__init__.py",
+    "tests/network_guard/",
+    "tests/run_plugin.py",
     "tests/services/plugin.py",
     "tests/shared_files.py",
 )

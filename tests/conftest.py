@@ -1,4 +1,4 @@
-"""Project-wide pytest hooks and fixtures: markers for slow tests, test order, and fast database cleanup."""
+"""Project-wide pytest hooks and fixtures: cheap passwords, test order, and fast database cleanup."""
 
 import gc
 import os
@@ -33,6 +33,7 @@ from signers.checks.share_sets import source_and_target
 from signers.store.engine import encryption
 from tests import fixture_cache
 from tests.group_ids import has_derived_or_test_id, is_bound_or_readable_id
+from tests.run_plugin import is_collected
 from tests.scheduling import Scheduling, sort_key
 from tests.services import migrated_database
 from tests.services.databases import temporary_database
@@ -127,48 +128,16 @@ def _precompile_test_modules(config: pytest.Config) -> None:
         files = sorted(
             set(config.rootpath.glob("tests/*/**/test_*.py")) - set(config.rootpath.glob("tests/live/*/*"))
         )
+        files = [path for path in files if is_collected(config, path)]
         for path in reversed(files[len(files) // 2 :]):
             # Some modules are for other platforms. The collection reports the errors of the others.
             with suppress(Exception):
                 import_module(".".join(path.relative_to(config.rootpath).with_suffix("").parts))
 
 
-# A test that uses one of these fixtures is marked slow. Undoing real commits means emptying every table, and
-# creating a key or a ceremony means running a whole request.
-_COSTLY = {"transactional_db", "keyed", "ceremony", "recovery_group", "signing_group"}
-# These tests take each type of request from its creation to its end, so bin/test --quick runs all of them.
-LIFECYCLE = (
-    "tests/tss/api/test_cobo_compatible.py",
-    "tests/tss/ceremonies/test_keygen.py",
-    "tests/tss/ceremonies/test_reshare.py",
-    "tests/tss/ceremonies/test_signing.py",
-    "tests/tss/requests/test_lifecycle.py",
-    "tests/tss/services/test_create_cancel_expire.py",
-    "tests/tss/test_job_queue.py",
-    "tests/tss/test_webhook_events.py",
-    "tests/tss/voting/test_approvals.py",
-    "tests/tss/voting/test_source_and_target_votes.py",
-)
-# Of a test marked `many`, bin/test runs every third case and bin/campaign stories runs the others.
-_OF_MANY = 3
-
-
 def pytest_itemcollected(item: pytest.Item) -> None:
-    marker = item.get_closest_marker("django_db")
-    commits = marker is not None and marker.kwargs.get("transaction", False)
-    if commits or _COSTLY & set(getattr(item, "fixturenames", ())):
-        item.add_marker("slow")
-    if item.nodeid.startswith(LIFECYCLE):
-        item.add_marker("lifecycle")
     if "unproved" in getattr(item, "fixturenames", ()):
         item.add_marker("unproved")
-    if item.get_closest_marker("many") and sum(item.callspec.indices.values()) % _OF_MANY:
-        item.add_marker("story")
-    # Every selection that leaves out the stories must also leave out the long stories.
-    if item.get_closest_marker("long_story"):
-        item.add_marker("story")
-    if item.get_closest_marker("security") and any(map(item.get_closest_marker, ("campaign", "long_story"))):
-        raise pytest.UsageError(f"{item.nodeid} tests a security fix, so CI must run it.")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -22,6 +22,8 @@ class Stage(NamedTuple):
     name: str
     arguments: Sequence[str]
     environment: dict[str, str]
+    # By default, pytest's exit code 5 (no test at all) is a failure like any other.
+    passing_codes: tuple[int, ...] = (0,)
 
 
 class StageResult(NamedTuple):
@@ -39,18 +41,18 @@ class Lane:
         self.results: dict[str, StageResult] = {}
         self._waiting = iter(stages)
         self._kept = tempfile.TemporaryFile("w+") if quiet else None  # noqa: SIM115 - ends with this object
-        self._now: tuple[str, subprocess.Popen[bytes], float] | None = None
+        self._now: tuple[Stage, subprocess.Popen[bytes], float] | None = None
 
     def go_on(self) -> bool:
         """Start the next stage if the current stage has ended. Return False when all stages have ended."""
         if self._now is not None:
-            name, process, began = self._now
+            current, process, began = self._now
             if process.poll() is None:
                 return True
-            # pytest's exit code 5, no test at all, is a failure like any other.
-            self.results[name] = StageResult(process.returncode == 0, time.monotonic() - began)
+            passed = process.returncode in current.passing_codes
+            self.results[current.name] = StageResult(passed, time.monotonic() - began)
         stage = next(self._waiting, None)
-        self._now = None if stage is None else (stage.name, self._start(stage), time.monotonic())
+        self._now = None if stage is None else (stage, self._start(stage), time.monotonic())
         return self._now is not None
 
     def _start(self, stage: Stage) -> "subprocess.Popen[bytes]":

@@ -19,6 +19,7 @@ from bin._vectors import FILES, LOCAL_FOLDER
 _MAINTAINERS_FOLDER = Path(__file__).resolve().parents[2] / "shared"
 HAS_MAINTAINERS_FOLDER = _MAINTAINERS_FOLDER.is_dir()
 FOLDER = _MAINTAINERS_FOLDER if HAS_MAINTAINERS_FOLDER else LOCAL_FOLDER
+ORIGIN = f"Files from outside the repository, such as test vectors, come from {FOLDER}."
 # bin/test sets this variable to a file, to which each pytest run appends its skipped tests.
 LOG_VARIABLE = "QUORATE_MISSING_FILES_LOG"
 _MISSING = "missing file shared/"
@@ -93,6 +94,10 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
     if os.environ.get("CI") == "true" and HAS_MAINTAINERS_FOLDER and (name := _missing_file(report)):
         report.outcome, report.longrepr = "failed", f"{_MISSING}{name}, which is required with CI=true"
     return report
+
+
+def pytest_report_header() -> str:
+    return ORIGIN
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -3,6 +3,8 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from quorate.rpc import errors as rpc_errors
 from vaults.errors import HTTP_STATUS, ErrorCode
 
@@ -15,6 +17,7 @@ def table_rows(heading):
     return [row.split(" | ") for row in re.findall(r"^\| (-?\d+ \| .*) \|$", section, re.M)]
 
 
+@pytest.mark.core
 def test_every_rest_error_is_listed_with_its_status_meaning_and_advice():
     rows = table_rows("REST API errors")
 
@@ -22,6 +25,7 @@ def test_every_rest_error_is_listed_with_its_status_meaning_and_advice():
     assert sorted(listed) == sorted((code, HTTP_STATUS[code]) for code in ErrorCode)
 
 
+@pytest.mark.core
 def test_every_json_rpc_error_is_listed_with_its_meaning_and_advice():
     rows = table_rows("JSON-RPC errors")
 

@@ -63,6 +63,7 @@ def rebuild_source(file):
     return require(file.name).read_bytes()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", FILES)
 def test_a_fetched_file_has_the_content_that_the_tests_use(fetch, name):
     file = FILES[name]
@@ -71,12 +72,14 @@ def test_a_fetched_file_has_the_content_that_the_tests_use(fetch, name):
     assert file.content_hash(saved[name]) == file.content_hash(require(name).read_bytes()) == file.sha256
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("source", [None, b"<html>", gzip.compress(b"[]")], ids=["missing", "text", "empty"])
 def test_a_wrong_source_is_not_saved_and_the_other_files_are_still_fetched(fetch, capsys, source):
     assert fetch(*((file, source) for file in FILES.values()), (GOOD, b"1,2")) == (1, {GOOD.name: b"1,2"})
     assert capsys.readouterr().err.count("was not fetched") == len(FILES)
 
 
+@pytest.mark.core
 def test_only_a_missing_or_changed_file_is_downloaded(fetch):
     assert fetch((GOOD, b"1,2")) == fetch((GOOD, b"not read")) == (0, {GOOD.name: b"1,2"})
     (_vectors.LOCAL_FOLDER / GOOD.name).write_text("changed")

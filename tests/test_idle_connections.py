@@ -136,6 +136,7 @@ def setup_check(server, folder):
     return lambda: smoke_test.fetch_response_key(server.port, "localhost")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "client", [wallet_user, notification, rule_server_request, new_room, enrolment, setup_check]
 )
@@ -175,6 +176,7 @@ def python_client(server):
     return lambda: api.post("/anything")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("client", [node_request, node_stream, relay_request, rpc_provider, python_client])
 def test_a_request_that_is_safe_to_repeat_is_resent(server, monkeypatch, client):
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: server.url})
@@ -185,6 +187,7 @@ def test_a_request_that_is_safe_to_repeat_is_resent(server, monkeypatch, client)
     assert (server.counts["answered"], server.counts["lost"] > 0) == (2, True)
 
 
+@pytest.mark.core
 def test_the_asynchronous_client_resends_too(server, monkeypatch):
     monkeypatch.setattr(steps, "_FIRST_PAUSE_S", 0)
 
@@ -200,6 +203,7 @@ def test_the_asynchronous_client_resends_too(server, monkeypatch):
     assert (server.counts["answered"], server.counts["lost"] > 0) == (2, True)
 
 
+@pytest.mark.core
 def test_a_request_that_may_have_arrived_is_not_reported_as_unsent(server, monkeypatch):
     client = JsonClient(server.url)
     client.post("/", b"", {})
@@ -221,6 +225,7 @@ def test_no_product_code_uses_the_shared_pool_of_urllib3():
     assert [path for path in files if "urllib3.request(" in path.read_text()] == []
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("arguments", "seconds"), [((), 130), (("--timeout-keep-alive", "7"), 7)])
 def test_the_web_process_keeps_idle_connections_longer_than_caddy(monkeypatch, arguments, seconds):
     """Other people's pools, such as those of Caddy and of Cobo's SDK, do not resend a POST."""
@@ -231,6 +236,7 @@ def test_the_web_process_keeps_idle_connections_longer_than_caddy(monkeypatch, a
     assert started["timeout_keep_alive"] == seconds
 
 
+@pytest.mark.core
 def test_the_coordinator_of_the_demo_and_of_live_tests_keeps_idle_connections_equally_long():
     """A Node.js client that computes for some seconds does not notice that its connection was closed."""
     _python, _flag, program, *arguments = coordinator_command(8000)

@@ -4,10 +4,12 @@ import tomllib
 from graphlib import TopologicalSorter
 
 import grimp
+import pytest
 
 from product import ROOT
 
 
+@pytest.mark.core
 def test_no_modules_of_the_packages_import_each_other_in_a_cycle():
     """Imports inside functions, and imports for type checking, count too."""
     packages = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["root_packages"]

@@ -1,6 +1,5 @@
 """The layout of the test suite: a test file can be found from the source's path, and can be moved freely."""
 
-import ast
 import re
 
 import pytest
@@ -31,6 +30,7 @@ SOURCE_FOLDERS = {
 IMPORT = re.compile(r"^ *(?:from (?:tests\b|\.)\S* import (?:\([^)]*\)|.*)|import tests\b.*)", re.MULTILINE)
 
 
+@pytest.mark.core
 def test_no_module_imports_a_test_file():
     files = [path for folder in ("tests", "benchmarks", "bin") for path in (ROOT / folder).rglob("*.py")]
     found = [
@@ -42,6 +42,7 @@ def test_no_module_imports_a_test_file():
     assert not found, "Move what these files share into a helper module."
 
 
+@pytest.mark.core
 def test_every_test_folder_has_the_path_of_a_source_folder():
     folders = {path.parent.relative_to(TESTS) for path in TESTS.rglob("test_*.py")}
     mirrored = {each.as_posix() for each in folders if not any(map(each.is_relative_to, NOT_MIRRORED))}
@@ -51,15 +52,3 @@ def test_every_test_folder_has_the_path_of_a_source_folder():
 def test_a_failed_assert_in_a_helper_module_shows_its_values():
     with pytest.raises(AssertionError, match="assert 404 == 200"):
         response_text(HttpResponseNotFound())
-
-
-def test_every_file_with_variations_keeps_a_test_in_bin_test():
-    left_out = {f"pytest.mark.{name}" for name in ("variation", "story", "long_story", "campaign")}
-    texts = {path: path.read_text() for path in TESTS.rglob("test_*.py")}
-    with_variations = [path for path, text in texts.items() if "\n@pytest.mark.variation" in text]
-    assert with_variations
-    for path in with_variations:
-        tests = [
-            each for each in ast.parse(texts[path]).body if getattr(each, "name", "").startswith("test_")
-        ]
-        assert any(left_out.isdisjoint(map(ast.unparse, each.decorator_list)) for each in tests), path

@@ -56,6 +56,7 @@ def test_normalization_gives_the_result_of_python(form, no_slow_sorting):
             assert normalize(form, text) == python_normalize(form, text)
 
 
+@pytest.mark.released
 def test_a_password_with_many_accents_keeps_the_forms_that_releases_stored(no_slow_sorting):
     password = ACCENTS * 6
     expected = (python_normalize("NFC", password), password, python_normalize("NFD", password))

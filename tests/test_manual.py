@@ -78,6 +78,7 @@ def test_every_file_path_in_the_manual_exists(page: Path) -> None:
     assert not [name for name in named if name.split("/")[0] in folders and not (ROOT / name).exists()]
 
 
+@pytest.mark.core
 def test_the_index_and_the_navigation_both_list_every_page() -> None:
     navigation = set(re.findall(r"^ +- (?:.+: )?(\S+\.md)$", (ROOT / "mkdocs.yml").read_text(), re.M))
     index = set(re.findall(r"\]\(([^)#]+\.md)\)", (DOCS / "index.md").read_text()))
@@ -86,7 +87,6 @@ def test_the_index_and_the_navigation_both_list_every_page() -> None:
     assert index == navigation - {"index.md"}
 
 
-@pytest.mark.slow
 def test_the_protocol_docs_list_every_error_code_and_domain_tag() -> None:
     codes = {code: path.name for path, text in sources(*_SPEAK) for code in _RAISED.findall(text)}
     assert len(codes) > 150
@@ -99,6 +99,7 @@ def test_the_protocol_docs_list_every_error_code_and_domain_tag() -> None:
     assert not {tag for tag in tags if tag not in PROTOCOL}
 
 
+@pytest.mark.core
 def test_every_alert_links_to_its_own_section_of_the_manual() -> None:
     groups = yaml.safe_load((ROOT / "quorate/setup/monitoring/alerts.yml").read_text())["groups"]
     links = {rule["alert"]: rule["annotations"]["runbook_url"] for each in groups for rule in each["rules"]}
@@ -107,16 +108,19 @@ def test_every_alert_links_to_its_own_section_of_the_manual() -> None:
     assert links == {name: f"{page}#{name.lower()}" for name in sections}
 
 
+@pytest.mark.core
 def test_the_diagram_of_transfer_states_shows_every_transition() -> None:
     arrows = re.findall(r"^ +(\w+) --> (.+)$", (DOCS / "api/transfers.md").read_text(), re.M)
     assert {state: set(targets.split(" & ")) for state, targets in arrows} == TRANSITIONS
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("version", RELEASES)
 def test_the_changelog_begins_each_release_with_its_commit(version: str) -> None:
     assert f"## {version}\n\nCommit `{RELEASES[version][:7]}" in (ROOT / "CHANGELOG.md").read_text()
 
 
+@pytest.mark.core
 def test_the_table_of_statuses_has_every_state_of_a_request() -> None:
     rows = re.findall(r"^\| `([A-Z]\w+)` \| (.+?) \|", (DOCS / "api/key-requests.md").read_text(), re.M)
     assert {
@@ -124,11 +128,13 @@ def test_the_table_of_statuses_has_every_state_of_a_request() -> None:
     } == COMPATIBLE_STATUS
 
 
+@pytest.mark.core
 def test_the_readme_explains_every_top_level_package() -> None:
     named = set(re.findall(r"`(\w+)/`", (ROOT / "README.md").read_text()))
     assert {path.parent.name for path in ROOT.glob("*/__init__.py")} <= named
 
 
+@pytest.mark.core
 def test_the_protocol_docs_state_the_actual_limits_of_a_sync_request() -> None:
     shown = dict(re.findall(r"^\| `(\w+)` \| (\d+) \|", PROTOCOL, re.M))
     sizes = {
@@ -144,6 +150,7 @@ def test_the_protocol_docs_state_the_actual_limits_of_a_sync_request() -> None:
     assert shown == {name: str(limit) for name, limit in sizes.items()}
 
 
+@pytest.mark.core
 def test_the_settings_page_lists_every_setting_and_the_default_of_every_limit() -> None:
     page = (DOCS / "reference/settings.md").read_text()
     production = (ROOT / "config" / "settings" / "production.py").read_text()
@@ -157,6 +164,7 @@ def test_the_settings_page_lists_every_setting_and_the_default_of_every_limit() 
     assert shown == {name: re.sub(r"[() ]", "", str(value)) for name, value in limits.items()}
 
 
+@pytest.mark.core
 def test_the_settings_page_has_every_environment_variable_of_the_public_interface():
     snapshot = (ROOT / "tests" / "interface" / "snapshot.txt").read_text()
     # Quorate sets PYTHONPATH for the demo's processes. It is not a setting.
@@ -167,6 +175,7 @@ def test_the_settings_page_has_every_environment_variable_of_the_public_interfac
     assert names - set(re.findall(r"`(\w+)`", first_cells)) == set()
 
 
+@pytest.mark.core
 def test_the_settings_page_has_every_option_of_setup():
     snapshot = (ROOT / "tests" / "interface" / "snapshot.txt").read_text()
     options = set(re.findall(r"^command quorate setup (--[\w-]+)$", snapshot, re.M)) - {"--help"}
@@ -185,10 +194,12 @@ RELEASED_MIGRATIONS = {
 }
 
 
+@pytest.mark.core
 def test_a_rollback_to_0_3_0_reverses_nothing() -> None:
     assert documented_downgrade_steps("0.3.0") == []
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
 def test_the_documented_downgrade_reverses_every_later_migration(version: str) -> None:
     newest = {app: name[:4] for app, name in sorted(TODAY.migrations())}
@@ -197,6 +208,7 @@ def test_the_documented_downgrade_reverses_every_later_migration(version: str) -
     assert dict(documented_downgrade_steps(version)) == needed
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("heading", ["Upgrade the coordinator", "Upgrade a signer node"])
 def test_the_upgrade_guide_stops_a_program_before_it_replaces_its_files(heading: str) -> None:
     """A running process imports some modules late, and would then get those of the other version."""
@@ -208,6 +220,7 @@ def test_the_upgrade_guide_stops_a_program_before_it_replaces_its_files(heading:
     assert section.find("systemctl stop") <= section.find("git checkout")
 
 
+@pytest.mark.core
 def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
     page = " ".join((DOCS / "operators/upgrading.md").read_text().split())
     later = {
@@ -220,7 +233,6 @@ def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
     assert all(step.only_adds for step in STEPS)
 
 
-@pytest.mark.slow
 def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists() -> None:
     rules = dict(re.findall(r"^\* \*\*(R\d+)\*\* (.*?)(?=^\* \*\*R|^#|\Z)", TRUST_RULES, re.M | re.S))
     cited = {rule for _, text in sources(*PRODUCT, "tests") for rule in re.findall(r"\bR\d+\b", text)}
@@ -283,6 +295,7 @@ def read_unwrapped(page):
     return " ".join(page.read_text().split())
 
 
+@pytest.mark.core
 def test_the_pages_for_users_name_no_old_release():
     minors = "|".join(re.escape(version.rpartition(".")[0]) for version in RELEASES)
     old = (
@@ -298,6 +311,7 @@ def test_the_pages_for_users_name_no_old_release():
     assert not found, "move these facts to docs/older-releases/ or to the upgrade guide"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("version", RELEASES)
 def test_the_links_that_a_release_prints_still_lead_somewhere(version):
     for link in PRINTED_LINKS[version]:
@@ -306,6 +320,7 @@ def test_the_links_that_a_release_prints_still_lead_somewhere(version):
         assert not anchor or anchor in anchors((ROOT / name).read_text()), link
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("page", SAFETY_STEPS)
 def test_the_upgrade_guide_has_every_safety_step(page):
     text = read_unwrapped(DOCS / page)

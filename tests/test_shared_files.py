@@ -10,10 +10,7 @@ from pathlib import Path
 import pytest
 
 from bin._bootstrap import ROOT
-from tests import run, shared_files
-from tests.lanes import StageResult
-
-pytestmark = pytest.mark.slow
+from tests import shared_files
 
 NAME = "vectors/bip445/tweak_vectors.json"
 EXAMPLE = f"""
@@ -84,14 +81,14 @@ def test_every_case_runs_if_the_shared_file_exists(clone: Path, folder: str) -> 
     result = run_pytest(clone, CI="true")
     assert (result.returncode, "= 4 passed, 1 skipped in" in result.stdout) == (0, True)
     assert NAME not in result.stdout
+    assert f"come from {clone.parent / folder}." in result.stdout
 
 
-def test_bin_test_adds_up_the_skips_of_its_stages(clone: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_bin_test_adds_up_the_skips_of_its_stages(clone: Path) -> None:
     log = clone / "log"
     for options in (("-k", "loop"), ("-k", "not loop", "-p", "xdist.plugin", "--numprocesses=1")):
         run_pytest(clone, *options, **{shared_files.LOG_VARIABLE: str(log)})
-    assert run._report("bin/test", {"pytest": StageResult(True, 1)}, 1, shared_files.read_log(log)) == 0
-    assert "3 tests were skipped" in capsys.readouterr().out
+    assert "3 tests were skipped" in shared_files.explain(shared_files.read_log(log))
 
 
 def test_no_test_hardcodes_the_path_of_the_shared_folder() -> None:

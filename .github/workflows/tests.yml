@@ -12,18 +12,13 @@ permissions:
 
 jobs:
   tests:
-    name: ${{ matrix.command }}
+    name: bin/test --part ${{ matrix.part }}
     strategy:
       fail-fast: false
       matrix:
-        # Together, these commands run the same checks and tests as .ci/run.
-        command:
-          - bin/test --part checks
-          - bin/test --part node
-          - bin/test --part coordinator
-          - bin/test --part live
-          - bin/campaign stories
-    timeout-minutes: 90
+        # Together, these parts are `bin/test --all`. Each takes about 15 minutes.
+        part: [checks, 1/8, 2/8, 3/8, 4/8, 5/8, 6/8, 7/8, 8/8]
+    timeout-minutes: 45
     runs-on: ubuntu-24.04
     # The tests install Postgres, Redis and browsers under Debian's package names.
     container:
@@ -48,4 +43,4 @@ jobs:
       # The tests of a file that cannot be fetched are skipped, and the run names the file.
       - run: bin/fetch-vectors
         continue-on-error: true
-      - run: ${{ matrix.command }}
+      - run: bin/test --part ${{ matrix.part }}

@@ -47,8 +47,6 @@ def run_in_checkout(folder, files, command, *arguments):
     )
 
 
-@pytest.mark.variation
-@pytest.mark.many
 @pytest.mark.parametrize("name", FOLDERS)
 @pytest.mark.parametrize("with_file", [False, True])
 def test_a_file_argument_replaces_the_folder(tmp_path, name, with_file):
@@ -66,6 +64,7 @@ def test_a_released_name_passes_on_its_arguments_and_the_exit_code(tmp_path, nam
     assert (done.stdout, done.returncode) == ("-k|two $words|--help|", 7)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", CAMPAIGNS)
 def test_a_campaign_is_listed_and_names_only_things_that_exist(name, capsys):
     campaign = CAMPAIGNS[name]
@@ -80,6 +79,7 @@ def test_a_campaign_is_listed_and_names_only_things_that_exist(name, capsys):
     assert campaign["details"] in printed
 
 
+@pytest.mark.core
 def test_an_unknown_campaign_is_refused(capsys):
     assert main(["race"]) == 2
     assert "`race` names no campaign" in capsys.readouterr().err

@@ -90,7 +90,6 @@ def test_each_kind_of_statement_yields_the_expected_mutants(line: str, broken: l
     assert sorted(each.change.partition(" -> ")[2] for each in found) == broken
 
 
-@pytest.mark.slow
 def test_mutants_that_no_test_catches_are_recorded_as_survivors(tmp_path: Path) -> None:
     door = tmp_path / "door.py"
     door.write_text(DOOR)

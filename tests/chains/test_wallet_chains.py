@@ -26,7 +26,6 @@ def test_a_personal_message_is_hashed_as_wallets_do() -> None:
     assert item.message.hex() == "d9eba16ed0ecae432b71fe008c98cc872bb4cc214d3220a36f365326cf807d68"
 
 
-@pytest.mark.slow
 @given(secret=st.binary(min_size=32, max_size=32).filter(lambda data: data[0] not in (0, 0xFF)))
 def test_bitcoin_addresses_are_those_of_an_independent_library(secret: bytes) -> None:
     root = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(secret).encoded, secret)

@@ -35,6 +35,7 @@ def with_approval(world: ClientWorld) -> Callable[[Callable[[], httpx2.Response]
     return call
 
 
+@pytest.mark.core
 def test_the_sign_command_writes_the_signed_psbt_after_approval(
     world: ClientWorld, command: Command, tmp_path: Path
 ) -> None:
@@ -83,6 +84,7 @@ def test_the_external_signer_signs_inputs_of_every_script_type_in_one_signtx_cal
     assert sent.vout[0].serialize() == psbt.tx.vout[0].serialize()
 
 
+@pytest.mark.core
 def test_signtx_cancels_a_payment_that_is_not_approved_automatically_and_says_why(
     world: ClientWorld, command: Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -96,6 +98,7 @@ def test_signtx_cancels_a_payment_that_is_not_approved_automatically_and_says_wh
     assert "does not match the vault's fingerprint" in command("--fingerprint", "00000000", "enumerate")[2]
 
 
+@pytest.mark.core
 def test_the_descriptors_command_prints_receive_and_change_descriptors_of_each_type(command: Command) -> None:
     _, text, _ = command("descriptors")
     kinds = [Descriptor.from_string(each) for each in text.split()]
@@ -108,6 +111,7 @@ def test_the_descriptors_command_prints_receive_and_change_descriptors_of_each_t
     assert command("descriptors", "--last-index", "20000")[0] == 1
 
 
+@pytest.mark.core
 def test_an_invalid_configuration_file_is_refused_with_its_cause(tmp_path: Path) -> None:
     file = tmp_path / "client.toml"
 

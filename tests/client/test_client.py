@@ -34,6 +34,7 @@ def service_unavailable(forward: Any) -> httpx2.Response:
     return httpx2.Response(503, content=b"")
 
 
+@pytest.mark.core
 @pytest.mark.paired
 def test_a_payment_is_signed_once_despite_lost_responses_and_gateway_errors(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
@@ -72,6 +73,7 @@ def test_sign_accepts_each_payload_kind_and_reuses_a_request_only_by_idempotency
     assert (first.id == second.id) == ("idempotency_key" in wanted)
 
 
+@pytest.mark.core
 def test_wait_raises_a_distinct_error_for_a_pending_rejected_or_cancelled_request(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
     request = vault.sign(text="I agree")

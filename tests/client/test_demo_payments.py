@@ -8,6 +8,7 @@ from quickstart.payments import ExamplePayments
 from quickstart.state_file import DemoStateFile
 
 
+@pytest.mark.core
 @pytest.mark.paired
 def test_an_interrupted_demo_continues_with_its_payment_unless_that_has_failed(world, tmp_path, monkeypatch):
     api, record = world.client(), DemoStateFile(tmp_path / "tour.json")

@@ -25,6 +25,7 @@ def base_url(transactional_db, port):  # noqa: F811
     return f"http://127.0.0.1:{port}/v2"
 
 
+@pytest.mark.core
 def test_the_documented_request_lists_a_vault_that_was_created_and_renamed(base_url):
     api = Api(base_url=base_url, secret=SECRET, response_key=public_key())
     vault = api.post("/wallets/mpc/vaults", body={"name": "Treasury", "vault_type": "Org-Controlled"})
@@ -33,6 +34,7 @@ def test_the_documented_request_lists_a_vault_that_was_created_and_renamed(base_
     assert api.get("/wallets/mpc/vaults", vault_type="Org-Controlled", limit="10")["data"] == [renamed]
 
 
+@pytest.mark.core
 def test_an_error_response_raises_api_error_with_status_and_body(base_url):
     with pytest.raises(ApiError) as raised:
         Api(base_url, SECRET, public_key()).post("/wallets/mpc/vaults")
@@ -40,6 +42,7 @@ def test_an_error_response_raises_api_error_with_status_and_body(base_url):
     assert str(raised.value) == f"400 2003: {raised.value.body['error_message']}"
 
 
+@pytest.mark.core
 def test_a_response_signed_with_another_key_is_rejected(base_url):
     with pytest.raises(NotVerified):
         Api(base_url, SECRET, SigningKey.generate().verify_key.encode().hex()).get("/developers/api_key_info")

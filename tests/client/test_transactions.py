@@ -20,6 +20,7 @@ LISTED = ((PAYEE, (b"\7" * 32,)),)
 READ = (b"\1", PAYEE, *map(rlp.encode_integer, (3, 1, 2**255, 5)))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("fields", "expected"),
     [
@@ -45,6 +46,7 @@ def test_the_client_encodes_evm_transactions_exactly_like_the_coordinator(
     assert sent == ours.signed(Signature(r + s, b"", 1))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("changes", "named"),
     [

@@ -52,6 +52,7 @@ def verify_like_a_node(request):
     return verify(shown["signed_request"], parse_intent(shown["intent"]), shown["policy"])
 
 
+@pytest.mark.core
 def test_the_manuals_example_pays_usdc_once_when_it_is_run_twice(world, vault, pipeline, capsys):
     section = Path("docs/api/python-client.md").read_text().partition("## Sending USDC from Python")[2]
     example = re.search(r"```python\n(.*?)```", section, re.S)[1]
@@ -88,6 +89,7 @@ def test_a_lost_response_is_retried_with_the_same_external_id(world, vault, pipe
         vault.transfer(**PAYMENT | {"amount": "13"})
 
 
+@pytest.mark.core
 def test_amounts_are_exact_and_unknown_arguments_are_refused(world, vault):
     for amount in (3, Decimal("1E+1"), Decimal("1E-18"), Decimal("1.000000000000000001")):
         changes = {"asset": "ETH", "amount": amount, "external_id": str(amount)}
@@ -157,6 +159,7 @@ def test_transfers_are_filtered_and_listed_across_pages(vault, pipeline, monkeyp
             found(external_id=empty)
 
 
+@pytest.mark.core
 def test_balances_show_what_is_queued_and_which_chain_failed(vault, pipeline):
     vault.transfer(**PAYMENT | {"asset": "ETH"})
     # The fake provider of chain 5 reports chain id 1.
@@ -239,6 +242,7 @@ def test_a_transfer_names_its_group_outside_the_body_that_older_nodes_parse(worl
     assert verify_like_a_node(pipeline.newest_request()).is_complete
 
 
+@pytest.mark.core
 def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     vault = world.client().vault("Treasury", xpub=load_root(bitcoin.vault).encode())
     account = vault.bitcoin(NETWORK)

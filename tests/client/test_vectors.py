@@ -59,12 +59,14 @@ def test_responses_are_verified(case):
     assert outcome(lambda: quorate.get("/x")) == (case["error"] or json.loads(case["body"]))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("case", VECTORS["webhooks"])
 def test_webhooks_are_verified(case):
     found = outcome(lambda: verify_webhook(case["body"].encode(), case["headers"], case["key"]))
     assert found == (json.loads(case["body"]) if case["valid"] else "NotVerified")
 
 
+@pytest.mark.core
 def test_an_empty_webhook_secret_is_refused():
     with pytest.raises(ValueError, match="key must be"):
         verify_webhook(b"{}", {}, "whsec_")
@@ -87,6 +89,7 @@ def test_r3_an_allocated_address_is_checked(case):
     assert found == (case["response"]["address"] if case["valid"] else "NotVerified")
 
 
+@pytest.mark.core
 def test_bitcoin_addresses_are_derived_without_the_ripemd_160_of_hashlib(monkeypatch):
     monkeypatch.delattr("hashlib.new")
     for index, network, address in VECTORS["bitcoin_addresses"]:
@@ -95,6 +98,7 @@ def test_bitcoin_addresses_are_derived_without_the_ripemd_160_of_hashlib(monkeyp
         bitcoin_address(XPUB, 0, "eth")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("case", VECTORS["bitcoin_allocations"])
 def test_r3_an_allocated_bitcoin_address_is_checked(case):
     account = Vault(connect(lambda _: signed(case["response"])), VAULT, XPUB).bitcoin()
@@ -102,6 +106,7 @@ def test_r3_an_allocated_bitcoin_address_is_checked(case):
     assert found == (case["response"]["address"] if case["valid"] else "NotVerified")
 
 
+@pytest.mark.core
 def test_r3_listed_addresses_and_the_default_sender_are_checked():
     row = VECTORS["allocations"][1]["response"] | {"address_index": 100}
     first = {"path": "m/44/60/0/0/0", "address": row["address"]}
@@ -120,6 +125,7 @@ def test_r3_listed_addresses_and_the_default_sender_are_checked():
             method()
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_the_coordinator_cannot_choose_the_vault_or_the_path_that_is_signed():
     other = VAULT | {"vault_id": "other"}
@@ -131,6 +137,7 @@ def test_the_coordinator_cannot_choose_the_vault_or_the_path_that_is_signed():
     assert outcome(request.replace) == outcome(request.cancel) == "NotVerified"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("case", VECTORS["sweeps"], ids=lambda case: case["name"])
 def test_a_sweep_sends_the_requests_and_returns_the_outcome_of_each_vector(case):
     exchanges = list(case["exchanges"])
@@ -152,6 +159,7 @@ def test_a_sweep_sends_the_requests_and_returns_the_outcome_of_each_vector(case)
     assert (outcome(sweep), exchanges) == (case["outcome"], [])
 
 
+@pytest.mark.core
 def test_a_sweep_with_bad_arguments_sends_nothing():
     vault, params = Vault(connect(lambda _: pytest.fail("sent")), VAULT), VECTORS["sweeps"][0]["params"]
     for senders in ([params["to"].lower()], params["senders"] * 2, params["senders"][0]):

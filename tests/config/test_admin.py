@@ -51,7 +51,6 @@ def test_every_model_is_registered() -> None:
     assert [label for label in EXEMPT if admin.site.is_registered(apps.get_model(label))] == []
 
 
-@pytest.mark.slow
 def test_every_table_separates_organisations_and_hides_its_secrets(db, rf: RequestFactory) -> None:
     drop_check_constraints()
     mine, theirs = {}, {}
@@ -74,7 +73,6 @@ def test_every_table_separates_organisations_and_hides_its_secrets(db, rf: Reque
             assert not [name for name in secrets if str(getattr(row, name)) in page.text], model
 
 
-@pytest.mark.slow
 def test_the_admin_refuses_to_add_change_or_delete_any_row(tenant: Tenant) -> None:
     """That the pages are shown: test_pages.py."""
     ids_of(tenant)
@@ -143,6 +141,7 @@ def logged_in(username: str) -> Browser:
     return client
 
 
+@pytest.mark.core
 def test_only_a_current_administrator_sees_the_tables_of_an_organisation(
     tenant: Tenant, other_tenant: Tenant
 ) -> None:
@@ -175,6 +174,7 @@ def test_a_former_coordinator_administrator_sees_only_their_own_organisation(
     assert other_tenant.api_key.public_key not in keys
 
 
+@pytest.mark.core
 def test_query_lookups_are_refused_except_on_the_listed_filter_fields(
     tenant: Tenant, rf: RequestFactory
 ) -> None:
@@ -197,6 +197,7 @@ def test_query_lookups_are_refused_except_on_the_listed_filter_fields(
     assert client.get(states, {"state__exact": "open"}).status_code == 200
 
 
+@pytest.mark.core
 def test_a_filter_offers_recent_values_without_a_distinct_query(tenant: Tenant) -> None:
     """To find every value there is, each page would read the whole table."""
     client, _ = browser(tenant.organisation, "root")

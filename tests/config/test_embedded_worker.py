@@ -10,8 +10,6 @@ import pytest
 
 from quickstart.processes import python_command
 
-pytestmark = pytest.mark.slow
-
 SCRIPT = """
 import threading, time
 import django

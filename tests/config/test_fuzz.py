@@ -2,7 +2,7 @@
 
 schemathesis generates valid and invalid cases for every operation. Each is signed over its final bytes, so
 that it reaches the code behind authentication. Every second case names objects that exist. `bin/campaign
-fuzz-api` runs the full campaign, bin/test a short version.
+fuzz-api` runs the full campaign, bin/test --all a short version.
 """
 
 import contextlib
@@ -130,8 +130,7 @@ def unlimited(settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"API_RATE": 0, "STREAM_S": 0}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("step", [8, pytest.param(1, marks=pytest.mark.long_story)])
+@pytest.mark.parametrize("step", [8, pytest.param(1, marks=pytest.mark.story)])
 @pytest.mark.usefixtures("unlimited")
 def test_valid_and_invalid_fuzzed_requests_get_documented_responses(tenant: Tenant, step: int) -> None:
     statuses = fuzz(tenant, each=1, number=20_261_127, step=step)

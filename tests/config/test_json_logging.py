@@ -69,7 +69,6 @@ def test_a_permission_error_is_logged_without_a_traceback(error: type[Exception]
 
 
 @pytest.mark.django_db(transaction=True)
-@pytest.mark.slow
 def test_the_response_header_and_the_log_lines_have_the_same_request_id(log_records: Any) -> None:
     answer = asyncio.run(send_request("/v2/wallets/mpc/vaults"))
     assert answer["status"] == 401

@@ -39,6 +39,7 @@ def test_no_task_or_schedule_entry_sets_an_expiry() -> None:
     assert not [entry for entry in app.conf.beat_schedule.values() if "expires" in entry.get("options", {})]
 
 
+@pytest.mark.core
 def test_beat_keeps_scheduling_after_its_clock_is_set_back() -> None:
     with Celery(broker="memory://") as alone:
         scheduler = celery_scheduler.ClockSafeScheduler(alone, lazy=True)
@@ -47,6 +48,7 @@ def test_beat_keeps_scheduling_after_its_clock_is_set_back() -> None:
         assert scheduler.tick() <= 2
 
 
+@pytest.mark.core
 def test_beat_stops_enqueuing_while_the_queue_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     """Beat goes on ringing when somebody works again."""
     monkeypatch.setattr(task_queue, "_MAX_QUEUED_TASKS", 3)
@@ -65,6 +67,7 @@ def test_beat_stops_enqueuing_while_the_queue_is_full(monkeypatch: pytest.Monkey
     assert sent == [True, True, True, False, False, True]
 
 
+@pytest.mark.core
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.usefixtures("during_upgrade")
 def test_beat_sends_a_new_task_only_after_its_upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -77,6 +80,7 @@ def test_beat_sends_a_new_task_only_after_its_upgrade(monkeypatch: pytest.Monkey
     assert [scheduler.apply_async(entry) for entry in entries] == ["oldest", "older", "new"]
 
 
+@pytest.mark.core
 def test_the_embedded_beat_queues_one_copy_of_a_task_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
     results = [TimeoutError(), None, "first", "other", "second"]
     monkeypatch.setattr(HeartbeatScheduler, "apply_async", Mock(side_effect=results))
@@ -97,6 +101,7 @@ def test_the_embedded_beat_queues_one_copy_of_a_task_at_a_time(monkeypatch: pyte
     assert [scheduler.apply_async(each) for each in (other, entry)] == [None, "second"]
 
 
+@pytest.mark.core
 def test_the_batches_of_a_backlog_do_not_fill_the_queue(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(task_queue, "_BUSY_QUEUE_TASKS", 3)
     with Celery(broker="memory://") as alone:

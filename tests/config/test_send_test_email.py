@@ -15,7 +15,6 @@ def smtp_server():
         yield server
 
 
-@pytest.mark.slow
 def test_the_test_email_reaches_the_configured_server(smtp_server, tmp_path):
     variables = VALID_ENVIRONMENT | {
         # The command needs neither Postgres nor Redis.

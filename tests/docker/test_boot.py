@@ -15,7 +15,7 @@ from tests.docker.docker_files import ROOT, packaged_paths
 from tests.services import provide_postgres, provide_redis
 from tests.services.server import free_port
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 class LocalBoot(Boot):

@@ -30,6 +30,7 @@ OURS = [name for name, each in SERVICES.items() if each.get("image", "").startsw
 EXACT_TAG = re.compile(r"[a-z]+:\d+\.\d+(\.\d+)?(-\w+)*")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", SERVICES)
 def test_every_service_runs_unprivileged_and_read_only(name: str) -> None:
     service = SERVICES[name]

@@ -68,7 +68,6 @@ def try_wrong_code(port, source, client):
         return connection.getresponse().status
 
 
-@pytest.mark.long_story
 def test_web_processes_that_start_slowly_are_not_killed(web):
     _, log = web
     assert log.read_text().count("Started server process") == 2

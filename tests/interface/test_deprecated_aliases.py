@@ -27,6 +27,7 @@ def run_program(source):
     return variables, {str(each.message) for each in own}
 
 
+@pytest.mark.core
 def test_an_old_name_gives_the_current_object_and_warns_its_user():
     assert len(RENAMED) == 29
     for module, old, current in RENAMED:
@@ -37,6 +38,7 @@ def test_an_old_name_gives_the_current_object_and_warns_its_user():
         assert not hasattr(import_module(module), "no_such_name")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("old", "current"), MOVED.items())
 def test_an_old_module_path_gives_the_current_module_and_warns_its_user(old, current, monkeypatch):
     monkeypatch.delitem(sys.modules, old, raising=False)

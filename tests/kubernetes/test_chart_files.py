@@ -21,6 +21,7 @@ REQUIRED = {
 charts = pytest.mark.parametrize("chart", REQUIRED, ids=lambda chart: chart.name)
 
 
+@pytest.mark.core
 @charts
 def test_the_chart_has_the_version_of_the_product(chart):
     description = yaml.safe_load((chart / "Chart.yaml").read_text())
@@ -49,7 +50,6 @@ def test_the_ingress_routes_everything_except_readiness_and_metrics():
 
 @pytest.mark.security
 @pytest.mark.story
-@pytest.mark.slow
 def test_the_signer_enrols_without_its_code_in_any_argument(tmp_path):
     (tmp_path / "enrolment-code").write_text("-one-time-code\n")
     recorder = tmp_path / "quorate"

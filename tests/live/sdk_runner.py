@@ -18,7 +18,7 @@ from tests.live.stack import Stack
 # versions.
 ENVIRONMENTS = {"1.46.0": ".venv-cobo-waas2", "1.40.0": ".venv-cobo-waas2-140"}
 NEWEST, OLDER = ENVIRONMENTS
-VERSIONS = (NEWEST, pytest.param(OLDER, marks=pytest.mark.long_story))
+VERSIONS = (NEWEST, pytest.param(OLDER, marks=pytest.mark.story))
 # The project's own Node.js and packages, not those of the machine.
 NODE = ROOT / ".venv-node"
 NODE_PATH = {"NODE_PATH": str(NODE / "javascript" / "node_modules")}

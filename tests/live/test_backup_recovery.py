@@ -18,7 +18,7 @@ from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch, wait_unt
 from tests.live.secret_search import SecretSearch
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 def backups_shown(stack: Stack, vault_id: str) -> dict[str, Any]:

@@ -19,7 +19,7 @@ from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch, wait_unt
 from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 MAIN = ["alice", "bob", "carol"]
 
@@ -148,7 +148,7 @@ def test_a_reshare_changes_holders_and_threshold_and_keeps_the_root_keys(stack: 
     assert root_keys(stack, vault_id) == keys
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_promoted_group_becomes_main_and_can_give_shares_to_a_new_group(stack: Stack) -> None:
     vault_id, main = stack.main_key("promotes", MAIN)
     signing = share_with(stack, vault_id, main, ["carol", "dave", "erin"], "SigningGroup")
@@ -183,7 +183,7 @@ def test_a_changed_policy_stops_what_was_approved_under_the_old_one(stack: Stack
     assert votes["source"]["needed"] == 3
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_r26_a_node_that_missed_the_end_completes_the_set_when_it_is_back(stack: Stack) -> None:
     """All shares are prepared when a node dies: no other attempt is made, the set waits for it."""
     vault_id, main = stack.main_key("late", MAIN)
@@ -208,7 +208,7 @@ def test_r26_a_node_that_missed_the_end_completes_the_set_when_it_is_back(stack:
     assert stack.sql("SELECT count(*) FROM tss_ceremony WHERE request_id = %s", request_id) == [(1,)]
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_r21_a_retry_leaves_out_a_dealer_that_stays_silent(stack: Stack) -> None:
     vault_id, main = stack.main_key("silent dealer", MAIN)
     stack.pin_anchor(vault_id, ["dave", "erin"])
@@ -235,7 +235,7 @@ def test_r21_a_retry_leaves_out_a_dealer_that_stays_silent(stack: Stack) -> None
     assert stack.node_ids[silent] not in dealers
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_scheduled_refresh_runs_automatically_when_it_is_due(stack: Stack) -> None:
     vault_id, main = stack.main_key("by the clock", MAIN)
     stack.api.put(f"/vaults/{vault_id}/groups/{main}/refresh_schedule", {"every_days": 30})
@@ -249,7 +249,7 @@ def test_a_scheduled_refresh_runs_automatically_when_it_is_due(stack: Stack) -> 
     assert rows == [("KeyGen", "Succeeded"), ("Refresh", "Succeeded")]
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(stack: Stack) -> None:
     vault_id, main = stack.main_key("restored", MAIN)
     # The coordinator knows of the key a moment before the last node has stored its share for good.
@@ -286,7 +286,7 @@ def test_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(s
     stack.wait_for(lambda: vault_id not in bob.run_command("quarantine", "list"), "the quarantine to end")
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_r16_the_nodes_of_an_erased_group_erase_their_shares(stack: Stack) -> None:
     vault_id, main = stack.main_key("Erased", MAIN)
     signing = share_with(stack, vault_id, main, ["carol", "dave"], "SigningGroup")

@@ -19,7 +19,7 @@ from tests.live.differential.anvil import anvil
 from vaults.upgrades import ROLLBACK_TARGETS, ROLLING_SINCE, TASK_VERSIONS, needs_downtime
 from wire.software_version import parse_version
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(1200), pytest.mark.released]
 
 HOLDERS = ("alice", "bob")
 RECIPIENT = "0x52908400098527886E0F7030069857D2E4169EE7"

@@ -15,7 +15,7 @@ import urllib3
 from tests.live.stack import Stack, with_path
 from tests.services import PgBouncer, provide_pgbouncer
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 MEMBERS = ["alice", "bob", "service"]
 

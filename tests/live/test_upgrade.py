@@ -15,7 +15,7 @@ from tests.campaigns.releases import RELEASES, TODAY, Installation, extract, unp
 from tests.campaigns.upgrade import check_demo
 from tests.shared_files import FOLDER, require
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.timeout(600), pytest.mark.released]
 
 # Made by `bin/campaign upgrade --release VERSION --save-state FILE`: a SQLite database and two nodes with a
 # key.

@@ -53,7 +53,6 @@ def test_the_generators_have_their_published_encodings() -> None:
     assert point_of(ED25519, 1).hex() == "58" + "66" * 31
 
 
-@pytest.mark.slow
 @CURVES
 @given(a=scalars, b=scalars)
 def test_arithmetic_agrees_with_the_integers(curve: Curve, a: int, b: int) -> None:

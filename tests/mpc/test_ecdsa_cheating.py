@@ -106,7 +106,7 @@ CHANGES: list[tuple[int, Callable[[FieldOffsets], int], str]] = [
 ANNOUNCED = {0: "nonce", 32: "E: its negative", 65: "commitment"}
 
 
-@pytest.mark.slow
+@pytest.mark.core
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.parametrize(("number", "place", "code"), CHANGES)
 def test_a_changed_message_field_prevents_the_signature(
@@ -135,6 +135,7 @@ def expect_no_signature(
     assert caught.value.index == (0 if isinstance(caught.value, UnknownFault) else 2)
 
 
+@pytest.mark.core
 def test_r31_a_round_cannot_be_retried_after_a_failed_check() -> None:
     running = session()
     with pytest.raises(BannedParticipant):
@@ -159,6 +160,7 @@ def equivocate_on_nonces(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
     return running, caught.value
 
 
+@pytest.mark.core
 def test_announcing_two_different_nonces_leaves_signed_proof_against_the_sender() -> None:
     running, error = equivocate_on_nonces(SIGN_ECDSA)
     assert isinstance(error, TwoAnnouncements)
@@ -171,6 +173,7 @@ def test_announcing_two_different_nonces_leaves_signed_proof_against_the_sender(
     assert not proves_two_announcements(running.context, 2, (first, altered))
 
 
+@pytest.mark.core
 def test_two_different_nonces_abort_protocol_version_1_without_proof_of_the_culprit() -> None:
     _, error = equivocate_on_nonces(SIGN_ECDSA_1)
     assert isinstance(error, FaultyParticipantOrCoordinator)
@@ -191,6 +194,7 @@ def test_signing_with_a_wrong_share_aborts_with_wrong_shares() -> None:
         running.run()
 
 
+@pytest.mark.core
 def test_nonce_points_that_cancel_and_sums_of_zero_are_refused() -> None:
     running = session()
     running.run()
@@ -206,7 +210,6 @@ def test_nonce_points_that_cancel_and_sums_of_zero_are_refused() -> None:
         ecdsa._nonce_sum(item.nonce_point, [SECP256K1.negate(item.nonce_point)])
 
 
-@pytest.mark.slow
 def test_pairwise_secrets_of_another_share_set_or_holder_are_refused() -> None:
     context = signing_context(cached_keygen(), SIGN_ECDSA, (1, 2), ITEMS)
     other = reshare(cached_keygen(), 2, (1, 2, 3)).run_until(4)
@@ -221,7 +224,6 @@ def test_signing_without_pairwise_secrets_raises_refresh_needed() -> None:
         session(base)
 
 
-@pytest.mark.slow
 def test_signing_with_an_old_and_a_refreshed_share_fails() -> None:
     """Not even for a thief who has the new set's transfers of that holder."""
     new = reshare(cached_keygen(), 2, (1, 2, 3)).run_until(4)
@@ -232,6 +234,7 @@ def test_signing_with_an_old_and_a_refreshed_share_fails() -> None:
         session(replace(new, shares={**new.shares, 2: stolen})).run()
 
 
+@pytest.mark.core
 def test_a_hash_of_zero_is_not_signed() -> None:
     """Anybody can make a signature of it without the key."""
     for message in (bytes(32), SECP256K1.order.to_bytes(32, "big")):

@@ -232,7 +232,6 @@ def child_tweak() -> int:
     return total
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["sign-ecdsa/1", "sign-ecdsa/2"])
 def test_an_implementation_of_the_written_specification_reproduces_the_test_vectors(
     pairs: dict[tuple[int, int], Pair], protocol: str

@@ -14,8 +14,6 @@ from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, Signature, SigningItem, is_low
 from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen, run_keygen
 from tests.mpc.signing import SigningSession, dealt_pairs, sign, signing_context
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def two_of_three() -> Ceremony:
@@ -39,13 +37,13 @@ def assert_valid(signature: Signature, message: bytes, public_key: bytes) -> Non
 
 # Of five holders alone it takes as long as all that are smaller.
 SIZES = [
-    pytest.param(t, n, marks=[pytest.mark.long_story] if n == 5 else [])
+    pytest.param(t, n, marks=[pytest.mark.story] if n == 5 else [])
     for n in range(2, 6)
     for t in range(2, n + 1)
 ]
 
 
-@pytest.mark.many
+@pytest.mark.core
 @pytest.mark.parametrize(("threshold", "size"), SIZES)
 def test_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, size: int) -> None:
     base = run_ecdsa_keygen(threshold, size)
@@ -57,7 +55,7 @@ def test_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, size: 
         assert_valid(signature, item.message, root)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_random_quorum_of_a_large_group_signs() -> None:
     base, chance = run_keygen(14, 20, curves=("secp256k1",)), Random(79)
     base.pairs = dealt_pairs(base)

@@ -21,7 +21,6 @@ def test_the_tagged_hash_matches_its_known_answer() -> None:
     assert tagged_hash("a/b", b"x", b"") == hashlib.sha256(preimage).digest()
 
 
-@pytest.mark.slow
 @given(tags, field_lists, tags, field_lists)
 def test_different_tags_or_fields_never_have_the_same_encoding(
     tag: str, fields: list[bytes], other_tag: str, other_fields: list[bytes]

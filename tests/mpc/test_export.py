@@ -39,6 +39,7 @@ def sealed_by(base: Ceremony, context: ExportContext, *indices: int) -> dict[int
     return {index: seal_shares(context, base.shares[index], secrets.token_bytes(32)) for index in indices}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("curves", [CURVE_NAMES, ("secp256k1",), ("ed25519",)])
 def test_the_recipient_gets_the_root_private_keys(base: Ceremony, curves: tuple[str, ...]) -> None:
     context = context_of(base, curves=curves)
@@ -49,6 +50,7 @@ def test_the_recipient_gets_the_root_private_keys(base: Ceremony, curves: tuple[
         ]
 
 
+@pytest.mark.core
 def test_an_export_session_produces_sealed_shares_that_the_recipient_can_open(base: Ceremony) -> None:
     context = signing_context(base, EXPORT, (1, 3), [SigningItem(public_key(PRIVATE_KEY))])
     session = SigningSession(context, base.shares).start()
@@ -77,6 +79,7 @@ def test_an_export_does_not_open_with_another_key_or_context(base: Ceremony) -> 
         open_export(context, base.statement, PRIVATE_KEY, {2: sealed[1], 1: sealed[2]})
 
 
+@pytest.mark.core
 def test_a_wrong_share_fails_the_export_and_blames_its_holder(base: Ceremony) -> None:
     context = context_of(base)
     sealed = sealed_by(base, context, 1, 2)
@@ -87,6 +90,7 @@ def test_a_wrong_share_fails_the_export_and_blames_its_holder(base: Ceremony) ->
         assert (caught.value.index, caught.value.code) == (2, "bad_share")
 
 
+@pytest.mark.core
 def test_shares_that_do_not_match_the_root_key_are_refused(base: Ceremony) -> None:
     """A statement whose public shares are no sharing of its root key, with shares that fit them."""
     other = run_keygen(2, 3)
@@ -104,6 +108,7 @@ def test_shares_that_do_not_match_the_root_key_are_refused(base: Ceremony) -> No
         open_export(context, forged, PRIVATE_KEY, sealed)
 
 
+@pytest.mark.core
 def test_an_export_with_an_invalid_context_or_too_few_shares_is_refused(base: Ceremony) -> None:
     for changes in (
         {"certificate_hash": bytes(32)},

@@ -69,7 +69,7 @@ def corrupted_bodies(body: bytes) -> Sequence[bytes]:
 # ---------------------------------------------------------------------------------------- mutations
 
 
-@pytest.mark.slow
+@pytest.mark.core
 @PROTOCOLS
 def test_a_changed_nonce_is_traced_to_its_signer(base: Ceremony, protocol: str) -> None:
     honest = session_of(base, protocol).sent[0][CHEATER][0]
@@ -98,6 +98,7 @@ def is_refused_at_once(session: SigningSession) -> bool:
     return bool(named)
 
 
+@pytest.mark.core
 @PROTOCOLS
 def test_a_bad_partial_signature_is_blamed_on_its_signer(base: Ceremony, protocol: str) -> None:
     session = session_of(base, protocol)
@@ -163,6 +164,7 @@ def test_a_nonce_cannot_be_reused_after_a_failed_round(base: Ceremony, protocol:
     assert machine.finished
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("curve", [SECP256K1, ED25519], ids=lambda curve: curve.name)
 def test_a_spent_nonce_cannot_be_used_again(curve: Curve) -> None:
     nonce = bytearray(b"\x01" * 64)
@@ -219,6 +221,7 @@ def test_bad_ed25519_points_are_refused(base: Ceremony, point: bytes) -> None:
         assert blame(session, 0) == {(MalformedMessage, CHEATER, "malformed_message")}
 
 
+@pytest.mark.core
 def test_a_signer_aborts_if_its_own_partial_signature_does_not_match_its_nonce(base: Ceremony) -> None:
     session = session_of(base, SIGN_BIP340)
     vars(session.machines[1])["_secnonces"][0][31] ^= 1
@@ -226,6 +229,7 @@ def test_a_signer_aborts_if_its_own_partial_signature_does_not_match_its_nonce(b
         session.deliver(1, 0)
 
 
+@pytest.mark.core
 def test_nonces_that_cancel_do_not_hide_the_cheater(base: Ceremony) -> None:
     session = session_of(base, SIGN_BIP340)
     cancelling = b""

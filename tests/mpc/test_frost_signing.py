@@ -46,10 +46,9 @@ CHECKS = {SIGN_BIP340: check_bip340, SIGN_ED25519: check_ed25519}
 PROTOCOLS = pytest.mark.parametrize("protocol", CHECKS)
 
 
-@pytest.mark.many
-@pytest.mark.slow
+@pytest.mark.core
 @PROTOCOLS
-@pytest.mark.parametrize("size", [2, 3, 4, pytest.param(5, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("size", [2, 3, 4, 5])
 def test_every_quorum_signs(protocol: str, size: int) -> None:
     for threshold in range(2, size + 1):
         base = run_keygen(threshold, size)
@@ -73,8 +72,6 @@ def large() -> Ceremony:
     return run_keygen(14, 20)
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 @PROTOCOLS
 def test_random_quorums_of_a_large_group_sign(large: Ceremony, protocol: str) -> None:
     for count in (14, 15, 20):

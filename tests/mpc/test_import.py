@@ -48,6 +48,7 @@ def import_ceremony(
     return Ceremony(import_context(dealer), source, private_keys=private_keys)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("dealer", [2, 4], ids=["a holder deals", "somebody else deals"])
 @pytest.mark.parametrize("source", [ANNOUNCED, None], ids=["announced", "not announced"])
 def test_the_holders_share_the_imported_keys(dealer: int, source: Source) -> None:
@@ -78,6 +79,7 @@ def test_an_imported_xprv_keeps_its_addresses() -> None:
         assert root.derive(path).key == wallet.to_public().derive(list(path)).key.sec()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("curve", CURVE_NAMES)
 def test_texts_that_are_no_private_key_are_refused(curve: str) -> None:
     key = ExtendedPrivateKey(
@@ -120,6 +122,7 @@ def test_a_dealer_of_another_key_is_blamed(position: int) -> None:
     expect_blame(ceremony, 1, "foreign_constant")
 
 
+@pytest.mark.core
 def test_a_dealer_that_does_not_know_the_announced_key_is_blamed() -> None:
     ceremony = import_ceremony().start()
     coefficients = coefficients_of(ceremony, DEALER)
@@ -130,6 +133,7 @@ def test_a_dealer_that_does_not_know_the_announced_key_is_blamed() -> None:
     expect_blame(ceremony, 1, "proof_of_possession")
 
 
+@pytest.mark.core
 def test_inconsistent_shares_are_blamed_and_nothing_is_certified() -> None:
     ceremony = import_ceremony().run_until(1)
     reseal(ceremony, DEALER, 2, b"\x01" * 64)
@@ -171,6 +175,7 @@ def import_with_polynomial(monkeypatch: pytest.MonkeyPatch, higher: Higher) -> C
     return Ceremony(context, ANNOUNCED, private_keys=PRIVATE_KEYS)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("higher", DEGENERATE.values(), ids=DEGENERATE)
 def test_a_dealer_of_a_degenerate_sharing_is_blamed(higher: Higher, monkeypatch: pytest.MonkeyPatch) -> None:
     expect_blame(import_with_polynomial(monkeypatch, higher).run_until(1), 1, "degenerate_sharing")
@@ -197,6 +202,7 @@ def test_a_refresh_of_an_old_set_with_equal_shares_gives_distinct_shares(
     assert len(set(fresh.public_shares)) == 3
 
 
+@pytest.mark.core
 def test_a_dealer_cannot_change_the_threshold() -> None:
     ceremony = import_ceremony().run_until(1)
     change_deal(
@@ -236,6 +242,7 @@ def test_an_import_has_one_dealer_and_no_source(field: str, changes: dict[str, A
         replace(import_context(), **changes)
 
 
+@pytest.mark.core
 def test_an_import_with_missing_private_keys_or_a_wrong_source_is_refused() -> None:
     for private_keys in ((), PRIVATE_KEYS[:1]):
         with pytest.raises(InvalidParameters, match="imported"):

@@ -43,6 +43,7 @@ def test_signing_the_documented_messages_reproduces_the_certificate() -> None:
     CERTIFICATE.verify()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("kind", ["prepared", "activated"])
 @pytest.mark.parametrize("index", [1, 2, 3])
 def test_a_certificate_with_a_missing_or_wrong_signature_is_refused(kind: str, index: int) -> None:
@@ -100,6 +101,7 @@ def test_a_member_replaced_by_an_outsider_is_refused() -> None:
         replace(CERTIFICATE, statement=replace(STATEMENT, context=context)).verify()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 def test_a_fully_signed_statement_whose_shares_do_not_match_its_root_key_is_refused(position: int) -> None:
     result = STATEMENT.curves[position]

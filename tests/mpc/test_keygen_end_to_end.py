@@ -20,7 +20,7 @@ from tests.mpc.ceremony import Ceremony, interpolate_secret, make_context, run_k
 GROUPS = pytest.mark.parametrize(("threshold", "size"), [(2, 2), (2, 3), (3, 5), (5, 9)])
 
 
-@pytest.mark.slow
+@pytest.mark.core
 @GROUPS
 def test_all_participants_hold_the_same_valid_certificate(threshold: int, size: int) -> None:
     ceremony = run_keygen(threshold, size)
@@ -34,7 +34,6 @@ def test_all_participants_hold_the_same_valid_certificate(threshold: int, size: 
     assert find_culprit(ceremony.context, ceremony.sent) is None
 
 
-@pytest.mark.slow
 @GROUPS
 def test_any_threshold_of_stored_shares_gives_the_root_key_and_fewer_do_not(
     threshold: int, size: int
@@ -98,6 +97,7 @@ def test_chain_codes_differ_by_curve_and_by_run() -> None:
     assert len(set(codes)) == 4
 
 
+@pytest.mark.core
 def test_notes_reach_every_participant_after_round_0() -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
     assert ceremony.machines[1].notes == {}
@@ -122,6 +122,7 @@ def test_the_pending_share_is_output_with_the_prepared_signature_and_never_chang
     assert ceremony.shares == pending
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("missing", [(2,), (3,), (2, 3)])
 def test_a_round_with_missing_or_extra_messages_is_refused_without_changing_state(
     missing: tuple[int, ...],
@@ -135,6 +136,7 @@ def test_a_round_with_missing_or_extra_messages_is_refused_without_changing_stat
     assert machine.to_bytes() == state
 
 
+@pytest.mark.core
 def test_a_finished_run_takes_no_more_messages() -> None:
     ceremony = run_keygen(2, 2)
     with pytest.raises(WrongState):
@@ -143,6 +145,7 @@ def test_a_finished_run_takes_no_more_messages() -> None:
         ceremony.machines[1].to_bytes()
 
 
+@pytest.mark.core
 def test_start_refuses_invalid_parameters_by_name() -> None:
     context = make_context(2, 2)
     with pytest.raises(InvalidParameters, match="protocol"):

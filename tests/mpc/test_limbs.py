@@ -45,6 +45,7 @@ def test_combinations_agree_with_the_integers(pairs: list[tuple[int, int]], firs
     assert encode(-inner_residues(vector, rows)) == reduced(*(-each for each in sums))
 
 
+@pytest.mark.core
 def test_the_largest_sums_are_exact() -> None:
     """What a product of two signers never exceeds: 456 transfers, in each the sum of two scalars."""
     top = 2**256 - 1
@@ -60,6 +61,7 @@ def test_the_largest_inner_residues_are_exact(count: int) -> None:
     assert encode(inner_residues(vector, 2.0 * vector)) == reduced(2 * count * top**2)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("number", [0, ORDER, ORDER << 64, 2**320 - 1])
 def test_longer_integers_are_reduced(number: int) -> None:
     assert encode(residues(encoded(number, size=40), 40)) == reduced(number)

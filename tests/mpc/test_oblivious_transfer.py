@@ -67,7 +67,6 @@ def test_the_receiver_has_the_seed_of_its_choice_and_not_the_other() -> None:
     assert len({*OFFERED.zeros, *OFFERED.ones}) == 2 * TRANSFERS
 
 
-@pytest.mark.slow
 def test_choice_bits_are_unbiased_and_uncorrelated_with_point_prefixes() -> None:
     """Devious Transfer (2024): keys were taken from an implementation whose choices could be told."""
     batches = 40
@@ -190,7 +189,6 @@ def test_a_receiver_that_cheats_in_one_column_is_banned_exactly_if_the_secret_bi
 scalars = st.integers(1, SECP256K1.order - 1).map(SECP256K1.encode_int)
 
 
-@pytest.mark.slow
 @settings(max_examples=15)
 @given(st.lists(st.tuples(scalars, scalars), min_size=1, max_size=3))
 def test_both_shares_of_a_product_add_up_to_it(inputs: list[tuple[bytes, bytes]]) -> None:

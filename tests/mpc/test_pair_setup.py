@@ -38,7 +38,6 @@ def all_seeds_match(pairs: dict[int, Pairs]) -> bool:
     )
 
 
-@pytest.mark.slow
 def test_every_two_holders_have_both_halves_in_each_direction() -> None:
     assert all_seeds_match(cached_keygen().pairs)
     assert {pairs.certificate_hash for pairs in cached_keygen().pairs.values()} == {
@@ -50,7 +49,6 @@ def test_every_two_holders_have_both_halves_in_each_direction() -> None:
             Pairs.parse(pairs.encode()[:-1])
 
 
-@pytest.mark.slow
 def test_r31_a_reshare_creates_new_pairwise_secrets_for_its_receivers_only() -> None:
     new = reshare(cached_keygen(), 2, (2, 4, 5), (1, 2)).run_until(4)
     assert sorted(new.pairs) == [1, 2, 3]
@@ -66,7 +64,6 @@ def test_r31_a_reshare_creates_new_pairwise_secrets_for_its_receivers_only() -> 
     )
 
 
-@pytest.mark.slow
 def test_r23_a_step_that_runs_again_gives_the_same_points_and_secrets() -> None:
     ceremony = run_until_round(0)
     for number in (0, 1):

@@ -33,6 +33,7 @@ def rebuild_private_key(statement: Statement, curve: str, shares: Mapping[int, b
     )
 
 
+@pytest.mark.core
 @CURVES
 def test_every_quorum_gives_the_private_key_of_the_root_key(curve: str) -> None:
     ceremony = run_keygen(3, 5)
@@ -45,6 +46,7 @@ def test_every_quorum_gives_the_private_key_of_the_root_key(curve: str) -> None:
     assert curve_named(curve).base_multiply(secret).encoded == ceremony.statement.result(curve).root_key
 
 
+@pytest.mark.core
 @CURVES
 def test_fewer_than_the_threshold_are_refused(curve: str) -> None:
     ceremony = run_keygen(3, 5)
@@ -131,6 +133,7 @@ def test_ed25519_private_children_match_public_ones_and_have_no_bitcoin_wallet_e
         root.wif()
 
 
+@pytest.mark.core
 @CURVES
 def test_a_private_key_is_hidden_in_repr_and_must_match_its_public_key(curve: str) -> None:
     secret = curve_named(curve).encode_int(5)

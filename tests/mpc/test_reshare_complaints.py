@@ -39,7 +39,6 @@ def assert_verdict(ceremony: Ceremony, guilty: int, code: str) -> None:
         share.verify()
 
 
-@pytest.mark.slow
 @PAIRS
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 @pytest.mark.parametrize("kind", ["another value", "zero", "the order"])

@@ -144,7 +144,6 @@ def test_a_round_needs_the_body_of_every_participant(number: int) -> None:
         assert machine.to_bytes() == state
 
 
-@pytest.mark.slow
 @ROUNDS
 @EVERYBODY
 @pytest.mark.parametrize("cut", [slice(0, -1), slice(0, 20), slice(0, 0), None], ids=str)

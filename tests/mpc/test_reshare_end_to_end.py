@@ -40,6 +40,7 @@ def root_secrets(ceremony: Ceremony, quorum: Sequence[int]) -> list[int]:
     ]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("threshold", "nodes", "dealers"), JOBS.values(), ids=JOBS)
 def test_any_threshold_of_new_holders_has_the_same_root_keys(
     threshold: int, nodes: tuple[int, ...], dealers: tuple[int, ...]
@@ -62,7 +63,6 @@ def test_any_threshold_of_new_holders_has_the_same_root_keys(
     assert certificate_of(ceremony.context, ceremony.sent, ceremony.source) == certificate
 
 
-@pytest.mark.slow
 def test_consecutive_reshares_of_a_larger_group_keep_the_root_keys() -> None:
     base = run_keygen(3, 5)
     first = reshare(base, 5, range(4, 13), (1, 3, 5)).run_until(4)
@@ -85,6 +85,7 @@ def test_each_attempt_deals_new_polynomials() -> None:
         assert len(shares) == 3
 
 
+@pytest.mark.core
 def test_a_pure_dealer_signs_the_certificate_but_gets_no_share() -> None:
     ceremony = mixed_reshare().run_until(4)
     assert set(ceremony.shares) == set(RECEIVERS)
@@ -134,6 +135,7 @@ def start(index: int = BOTH, **changes: Any) -> None:
     Dealing.start(index=index, sign=signer(1), **arguments)
 
 
+@pytest.mark.core
 def test_start_requires_a_dealers_own_source_share_and_refuses_a_share_from_others() -> None:
     held = mixed_reshare().held
     for index in DEALERS:
@@ -173,6 +175,7 @@ NOT_T_OLD_HOLDERS: dict[str, tuple[str, dict[str, Any]]] = {
 }
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("field", "changes"), NOT_T_OLD_HOLDERS.values(), ids=NOT_T_OLD_HOLDERS)
 def test_dealers_are_exactly_t_holders_of_the_source_set(field: str, changes: dict[str, Any]) -> None:
     with pytest.raises(InvalidParameters, match=field):

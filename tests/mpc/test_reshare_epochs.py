@@ -14,8 +14,6 @@ from mpc.succession import verify_path
 from tests.mpc.ceremony import Ceremony, interpolate_secret, reshare, run_keygen
 from tests.mpc.resharing import MAIN
 
-pytestmark = pytest.mark.slow
-
 CURVES = ("secp256k1", "ed25519")
 
 
@@ -167,10 +165,9 @@ class KeyHistory:
             job()
 
 
-SEEDS = [seed if seed < 8 else pytest.param(seed, marks=pytest.mark.long_story) for seed in range(24)]
+SEEDS = [seed if seed < 8 else pytest.param(seed, marks=pytest.mark.story) for seed in range(24)]
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("seed", SEEDS)
 def test_after_any_sequence_of_jobs_any_t_shares_of_an_active_set_reconstruct_the_key(seed: int) -> None:
     key = KeyHistory(random.Random(seed))
@@ -186,7 +183,6 @@ def test_after_any_sequence_of_jobs_any_t_shares_of_an_active_set_reconstruct_th
         assert_mixed_shares_give_no_key(first, second)
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("seed", SEEDS[:6])
 def test_after_any_sequence_of_jobs_every_set_has_a_path_to_the_key_gen(seed: int) -> None:
     key = KeyHistory(random.Random(seed))

@@ -38,7 +38,6 @@ def trace(call: Call) -> list[tuple[str, int, list[int]]]:
 
 
 @pytest.mark.security
-@pytest.mark.slow
 @pytest.mark.parametrize("step", STEPS)
 def test_no_branch_or_python_integer_depends_on_a_secret(step: str) -> None:
     # The first call fills the caches.
@@ -53,7 +52,7 @@ def test_no_branch_or_python_integer_depends_on_a_secret(step: str) -> None:
 @pytest.mark.parametrize(
     "step",
     [
-        pytest.param(step, marks=pytest.mark.long_story if step == "products" else pytest.mark.campaign)
+        pytest.param(step, marks=pytest.mark.story if step == "products" else pytest.mark.campaign)
         for step in STEPS
     ],
 )
@@ -67,7 +66,7 @@ def test_the_instruction_count_does_not_depend_on_the_secrets(step: str, tmp_pat
 
 
 @needs_valgrind
-@pytest.mark.long_story
+@pytest.mark.story
 def test_the_count_shows_one_leading_zero_of_a_python_integer(tmp_path: Path) -> None:
     calls = [partial(int.from_bytes, bytes([first]) + b"\x01" * 31) for first in (1, 1, 0)]
     first, same, shorter = count_instructions(calls, tmp_path, UNCOUNTED)

@@ -11,8 +11,6 @@ import pytest
 from bin import _bootstrap
 from product import ROOT
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def venv(tmp_path, monkeypatch):
@@ -41,6 +39,7 @@ def test_an_environment_copied_from_another_checkout_is_not_ready(venv):
     assert not _bootstrap._is_ready("run")
 
 
+@pytest.mark.core
 def test_an_environment_whose_python_is_missing_is_not_ready(venv):
     python = venv / "bin" / "python"
     python.unlink()

@@ -32,7 +32,6 @@ def write_settings_file(path, **changes):
 
 
 @pytest.mark.story
-@pytest.mark.slow
 def test_variables_override_the_env_option_which_overrides_quorate_env_file(tmp_path):
     named = write_settings_file(tmp_path / "named.env", SECRET_KEY="named" * 10)
     other = write_settings_file(tmp_path / "other.env", SECRET_KEY="other" * 10)
@@ -42,8 +41,6 @@ def test_variables_override_the_env_option_which_overrides_quorate_env_file(tmp_
     assert run(QUORATE, "manage", "--env", named, *SHOW, **known, SECRET_KEY="typed" * 10) == "typed\n"
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize("process", ["web", "worker", "beat", "manage", "relay", "service-signer"])
 def test_an_invalid_settings_file_gives_a_one_line_error_in_every_process(tmp_path, process):
     bad = tmp_path / "bad.env"
@@ -63,7 +60,6 @@ def test_an_invalid_settings_file_gives_a_one_line_error_in_every_process(tmp_pa
         assert done.stderr.count("\n") == 1
 
 
-@pytest.mark.slow
 @pytest.mark.story
 def test_the_coordinator_runs_from_a_folder_that_has_its_own_config_module(tmp_path):
     """Even from one that has a `config` of its own, which Celery and uvicorn would look for there first."""

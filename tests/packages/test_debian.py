@@ -10,8 +10,6 @@ import pytest
 from bin import _debian, _file_lock
 from product import ROOT
 
-pytestmark = pytest.mark.slow
-
 # For `install`, the stand-in reports the exit status of policy-rc.d, and waits until the test writes a line.
 APT_GET = """#!/bin/sh
 "$FOLDER/policy-rc.d"
@@ -139,6 +137,7 @@ def fail_apt_get(tmp_path, monkeypatch):
     return fail
 
 
+@pytest.mark.core
 def test_the_installer_waits_for_another_user_of_apt(fail_apt_get, capsys):
     calls = fail_apt_get(2, LOCKED)
     _debian.install(["redis-server"])
@@ -146,6 +145,7 @@ def test_the_installer_waits_for_another_user_of_apt(fail_apt_get, capsys):
     assert capsys.readouterr().err == "Waiting for another program to finish using apt ...\n"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("message", "attempts"), [(LOCKED, 3), ("E: The repository is not signed.", 1)])
 def test_a_lasting_failure_is_reported_and_leaves_no_policy(fail_apt_get, tmp_path, message, attempts):
     calls = fail_apt_get(3, message)

@@ -49,6 +49,7 @@ def install(prefix):
     return _install.main(["node", "--prefix", str(prefix)])
 
 
+@pytest.mark.core
 def test_an_upgrade_keeps_the_path_and_the_extras(existing, quick_build, tmp_path, capsys):
     assert install(tmp_path) == 0
     assert (tmp_path / "bin/quorate-signer").read_text() == f"#!{existing}/bin/python"
@@ -60,6 +61,7 @@ def test_an_upgrade_keeps_the_path_and_the_extras(existing, quick_build, tmp_pat
     )
 
 
+@pytest.mark.core
 def test_a_repeat_completes_an_interrupted_replacement(existing, quick_build, tmp_path):
     existing.rename(existing.with_name(".quorate-signer.old"))
     make_environment(existing.with_name(".quorate-signer.new"), "unfinished")
@@ -68,6 +70,7 @@ def test_a_repeat_completes_an_interrupted_replacement(existing, quick_build, tm
     assert list(existing.parent.iterdir()) == [existing]
 
 
+@pytest.mark.core
 def test_ctrl_c_keeps_the_installation_and_says_what_to_do(existing, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(_install, "_export_checkout", Mock(side_effect=KeyboardInterrupt))
     assert install(tmp_path) == 130
@@ -98,6 +101,7 @@ def test_an_upgrade_keeps_the_chosen_python(existing, quick_build, tmp_path, mon
     assert install(tmp_path) == 0
 
 
+@pytest.mark.core
 def test_only_the_tracked_files_of_a_clone_are_built(tmp_path, monkeypatch):
     def run(*command, cwd=None):
         if "hatchling" in command:
@@ -115,6 +119,7 @@ def test_only_the_tracked_files_of_a_clone_are_built(tmp_path, monkeypatch):
     assert built == [{"code.py": "old"}, {"code.py": "edited"}]
 
 
+@pytest.mark.core
 def test_the_users_own_environment_is_never_replaced(existing, quick_build, tmp_path, capsys):
     (existing / "pipx_metadata.json").unlink()
     assert install(tmp_path) == install(existing) == 1
@@ -122,6 +127,7 @@ def test_the_users_own_environment_is_never_replaced(existing, quick_build, tmp_
     assert _install._list_packages(existing) == {"apprise", "own"}
 
 
+@pytest.mark.core
 def test_another_users_environment_is_never_replaced(existing, quick_build, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr("os.geteuid", lambda: existing.stat().st_uid + 1)
     assert install(tmp_path) == 1
@@ -131,6 +137,7 @@ def test_another_users_environment_is_never_replaced(existing, quick_build, tmp_
     assert install(tmp_path) == 1
 
 
+@pytest.mark.core
 def test_a_unit_that_runs_another_installation_is_named(existing, quick_build, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(_install, "_UNIT_FOLDERS", [tmp_path, tmp_path / "missing"])
     (tmp_path / "broken.service").symlink_to("missing")
@@ -141,6 +148,7 @@ def test_a_unit_that_runs_another_installation_is_named(existing, quick_build, t
     assert re.findall(r"(\w+)\.service runs", capsys.readouterr().err) == ["plain", "quoted"]
 
 
+@pytest.mark.core
 def test_roots_personal_installation_is_found_outside_path(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr("os.geteuid", lambda: 0)
@@ -151,7 +159,7 @@ def test_roots_personal_installation_is_found_outside_path(tmp_path, monkeypatch
     assert _install.find_command("quorate-example") == command
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_a_file_with_another_hash_is_refused(existing, tmp_path, monkeypatch, capfd):
     wheel = tmp_path / "example-1-py3-none-any.whl"
     with zipfile.ZipFile(wheel, "w") as archive:
@@ -171,6 +179,7 @@ def test_a_file_with_another_hash_is_refused(existing, tmp_path, monkeypatch, ca
     assert list(existing.parent.iterdir()) == [existing]
 
 
+@pytest.mark.core
 def test_every_extra_is_locked_in_the_tested_versions():
     def pins(lock):
         return {(each.name, each.version) for each in parse_lock(_bootstrap.find_lock(lock).read_text())}

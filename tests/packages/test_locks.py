@@ -17,6 +17,7 @@ AGES = {"1.0.0": timedelta(days=30), "2.0.0": timedelta(days=7.1), "3.0.0": time
 SOURCES = sorted((ROOT / "requirements").rglob("*.in"))
 
 
+@pytest.mark.core
 def test_every_locked_package_has_an_exact_version_and_a_hash():
     assert all(parse_lock(source.with_suffix(".txt").read_text()) for source in SOURCES)
     for entry in ("click==8.0\n", f"click>=8 \\\n    --hash=sha256:{'0' * 64}\n"):
@@ -24,6 +25,7 @@ def test_every_locked_package_has_an_exact_version_and_a_hash():
             parse_lock(entry)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("version", ["2.0.0", "3.0.0"])
 def test_the_bundles_keep_their_python_while_a_build_is_too_new(monkeypatch, version):
     built = int((datetime.now(UTC) - AGES[version]).timestamp())
@@ -65,7 +67,6 @@ def registry():
 
 @pytest.mark.security
 @pytest.mark.story
-@pytest.mark.slow
 def test_locking_ignores_versions_that_are_less_than_seven_days_old(registry, tmp_path):
     for name in ("bin", "requirements", "requirements/tests"):
         (tmp_path / name).mkdir()

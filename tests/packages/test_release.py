@@ -20,8 +20,6 @@ NAME = f"quorate_signer-{VERSION}"
 WHEEL = f"{NAME}-py3-none-any.whl"
 COMPARE, INSTALL = docs_code_blocks("holders/verifying-releases.md", "sh", {})
 
-pytestmark = pytest.mark.slow
-
 
 def build_release(clone, umask="022", **environment):
     run("sh", "-c", f'umask {umask}; exec "$0" -m bin._release', sys.executable, cwd=clone, **environment)

@@ -3,8 +3,6 @@
 import os
 import subprocess
 
-import pytest
-
 from quickstart.processes import ROOT, python_command
 from tests.config.settings.environments import VALID_ENVIRONMENT
 
@@ -36,7 +34,6 @@ def modules() -> list[str]:
     return sorted(names - {"signers.hatch_build", "client.ethereum_account", "client.solana_signer"})
 
 
-@pytest.mark.slow
 def test_every_module_can_be_imported_with_the_runtime_requirements(tmp_path):
     names = modules()
     assert {"manage", "config.settings.production", "quorate.service_signer", "tss.models.requests"} <= set(

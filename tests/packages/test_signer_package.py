@@ -1,6 +1,6 @@
 """Tests of the signer package on a machine without the coordinator: the node takes part in a key generation.
 
-bin/test installs a wheel next to the tests' own dependencies. bin/campaign package lets pip install all
+bin/test --all installs a wheel next to the tests' own dependencies. bin/campaign package lets pip install all
 dependencies.
 """
 
@@ -27,7 +27,7 @@ from tests.packages.building import (
 from tests.waiting import wait_for
 
 # An environment, a coordinator and its nodes.
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 @dataclass

@@ -35,7 +35,6 @@ def files(folder):
     }
 
 
-@pytest.mark.slow
 def test_the_quorate_wheel_contains_exactly_the_product_files(wheels):
     folders = [
         path
@@ -123,14 +122,12 @@ def test_importing_the_packages_shadows_no_module_of_the_program(installed, tmp_
     assert run_python(installed, tmp_path, [file], "-c", program).strip() == str(tmp_path / file)
 
 
-@pytest.mark.variation
 def test_a_folder_of_data_files_hides_no_module_of_the_package(installed, tmp_path):
     program = "import quorate, config; print(config.__file__)"
     found = run_python(installed, tmp_path, ["config/app.yaml"], "-c", program)
     assert found.strip() == str(installed / "quorate/tree/config/__init__.py")
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("package", ["quorate", "quorate_signer"])
 def test_a_command_runs_its_own_modules_in_any_folder(installed, tmp_path, package):
     others = ["product.py", "signers.py", "wire.py"]
@@ -169,8 +166,6 @@ PROGRAMS_OF_0_3_0 = {
 }
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize("name", PROGRAMS_OF_0_3_0)
 def test_a_program_written_for_0_3_0_loads_the_models(installed, tmp_path, name):
     program, own_files, settings = PROGRAMS_OF_0_3_0[name]

@@ -80,7 +80,6 @@ def test_invalid_fingerprint_words_convert_to_an_empty_hash(text: str) -> None:
     assert words_to_hex(text) == ""
 
 
-@pytest.mark.slow
 @pytest.mark.story
 def test_the_browser_does_not_wrap_the_details_of_a_request_again(world: World) -> None:
     request = world.open_request(description="Pay the rent. " * 10)

@@ -186,7 +186,7 @@ def test_an_input_file_parses_the_same_or_fails_clearly_however_it_was_saved(
         assert (expected in found) if expected else not found, (way, found)
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_environment_token_and_tls_files_with_a_byte_order_mark_are_accepted_or_clearly_refused(
     tmp_path: Path,
 ) -> None:
@@ -202,7 +202,7 @@ def test_environment_token_and_tls_files_with_a_byte_order_mark_are_accepted_or_
     assert "bad_certificate" in run(folder, "api", "serve", *pair).output
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_a_utf16_card_is_refused_and_an_anchor_with_a_utf8_bom_is_accepted(tmp_path: Path, sample) -> None:
     card, anchor = str(sample("card-utf16.json")), str(sample("anchor-utf8-bom.json"))
     run_ok(tmp_path / "n1", "init")

@@ -24,8 +24,6 @@ from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, HeldSet, Pr
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 from wire.intents.intent import RetiredSets
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def keyless_vault(tmp_path: Path) -> Iterator[VaultHistory]:
@@ -38,6 +36,7 @@ def keyless_vault(tmp_path: Path) -> Iterator[VaultHistory]:
 # who gets the private keys
 
 
+@pytest.mark.core
 def test_an_export_is_accepted_only_for_a_pinned_recipient(vault: VaultHistory) -> None:
     proposal = vault.export("x")
     assert vault.judge("a", proposal).voter
@@ -46,6 +45,7 @@ def test_an_export_is_accepted_only_for_a_pinned_recipient(vault: VaultHistory) 
     assert vault.judge("b", proposal).voter
 
 
+@pytest.mark.core
 def test_a_swapped_recipient_is_refused_by_every_node(vault: VaultHistory) -> None:
     approved = vault.decide(vault.export("x"), *"abc")
     mine = vault.export("y").intent.export
@@ -75,6 +75,7 @@ def test_r1_a_service_signer_can_neither_import_a_key_nor_receive_an_export(tmp_
         vault.close()
 
 
+@pytest.mark.core
 def test_r6_an_export_to_a_replaced_node_is_refused(vault: VaultHistory) -> None:
     proposal = vault.export("x")
     vault.members["a"].store.anchors.revoke(VAULT, vault.id("x"))
@@ -86,6 +87,7 @@ def test_r33_a_confirmation_code_cannot_approve_an_export(vault: VaultHistory) -
     assert not vault.judge("a", vault.export("x")).by_code
 
 
+@pytest.mark.core
 def test_only_the_whole_main_group_can_vote_on_an_export(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "d", vault.export("x", SIGNING)) == "source_not_main"
     proposal = vault.export("x")
@@ -128,6 +130,7 @@ def export_package(
     return json.dumps(shown | changes).encode()
 
 
+@pytest.mark.core
 def test_only_the_recipient_can_open_an_export(vault: VaultHistory) -> None:
     proposal, held = vault.export("x"), vault.sets[MAIN]
     data = export_package(vault, proposal, held, "a", "c")
@@ -144,6 +147,7 @@ def test_only_the_recipient_can_open_an_export(vault: VaultHistory) -> None:
         key_import_export.open_export_package(vault.node("x"), data)
 
 
+@pytest.mark.core
 def test_a_tampered_export_package_is_refused(vault: VaultHistory) -> None:
     proposal, held = vault.export("x"), vault.sets[MAIN]
     node = vault.node("x")
@@ -175,6 +179,7 @@ def test_an_export_package_with_missing_fields_is_refused(vault: VaultHistory) -
     assert refusal_code(NodeError, open_package) == "bad_package"
 
 
+@pytest.mark.core
 def test_r6_an_export_package_with_the_keys_of_another_vault_is_refused(vault: VaultHistory) -> None:
     node, other_id = vault.node("x"), "another-vault"
     anchor = node.anchor(VAULT)
@@ -214,6 +219,7 @@ def test_r26_a_keygen_that_retires_share_sets_is_refused(keyless_vault: VaultHis
     )
 
 
+@pytest.mark.core
 def test_an_import_is_refused_unless_its_importer_is_a_holder_with_the_announced_keys(
     keyless_vault: VaultHistory,
 ) -> None:
@@ -230,6 +236,7 @@ def test_an_import_is_refused_unless_its_importer_is_a_holder_with_the_announced
     assert proposal_refusal(keyless_vault, "a", keyless_vault.bring("abc", "d", keys)) == "bad_importer"
 
 
+@pytest.mark.core
 def test_an_import_into_a_vault_that_has_a_key_is_refused(vault: VaultHistory) -> None:
     keys = key_import_export.load_keys_for_import(vault.node("a"), VAULT, keys_to_import())
     proposal = vault.bring("abx", "a", keys)
@@ -246,6 +253,7 @@ def test_a_key_loaded_for_import_is_encrypted_at_rest(keyless_vault: VaultHistor
         waiting.open(keyless_vault.id("b"), keyless_vault.members["a"].data_key)
 
 
+@pytest.mark.core
 def test_a_pending_import_counts_as_a_use_of_its_own_keys_only(keyless_vault: VaultHistory) -> None:
     node, keys = keyless_vault.node("a"), keys_to_import()
     key_import_export.load_keys_for_import(node, VAULT, keys)

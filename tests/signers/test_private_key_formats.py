@@ -93,6 +93,7 @@ def test_a_mnemonic_gives_the_address_that_the_chains_wallets_show(
     assert address in parse_chain_private_key(on, f" {MNEMONIC.title()}\r\n").describe()
 
 
+@pytest.mark.core
 def test_a_path_after_an_xprv_or_mnemonic_selects_the_derived_key() -> None:
     wallet = independent.HDKey.from_seed(b"\x02" * 32)
     for path in ("m/44'/60'/0'", "m/44h/60H/0h/0/3", "m"):
@@ -108,6 +109,7 @@ def test_a_path_after_an_xprv_or_mnemonic_selects_the_derived_key() -> None:
         assert derive_ed25519_seed(bytes(range(16)), parse_hardened_path(path)).hex() == seed
 
 
+@pytest.mark.core
 def test_an_exported_private_key_parses_back_to_the_same_key() -> None:
     for chain, kind in (("EVM", ""), ("SVM", ""), ("BTC", "taproot"), ("BTC", "native_segwit")):
         on = get_wallet_chain(chain, kind, imported=True)
@@ -118,6 +120,7 @@ def test_an_exported_private_key_parses_back_to_the_same_key() -> None:
     assert (key.secret, key.chain_code) == (OWN.secret, OWN.public.chain_code)
 
 
+@pytest.mark.core
 def test_a_cobo_root_key_is_parsed_and_derives_children_by_the_cobo_rule() -> None:
     cobo = OWN.with_rule(COBO)
     assert cobo.encode().startswith("cprv")
@@ -167,6 +170,7 @@ REFUSED = {
 }
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("why", "text"), [(why, text) for why, texts in REFUSED.items() for text in texts])
 def test_an_invalid_private_key_is_refused_with_the_reason_and_never_quoted(why: str, text: str) -> None:
     for curve in (SECP, ED):
@@ -185,6 +189,7 @@ def parse_error_message(text: str, curve: str) -> str:
     return caught.value.message
 
 
+@pytest.mark.core
 def test_a_key_of_the_wrong_curve_is_refused_with_the_name_of_its_curve() -> None:
     assert "for the curve secp256k1" in parse_error_message(WALLET.key.wif(), ED)
     assert "for the curve secp256k1" in parse_error_message(WALLET.to_base58(), ED)
@@ -193,6 +198,7 @@ def test_a_key_of_the_wrong_curve_is_refused_with_the_name_of_its_curve() -> Non
     assert "the key's derivation path" in parse_error_message(MNEMONIC, SECP)
 
 
+@pytest.mark.core
 def test_hex_that_could_be_a_seed_or_a_scalar_requires_the_ed25519_hex_option() -> None:
     assert "--ed25519-hex" in parse_error_message(SCALAR.hex(), ED)
     assert parse_private_key(SCALAR.hex(), ED, ed25519_hex="scalar").secret == SCALAR
@@ -205,7 +211,7 @@ def test_hex_that_could_be_a_seed_or_a_scalar_requires_the_ed25519_hex_option() 
         parse_private_key(SEED.hex(), ED, ed25519_hex="scalar")
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_import_bring_shows_the_public_key_and_reports_if_it_is_already_loaded(world: World) -> None:
     folder = as_key_file(world, "a")
     bring = ("import", "bring", VAULT, "--curve", SECP)

@@ -34,7 +34,7 @@ from tests.signers.world import CHEAP, DEMO_POLICY, World
 from tests.waiting import wait_for
 
 # Some of the node's processes are others than this one.
-pytestmark = [pytest.mark.paired, pytest.mark.slow]
+pytestmark = pytest.mark.paired
 
 
 class ServiceWorld(World):
@@ -94,7 +94,7 @@ def test_a_ceremony_completes_if_a_node_on_postgres_restarts_between_all_rounds(
     assert len({world.nodes[name].keys()[0].root_keys for name in world.names}) == 1
 
 
-@pytest.mark.variation
+@pytest.mark.core
 @pytest.mark.paired
 def test_the_service_signer_finishes_pair_setup_before_it_becomes_idle(world: ServiceWorld) -> None:
     world.finish(approved_request(world))
@@ -234,6 +234,7 @@ def test_a_node_refuses_a_pooler(tmp_path: Path, database_url: str) -> None:
         store.close()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("password", ["sec/ret", "sec@ret", "sec%ret", "sec ret"])
 def test_an_address_that_libpq_misreads_is_refused(tmp_path: Path, password: str) -> None:
     with pytest.raises(NodeError) as caught:
@@ -242,6 +243,7 @@ def test_an_address_that_libpq_misreads_is_refused(tmp_path: Path, password: str
     assert "sec" not in caught.value.message
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "command", [("keys",), ("run",), ("init", "--kind", "service"), ("wallet-signer",), ("api", "admin-key")]
 )
@@ -279,6 +281,7 @@ def test_a_pin_edited_by_sql_is_refused_as_tampered(world: ServiceWorld) -> None
     assert record.code == "pin_tampered"
 
 
+@pytest.mark.core
 def test_an_unsupported_database_url_is_refused(tmp_path: Path) -> None:
     with pytest.raises(NodeError) as caught:
         open_database(tmp_path / "s", "mysql://localhost/x")
@@ -342,6 +345,7 @@ def service_signer(monkeypatch: pytest.MonkeyPatch) -> Any:
     return importlib.import_module("quorate.service_signer")
 
 
+@pytest.mark.core
 def test_the_service_signer_restarts_until_it_exits_with_status_0(
     service_signer: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -352,6 +356,7 @@ def test_the_service_signer_restarts_until_it_exits_with_status_0(
     assert ends == [1]
 
 
+@pytest.mark.core
 def test_an_unexpected_exception_ends_the_celery_worker(
     service_signer: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -30,6 +30,7 @@ def environment():
         yield
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("system", "variables", "url", "port"),
     [
@@ -86,6 +87,7 @@ def test_the_system_verifies_the_certificate_and_its_name(
         assert (signer(tmp_path, "self-test", "--coordinator", url).exit_code == 0) == connects
 
 
+@pytest.mark.core
 def test_a_ca_file_of_the_holder_replaces_the_system_but_the_default_of_the_bundle_does_not(monkeypatch):
     monkeypatch.setattr(desktop, "VERIFIES_CERTIFICATES", True)
     os.environ["SSL_CERT_FILE"] = "/etc/ssl/cert.pem"
@@ -94,6 +96,7 @@ def test_a_ca_file_of_the_holder_replaces_the_system_but_the_default_of_the_bund
     assert new_system_context() is None
 
 
+@pytest.mark.core
 def test_kept_variables_apply_to_later_commands_unless_these_have_their_own(tmp_path):
     (folder := tmp_path / "node.app").mkdir()
     os.environ.update(https_proxy="http://a:b=c@proxy", SSL_CERT_FILE="ca.pem", SSL_CERT_DIR="/etc/ssl/certs")
@@ -114,6 +117,7 @@ def test_the_file_may_be_written_by_hand(tmp_path):
     assert network_overrides.read_overrides(tmp_path) == {"NO_PROXY": "a,b"}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("line", [b"PATH=secret", b"http://a:secret@proxy", b"HTTPS_PROXY"])
 def test_any_other_line_is_reported_without_being_quoted_and_stops_no_command(tmp_path, line):
     write_new_private_file(tmp_path / "network.env", line)

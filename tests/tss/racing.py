@@ -19,14 +19,14 @@ from vaults.errors import ServiceError
 
 # A failed run prints its seed; the same seed draws the same pauses again.
 SEED = os.environ.get("QUORATE_RACE_SEED") or secrets.token_hex(4)
-# bin/test runs a few rounds on both databases, and bin/campaign races runs all of them on Postgres.
+# bin/test --all runs a few rounds on both databases, and bin/campaign races runs all of them on Postgres.
 ROUNDS = [
-    pytest.param(4, id="4", marks=pytest.mark.slow),
+    pytest.param(4, id="4"),
     pytest.param(scaled(1000), id="1000", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
 ]
 # For tests whose rounds are slow.
 FEWER_ROUNDS = [
-    pytest.param(3, id="3", marks=pytest.mark.slow),
+    pytest.param(3, id="3"),
     pytest.param(scaled(250), id="250", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
 ]
 _PAUSE_S = 0.004

@@ -98,6 +98,7 @@ def test_the_stored_format_does_not_change():
     assert packing.pack(text, ("a", "c")) == (own, own[:33], shared)
 
 
+@pytest.mark.core
 def test_a_second_request_reuses_the_stored_shared_documents(keyed, django_assert_num_queries):
     first = keyed.request(**sign_params())
     count = SharedText.objects.count()
@@ -132,6 +133,7 @@ def test_a_process_stores_its_cached_documents_again_after_a_database_restore(ke
     )
 
 
+@pytest.mark.core
 def test_a_changed_shared_text_is_reported_until_it_is_restored(keyed, caplog):
     request = keyed.request(**sign_params())
     key = stored_texts(request)[3]
@@ -199,6 +201,7 @@ def test_the_task_enqueues_itself_until_the_backlog_is_compacted(signed, monkeyp
     assert reload_request(signed).archive
 
 
+@pytest.mark.core
 def test_a_participant_can_submit_evidence_about_an_archived_ceremony(keyed, signed):
     ceremony = signed.ceremonies.get()
     reporter, cheat = keyed.participants(ceremony)
@@ -211,6 +214,8 @@ def test_a_participant_can_submit_evidence_about_an_archived_ceremony(keyed, sig
     assert versions == list(range(signed.version + 2))
 
 
+@pytest.mark.core
+@pytest.mark.released
 def test_the_reverse_migration_restores_what_earlier_releases_read(signed):
     def rows():
         tables = [list(model.objects.values()) for model in (RequestEvent, Participant, Approval)]

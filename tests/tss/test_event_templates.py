@@ -47,6 +47,7 @@ def stored_data(event):
     return OutboxEvent.objects.values_list("data", flat=True).get(pk=event.pk)
 
 
+@pytest.mark.released
 def test_readers_get_the_same_bytes_as_from_an_event_of_an_earlier_release(keyed, emitted):
     sign(keyed, description="Überweisung")
     assert {data["data_type"] for _, data in emitted} == {"TSSRequest", "Approval"}

@@ -48,6 +48,7 @@ def enqueued_jobs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str]]:
     return found
 
 
+@pytest.mark.core
 def test_a_leased_job_cannot_be_claimed_again(coordinator: SimulatedCoordinator) -> None:
     request, other = coordinator.approved(), coordinator.approved(coordinator.new_group())
     acquire_lease(START, request.id)
@@ -65,6 +66,7 @@ def test_a_job_that_is_not_due_is_neither_listed_nor_claimed(coordinator: Simula
     assert job_queue.claim_job(DRIVE, ceremony.pk) is None
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("column", "limit"), [("progress_at", "ROUND_TIMEOUT_S"), ("deadline", "")])
 def test_a_ceremony_job_is_due_after_its_round_timeout_or_deadline(
     coordinator: SimulatedCoordinator, column: str, limit: str
@@ -245,7 +247,7 @@ def test_a_successful_sign_request_enqueues_no_job(
     assert (enqueued_jobs, job_queue.count_open_jobs()) == ([], 0)
 
 
-@pytest.mark.slow
+@pytest.mark.released
 @pytest.mark.story
 def test_open_jobs_survive_the_job_table_migration_in_both_directions(
     coordinator: SimulatedCoordinator,

@@ -13,7 +13,7 @@ from tss.nodes import sync_response
 from tss.nodes.sync_rows import SyncCursor
 from tss.sync import reported_epochs
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.paired, pytest.mark.timeout(600)]
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def many_pending_requests(db: None) -> SimulatedCoordinator:
     return coordinator
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_sweeps_syncs_and_request_pages_scan_no_large_table(
     many_pending_requests: SimulatedCoordinator,
 ) -> None:

@@ -241,7 +241,6 @@ def test_only_one_of_a_concurrent_refresh_and_key_gen_from_key_group_starts(
     assert seen == {"Approved", "Running"}
 
 
-@pytest.mark.variation
 @fewer_rounds
 def test_key_gen_from_key_group_never_starts_from_shares_that_a_racing_refresh_replaces(
     keyed: SimulatedCoordinator, rounds: int
@@ -268,7 +267,6 @@ def test_key_gen_from_key_group_never_starts_from_shares_that_a_racing_refresh_r
     assert audit.verify() is None
 
 
-@pytest.mark.variation
 @fewer_rounds
 def test_ceremony_racing_a_policy_change_starts_only_under_the_policy_of_its_intent(
     keyed: SimulatedCoordinator, rounds: int
@@ -288,7 +286,6 @@ def test_ceremony_racing_a_policy_change_starts_only_under_the_policy_of_its_int
             assert reload_request(policy_change).state == "Succeeded"
 
 
-@pytest.mark.slow
 def test_signing_starts_only_after_the_vault_lock_is_released(keyed: SimulatedCoordinator) -> None:
     request, (first, last, _) = keyed.request(**sign_params()), keyed.signers
     first.decide(request)
@@ -363,7 +360,6 @@ def test_workers_with_overlapping_leases_start_a_request_once(
             clear(coordinator, request)
 
 
-@pytest.mark.variation
 @fewer_rounds
 def test_concurrent_last_messages_complete_the_round(coordinator: SimulatedCoordinator, rounds: int) -> None:
     """Whoever comes last counts all: a round is never left complete and uncounted."""
@@ -375,7 +371,6 @@ def test_concurrent_last_messages_complete_the_round(coordinator: SimulatedCoord
             coordinator.signers[0].abort(ceremony, 1, code="operator", message="next")
 
 
-@pytest.mark.variation
 @fewer_rounds
 def test_ceremony_with_all_its_messages_succeeds_despite_a_concurrent_failure(
     keyed: SimulatedCoordinator, rounds: int
@@ -394,7 +389,6 @@ def test_ceremony_with_all_its_messages_succeeds_despite_a_concurrent_failure(
             assert ShareSet.objects.get(active=True).epoch == epoch
 
 
-@pytest.mark.variation
 @fewer_rounds
 def test_two_concurrent_messages_for_one_slot_are_recorded_as_equivocation(
     coordinator: SimulatedCoordinator, rounds: int

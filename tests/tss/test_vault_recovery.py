@@ -22,8 +22,6 @@ from wire.votes.freeze import SignedFreeze
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
-
 
 def freeze(coordinator: CoordinatorWithRealNodes, name: str, *, delivered: bool = True) -> SignedFreeze:
     node = coordinator.nodes[name]
@@ -44,6 +42,7 @@ def frozen_nodes(coordinator: CoordinatorWithRealNodes) -> list[str]:
     ]
 
 
+@pytest.mark.core
 @pytest.mark.usefixtures("unproved")
 def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     coordinator: CoordinatorWithRealNodes,
@@ -77,7 +76,6 @@ def test_during_an_upgrade_a_policy_change_lifts_freezes_without_listing_them(co
     assert Freeze.objects.get().lifted_at is not None
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("unproved")
 def test_with_an_older_node_the_change_lifts_freezes_by_their_age(
     coordinator: CoordinatorWithRealNodes,
@@ -91,7 +89,6 @@ def test_with_an_older_node_the_change_lifts_freezes_by_their_age(
     assert intent(coordinator.ask("Refresh", Group.objects.get())).min_software == "0.1.0"
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_a_freeze_that_the_coordinator_never_got_can_be_lifted(
     coordinator: CoordinatorWithRealNodes, settings
@@ -115,7 +112,6 @@ def test_a_policy_that_nobody_could_change_is_refused(coordinator: CoordinatorWi
     assert caught.value.field == "policy.creators.PolicyChange"
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_a_node_that_learned_of_new_holders_first_still_gets_the_policy(
     coordinator: CoordinatorWithRealNodes,

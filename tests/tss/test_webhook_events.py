@@ -3,6 +3,8 @@
 from collections import Counter
 from typing import Any
 
+import pytest
+
 from foundation.events.models import OutboxEvent
 from tests.tss.request_helpers import apply_change
 from tests.tss.simulation import SimulatedCoordinator
@@ -31,6 +33,7 @@ def count_by_type(news: dict[str, list[dict[str, Any]]]) -> Counter[str]:
     return Counter({type: len(each) for type, each in news.items()})
 
 
+@pytest.mark.core
 def test_a_key_gen_emits_approval_share_set_group_and_vault_events(coordinator: SimulatedCoordinator) -> None:
     news = EventCollector()
     coordinator.succeeded()
@@ -46,6 +49,7 @@ def test_a_key_gen_emits_approval_share_set_group_and_vault_events(coordinator: 
     }
 
 
+@pytest.mark.core
 def test_an_approval_a_withdrawal_and_a_rejection_each_emit_one_event(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -91,6 +95,7 @@ def test_a_policy_change_emits_an_event_with_the_new_policy_hash(keyed: Simulate
     assert changed["policy_hash"] == policies.current_policy(keyed.vault).hash().hex()
 
 
+@pytest.mark.core
 def test_a_role_change_emits_updates_for_the_old_and_the_new_main_group(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:

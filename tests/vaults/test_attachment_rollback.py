@@ -32,6 +32,7 @@ def test_a_rollback_refuses_to_delete_an_address_book_that_is_in_force(db, name)
     check(apps, None)
 
 
+@pytest.mark.released
 def test_the_next_upgrade_converts_a_payment_whose_address_book_the_rollback_deleted():
     migration = import_module("quorate.rpc.migrations.0005_payments_become_transfers")
     stored = VaultPolicy.parse(policy(book=LARGE).encode())

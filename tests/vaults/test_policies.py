@@ -28,13 +28,13 @@ from wire.policy.vault_policy import VaultPolicy
 __all__ = ["policy_path"]
 
 # The database decides these races and refusals: both databases have to.
-pytestmark = pytest.mark.slow
 
 DAY_MS = 24 * 3600 * 1000
 # A new vault lets nobody ask for the others: whole private keys go in and out there.
 ON = [type for type in REQUEST_TYPES if type not in ("Import", "Export", "Erase")]
 
 
+@pytest.mark.core
 def test_a_new_vault_has_the_default_policy(tenant: Tenant, policy_path: str) -> None:
     shown = tenant.client.get(policy_path).json
     assert set(shown) == {"vault_id", "policy", "policy_hash", "canonical"}
@@ -137,6 +137,7 @@ def test_r12_a_policy_value_out_of_range_is_refused(
     assert tenant.client.get(policy_path).json == before
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("field", ["v", "vault_id", "predecessor", "required_aproval"])
 def test_read_only_and_unknown_policy_fields_are_refused(
     tenant: Tenant, policy_path: str, field: str
@@ -160,7 +161,6 @@ def test_r12_a_policy_edit_is_refused_while_a_key_gen_request_is_open(tenant: Te
     assert tenant.client.put(path, {"erase_grace": 0}).status == 200
 
 
-@pytest.mark.variation
 def test_r12_a_key_gen_racing_a_policy_edit_always_names_the_current_policy(tenant: Tenant) -> None:
     """Asking for the key and changing its first policy at once: whoever comes second sees the other."""
     for turn in range(20):
@@ -211,7 +211,6 @@ def test_r17_the_default_request_lifetime_exceeds_the_longest_example_rule_delay
     assert settings.QUORATE["REQUEST_LIFETIME_MS"] >= (longest + 86_400) * 1000
 
 
-@pytest.mark.variation
 def test_an_address_book_of_5000_recipients_is_stored_and_survives_other_edits(
     tenant: Tenant, policy_path: str
 ) -> None:

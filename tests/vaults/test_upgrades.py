@@ -39,12 +39,14 @@ def session(name):
         other.execute("SET application_name = 'closed'")
 
 
+@pytest.mark.core
 @pytest.mark.django_db
 def test_a_new_installation_has_nothing_to_finish():
     assert f"{VERSION} is finished." in manage("upgrade", "finish")
     assert not current_rows().filter(act="upgrade.finished")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", ["", "quorate 0.3.9"])
 def test_a_process_of_another_release_prevents_the_last_step(during_upgrade, name):
     with session(name):
@@ -99,6 +101,7 @@ def test_every_release_since_rolling_upgrades_began_has_a_gate():
     )
 
 
+@pytest.mark.core
 def test_a_quiet_migration_and_the_workers_name_the_missing_last_step(during_upgrade, caplog, monkeypatch):
     # Django's own command would lock the settings of the database role, which parallel tests share.
     monkeypatch.setattr("django.core.management.commands.migrate.Command.handle", lambda *_, **__: None)
@@ -110,6 +113,7 @@ def test_a_quiet_migration_and_the_workers_name_the_missing_last_step(during_upg
     assert manage("migrate", "--verbosity", "0") == ""
 
 
+@pytest.mark.core
 def test_the_setup_prints_a_holders_invitation_during_an_upgrade(beside_0_3_0):
     organisation, lines = services.create_organisation(actor=Actor.system("test"), name="Example"), []
     invite_holders(organisation, ["ben"], "https://example.com", lines.append)
@@ -124,6 +128,7 @@ def test_a_session_with_a_custom_application_name_blocks_finishing_the_upgrade(d
         manage("upgrade", "finish")
 
 
+@pytest.mark.core
 @pytest.mark.django_db
 def test_a_migration_that_rewrites_does_not_begin_beside_an_old_process():
     MigrationRecorder(connection).migration_qs.filter(app="audit", name__gte="0004").delete()

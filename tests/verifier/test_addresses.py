@@ -14,8 +14,6 @@ from tests.verifier.sample_vault import vault
 from verifier.quorate_verify import Fault, VerificationReport, addresses, check_address, extended_root, verify
 from wire.address_list import AddressQuery, list_addresses
 
-pytestmark = pytest.mark.slow
-
 
 def request_text() -> str:
     return json.dumps(vault().documents["KeyGen"])
@@ -36,7 +34,6 @@ def fault_of(path: str, *, address: str | None = None, xpub: str | None = None) 
     return fault
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("path", ["m", "m/0", "m/84/0/2147483647"])
 def test_r3_every_address_type_of_the_key_at_a_path_verifies(path: str) -> None:
     key = child(path)
@@ -45,7 +42,6 @@ def test_r3_every_address_type_of_the_key_at_a_path_verifies(path: str) -> None:
         assert fault_of(path, address=address) is None
 
 
-@pytest.mark.many
 @pytest.mark.parametrize(
     ("chain", "prefix"),
     [*((chain, "") for chain in ADDRESS_TYPES if chain != "btc-regtest"), ("cosmos", "osmo")],
@@ -64,6 +60,7 @@ def test_a_cosmos_address_with_bitcoins_prefix_fails_verification() -> None:
     assert fault_of("m/0", address=bech32("osmo", hash160(child("m/0").key))) is None
 
 
+@pytest.mark.core
 def test_an_ethereum_address_verifies_in_lowercase_but_not_with_a_wrong_checksum() -> None:
     address = addresses(child("m/0").key)["Ethereum"]
     assert fault_of("m/0", address=address.lower()) is None
@@ -95,7 +92,6 @@ def test_an_empty_address_fails_verification_against_an_ed25519_only_anchor() ->
         check_address(anchor, "m", "", None, VerificationReport())
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("at", [0, 2, 20, -1])
 def test_r3_one_changed_character_of_an_address_fails_verification(at: int) -> None:
     for address in addresses(child("m/0").key).values():

@@ -116,7 +116,6 @@ def edge_case_signatures() -> list[tuple[bytes, bytes, bytes]]:
     return found
 
 
-@pytest.mark.slow
 def test_the_verifier_accepts_and_refuses_the_same_signatures_as_the_nodes() -> None:
     """A signature that one of them accepts alone would be a request that only half the world believes."""
     answers = {True: 0, False: 0}
@@ -127,7 +126,6 @@ def test_the_verifier_accepts_and_refuses_the_same_signatures_as_the_nodes() -> 
     assert min(answers.values()) > 5
 
 
-@pytest.mark.slow
 @settings(max_examples=40)
 @given(seed=st.binary(min_size=32, max_size=32), message=st.binary(max_size=80), at=st.integers(0, 511))
 def test_a_libsodium_signature_verifies_unless_a_bit_is_flipped(seed: bytes, message: bytes, at: int) -> None:
@@ -163,6 +161,7 @@ def test_an_ecdsa_signature_with_out_of_range_values_or_a_wrong_digest_is_refuse
         assert ecdsa_point(curve, key, digest, *numbers) == ()
 
 
+@pytest.mark.core
 def test_an_es256_signature_with_malformed_der_is_refused() -> None:
     device = authenticator()
     good = device.sign(b"message")
@@ -176,6 +175,7 @@ def test_an_es256_signature_with_malformed_der_is_refused() -> None:
         assert not is_p256_signed(device.public_key, b"message", signature)
 
 
+@pytest.mark.core
 def test_a_noncanonical_rs256_signature_or_a_short_modulus_is_refused() -> None:
     """By keys that everybody knows the factors of: Mersenne's primes."""
 
@@ -197,6 +197,7 @@ def test_a_noncanonical_rs256_signature_or_a_short_modulus_is_refused() -> None:
     )
 
 
+@pytest.mark.core
 def test_a_bip340_signature_with_an_invalid_nonce_is_refused() -> None:
     # Both 2 and 3 times the base have an even y, 6 times an odd one.
     (x, _), order = SECP256K1.multiply(2, SECP256K1.base), SECP256K1.order
@@ -387,7 +388,6 @@ def test_addresses_match_the_published_vectors(kind: str, key: str, address: str
     assert addresses(bytes.fromhex(key))[kind] == address
 
 
-@pytest.mark.slow
 @settings(max_examples=20)
 @given(secret=st.integers(1, 2**255))
 def test_bitcoin_addresses_match_an_independent_library(secret: int) -> None:
@@ -458,7 +458,6 @@ JSON = st.recursive(
 )
 
 
-@pytest.mark.slow
 @given(JSON)
 def test_the_verifiers_canonical_json_matches_the_nodes(value: object) -> None:
     try:

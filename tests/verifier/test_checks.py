@@ -72,6 +72,7 @@ ROSTER, WANTED = main_group(), intent("KeyGen")
 ALICE = card("alice").node_id
 
 
+@pytest.mark.core
 def test_utf8_files_with_a_bom_or_crlf_are_accepted_and_other_encodings_are_refused() -> None:
     assert read_text("\ufeffä\r\n".encode(), "it") == "ä\r\n"
     assert read_lines(b"\xef\xbb\xbfone \r\n\r\n \t\n\ttwo", "it") == [b"one", b"two"]
@@ -135,6 +136,7 @@ def test_r8_each_value_check_accepts_only_the_canonical_form(
             check(value, "it")
 
 
+@pytest.mark.core
 def test_r8_a_noncanonical_json_document_is_refused() -> None:
     assert parse_canonical('{"a":["é",1],"b":null}', "it") == {"a": ["é", 1], "b": None}
     for text in (
@@ -285,6 +287,7 @@ def test_r8_an_intent_field_that_does_not_fit_the_request_type_is_refused(
     assert intent_fault(type, changes) == (part and f"intent.{part}")
 
 
+@pytest.mark.core
 def test_an_export_key_that_its_recipient_has_not_signed_is_refused() -> None:
     export = intent("Export").to_json()["export"]
     for name, value, part in (("node_id", ALICE, "node_id"), ("key", "11" * 32, "signature")):
@@ -313,6 +316,7 @@ def test_r12_the_verifier_requires_the_same_votes_as_the_nodes(type: str) -> Non
         ]
 
 
+@pytest.mark.core
 def test_r16_a_promotion_needs_a_threshold_of_approvals_from_the_promoted_group() -> None:
     target = manifest("dave", "erin", "frank", role="signing")
     asked = intent("RoleChange", target=reference(target))
@@ -320,6 +324,7 @@ def test_r16_a_promotion_needs_a_threshold_of_approvals_from_the_promoted_group(
     assert (found.side, found.needed) == ("target", votes(asked, target, policy())[1].needed) == ("target", 2)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("changes", "needed"),
     [
@@ -352,6 +357,7 @@ def test_r39_a_proved_recovery_needs_no_more_approvals_than_its_group_has_holder
     assert found.needed == votes(asked, target, rules)[0].needed == (len(asked.eligible) if link else 9)
 
 
+@pytest.mark.core
 def test_r35_a_payment_above_a_spending_tier_requires_more_approvals(monkeypatch: pytest.MonkeyPatch) -> None:
     rules = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
     target, _ = rosters("Sign")
@@ -367,6 +373,7 @@ def test_r35_a_payment_above_a_spending_tier_requires_more_approvals(monkeypatch
     assert required_votes(intent("Sign").to_json(), target.node_ids, policy().to_json())
 
 
+@pytest.mark.core
 def test_a_rejection_fails_verification_unless_the_request_is_checked_as_open() -> None:
     votes, decisions = [RequiredVote("target", ["a", "b", "c"], 2)], {"a": "reject", "b": "approve"}
     report = VerificationReport()
@@ -378,6 +385,7 @@ def test_a_rejection_fails_verification_unless_the_request_is_checked_as_open() 
     assert report.passed == [("target vote", "2 of 3 holders approved (2 required): b, c")]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("by_node", "by_passkey", "said"),
     [
@@ -407,6 +415,7 @@ def test_a_rejection_counts_outside_the_requests_lifetime_and_an_approval_at_its
     assert check_approvals([last], WANTED.to_json(), digest, keys) == {ALICE: "approve"}
 
 
+@pytest.mark.core
 def test_a_duplicate_mistimed_or_malformed_passkey_vote_is_refused() -> None:
     device = authenticator(algorithm=EDDSA)
     cards = {ALICE: with_passkeys("alice", device.credential(), method="both").body()}

@@ -15,8 +15,6 @@ from verifier.quorate_verify import verify
 from wire.codec.canonical_json import canonical_bytes
 from wire.intents.sign_batch import BatchItem, SignBatch
 
-pytestmark = pytest.mark.slow
-
 
 def intent_response(request: TssRequest) -> str:
     return json.dumps(verification_documents.build_intent_documents(reload_request(request)))
@@ -52,7 +50,6 @@ def test_r3_the_coordinators_documents_verify_for_every_request_in_a_vaults_hist
             assert {"share set", "xpub"} <= {thing for thing, _ in report.passed}
 
 
-@pytest.mark.variation
 @pytest.mark.django_db
 def test_r38_an_approval_of_a_policy_change_counts_only_with_its_share_proof() -> None:
     coordinator = SimulatedCoordinator.make()
@@ -91,7 +88,6 @@ def test_r38_a_holder_who_verifies_an_open_unproved_key_is_warned() -> None:
     assert "UNPROVED KEY" in str(report.notes)
 
 
-@pytest.mark.variation
 @pytest.mark.django_db
 def test_r12_r16_policy_and_role_changes_and_a_later_refresh_pass_verification() -> None:
     coordinator = SimulatedCoordinator.make()

@@ -125,6 +125,7 @@ OTHERS = [
 ]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("hash", ["keccak256", "sha256", "sha256d", "none"])
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519"])
 def test_r34_both_decoders_agree_on_all_sample_messages(scheme: str, hash: str) -> None:
@@ -143,6 +144,7 @@ def test_r35_both_decoders_use_the_address_book_and_require_the_same_approvals()
     assert wanted[:2] == [0, 3]
 
 
+@pytest.mark.core
 def test_the_sample_transactions_decode_to_more_than_unknown_effects() -> None:
     """Else two readers that read nothing would agree."""
     said = [" ".join(decode_with_both(message, *ETHEREUM)) for message in EVM]
@@ -200,7 +202,6 @@ def is_transaction(message: bytes, form: tuple[str, str] = ETHEREUM) -> bool:
     return decode_with_both(message, *form)[-1].startswith("Pay a fee")
 
 
-@pytest.mark.slow
 def test_r34_both_decoders_refuse_noncanonical_transactions() -> None:
     for message in (rlp.encode(LEGACY), LONG, rlp.encode([b"\1" * 32, *LEGACY[1:]])):
         assert is_transaction(message), message.hex()
@@ -217,7 +218,6 @@ def test_r34_both_decoders_refuse_noncanonical_transactions() -> None:
             assert not is_transaction(each, SOLANA) or SolanaMessage.parse(each).encode() == each, each.hex()
 
 
-@pytest.mark.slow
 def test_r34_both_decoders_refuse_truncated_and_out_of_range_call_arguments() -> None:
     assert sum(map(is_known_call, CALLS)) == 8
     for data in CALLS:
@@ -276,7 +276,6 @@ def test_r34_both_decoders_agree_on_mutated_tron_and_cosmos_transactions(message
     decode_with_both(message, "ecdsa", "sha256")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("chain", ["tron", "cosmos", "amino"])
 def test_r34_both_decoders_agree_on_mutated_library_transactions(chain: str) -> None:
     for name, message in MESSAGES.items():
@@ -301,6 +300,7 @@ def test_r34_both_decoders_agree_on_arbitrary_bytes(message: bytes, form: tuple[
 # typed data
 
 
+@pytest.mark.core
 def test_both_decoders_agree_on_the_ethers_typed_data_vectors() -> None:
     for case in load("vectors/evm/typed-data.json.gz")[::8]:
         members = {name: case[name] for name in ("types", "domain", "primaryType")}
@@ -318,7 +318,6 @@ def parts(value: Any) -> Iterator[tuple[Any, Any]]:
 OTHER_VALUES = (None, True, -1, 256, 1.5, "", "1", "0x11", "uint7", "Permit", [], {}, "\ud800")
 
 
-@pytest.mark.slow
 def test_r34_both_decoders_refuse_the_same_typed_data() -> None:
     """Each part of the document is replaced by other values in turn."""
     assert decode_typed_data_with_both(EVERYTHING)
@@ -357,6 +356,7 @@ def test_r34_both_decoders_refuse_the_same_typed_data() -> None:
     assert not decode_typed_data_with_both(typed_document("A", [{"name": "a", "type": "A[]"}], deep))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "types",
     [
@@ -383,6 +383,7 @@ def test_r34_both_decoders_refuse_invalid_eip712_type_definitions(types: dict[st
 # PSBTs
 
 
+@pytest.mark.core
 def test_valid_bip_psbt_vectors_parse_and_invalid_ones_are_refused() -> None:
     cases = load("vectors/psbt/psbt.json")
     for case in cases:
@@ -444,6 +445,7 @@ def test_r34_both_decoders_refuse_a_witness_script_that_does_not_match_its_input
     assert not decode_psbt_with_both(psbt.serialize(), "ecdsa")
 
 
+@pytest.mark.core
 def test_r34_both_decoders_agree_on_psbts_with_every_input_type() -> None:
     """With change, others' inputs, data, and coins of a test network among the others."""
     strange = [(0, Script(b"\x6a\4data")), (7, Script(b"\x51")), (BTC, STRANGER)]
@@ -457,6 +459,7 @@ def test_r34_both_decoders_agree_on_psbts_with_every_input_type() -> None:
     assert decode_psbt_with_both(test.serialize(), "ecdsa")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("corrupt", "why"), LIES)
 def test_r34_both_decoders_refuse_psbts_with_false_data(corrupt: Callable[[PSBT], None], why: str) -> None:
     psbt = payment_psbt()

@@ -19,7 +19,6 @@ from wire.policy.contract_descriptors import ContractDescriptors
 __all__ = ["coordinator"]
 
 
-@pytest.mark.slow
 @pytest.mark.paired
 def test_a_receipt_has_only_the_descriptor_that_was_used_and_no_other_can_replace_it(coordinator):
     contracts = [ROUTER | {"descriptor": SWAP}, *many_contracts(1)]
@@ -57,6 +56,7 @@ def describe(document, data):
     return quorate_read.describe_call(effect, book, {"ab": [json.dumps(document)]})
 
 
+@pytest.mark.core
 def test_an_abi_names_the_members_of_structs_and_text_stays_on_one_line():
     order = [{"name": "to", "type": "address"}, {"name": "", "type": "bool"}]
     inputs = [{"name": "orders", "type": "tuple[]", "components": order}, {"name": "note", "type": "string"}]
@@ -72,7 +72,6 @@ def test_an_abi_names_the_members_of_structs_and_text_stays_on_one_line():
     ]
 
 
-@pytest.mark.many
 @pytest.mark.parametrize(
     ("document", "data"),
     [

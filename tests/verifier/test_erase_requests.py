@@ -15,8 +15,6 @@ from tests.wire.builders import manifest
 from verifier import quorate_verify
 from verifier.quorate_verify import Fault, VerificationReport, check_erase, is_key_proof
 
-pytestmark = pytest.mark.slow
-
 BOUND = bytes(range(32))
 
 
@@ -58,6 +56,7 @@ def test_there_is_no_warning_if_another_recovery_group_remains(target: str, rema
     assert "proof" in dict(report.passed)
 
 
+@pytest.mark.core
 def test_erasing_the_last_recovery_group_is_noted() -> None:
     (note,) = notes_of(erase(), anchor())
     assert "LAST Recovery group" in note
@@ -68,6 +67,7 @@ def test_the_main_group_and_any_epoch_of_the_erased_group_do_not_count_as_remain
     assert fault_of(erase("rotated", remaining), anchor()).what == "intent.remaining_recovery"
 
 
+@pytest.mark.core
 def test_the_remaining_group_needs_its_certificate() -> None:
     document = erase("rotated", "other") | {"certificates": ancestors(sample()[1]["rotated"])}
     assert fault_of(document, anchor()).what == "intent.remaining_recovery"
@@ -88,6 +88,7 @@ def test_an_erase_retires_exactly_its_target_and_never_the_main_group() -> None:
             check_erase(document, intent | {field: value}, {}, False, VerificationReport())
 
 
+@pytest.mark.core
 def test_an_erase_without_a_proof_is_accepted_only_as_open() -> None:
     document = erase("rotated", "other")
     del document["proof"]

@@ -25,8 +25,6 @@ from tests.wire.builders import approval, card, intent, manifest, policy, refere
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
 
-pytestmark = pytest.mark.slow
-
 
 def forged_request(statement: Statement) -> Document:
     """The signing group's request with that result."""

@@ -31,8 +31,6 @@ from wire.intents.intent import CURVES, Intent, intent_digest
 from wire.intents.sign_batch import SignBatch
 from wire.policy.vault_policy import VaultPolicy
 
-pytestmark = pytest.mark.slow
-
 SIGNING, RECOVERY = "KeyGenFromKeyGroup", "KeyGenFromKeyGroup (recovery)"
 
 

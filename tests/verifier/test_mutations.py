@@ -16,8 +16,6 @@ from verifier.quorate_verify import verify
 from wire.codec.canonical_json import canonical_bytes
 from wire.intents.intent import REQUEST_TYPES, intent_digest
 
-pytestmark = pytest.mark.slow
-
 Path = tuple[str | int, ...]
 
 
@@ -43,7 +41,6 @@ def test_r3_every_real_request_is_accepted() -> None:
         assert notes_of(copy_of_document(name)) == [], name
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_a_changed_field_of_the_intent_fails_verification(type: str) -> None:
     for path in leaves(copy_of_document(type)["intent"]):
@@ -60,8 +57,6 @@ def test_a_changed_field_of_the_intent_fails_verification(type: str) -> None:
         assert check(forged | {"digest": digest})[1], path
 
 
-@pytest.mark.variation
-@pytest.mark.many
 @pytest.mark.parametrize("field", ["manifest", "source_manifest", "policy", "new_policy"])
 def test_every_changed_field_of_rosters_and_policies_fails_verification(field: str) -> None:
     leaf = every_leaf(field)
@@ -104,7 +99,6 @@ def test_a_document_that_the_request_type_does_not_use_fails_verification() -> N
     assert fault_of(copy_of_document("PolicyChange") | {"certificate": own}).what == "certificate"
 
 
-@pytest.mark.variation
 def test_every_changed_field_of_an_approval_fails_verification() -> None:
     for type, path in every_leaf("approvals"):
         document = copy_of_document(type)
@@ -179,7 +173,6 @@ def test_r25_one_changed_byte_of_the_final_certificate_fails_verification() -> N
         fault_of(document | {"certificate": text})
 
 
-@pytest.mark.variation
 def test_r6_one_changed_byte_of_an_ancestor_certificate_fails_verification() -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
     (key_gen,) = document["certificates"]

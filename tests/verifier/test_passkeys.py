@@ -54,7 +54,6 @@ def test_a_vote_without_its_required_passkey_does_not_count() -> None:
     assert any("2 of 3 holders approved (3 required)" in note for note in report(ES256, voted=False).notes)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("field", "changes"),
     [

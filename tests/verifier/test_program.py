@@ -61,6 +61,7 @@ def child_of(anchor: TrustAnchor, path: str) -> ExtendedPublicKey:
     return ExtendedPublicKey("secp256k1", key.root_key, key.chain_code).derive(parse_path(path))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("source", [SOURCE, READER], ids=lambda path: path.name)
 def test_the_verifier_imports_only_the_standard_library(source: Path) -> None:
     tree = ast.parse(source.read_text(), feature_version=(3, 9))
@@ -76,7 +77,7 @@ def test_the_verifier_imports_only_the_standard_library(source: Path) -> None:
     assert not imported & {"os", "socket", "subprocess", "urllib", "http"}
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_r3_the_verifier_runs_as_a_single_standalone_file(folder: Path) -> None:
     done = start(folder, *OF_THE_KEY)
     assert (done.returncode, done.stderr) == (0, "")
@@ -86,6 +87,7 @@ def test_r3_the_verifier_runs_as_a_single_standalone_file(folder: Path) -> None:
         assert ExtendedPublicKey(key.curve, key.root_key, key.chain_code).encode() in done.stdout
 
 
+@pytest.mark.core
 def test_a_fault_is_printed_and_exits_with_status_1(folder: Path) -> None:
     document = json.loads((folder / "request.json").read_text())
     document["approvals"][1]["time"] += 1
@@ -96,7 +98,6 @@ def test_a_fault_is_printed_and_exits_with_status_1(folder: Path) -> None:
     assert "All checks passed" not in done.stdout
 
 
-@pytest.mark.slow
 def test_r34_verifying_a_receipt_requires_the_decoder_file_in_the_same_folder(folder: Path) -> None:
     document = receipt()
     (folder / "request.json").write_text(json.dumps(document))
@@ -119,7 +120,7 @@ def test_r34_verifying_a_receipt_requires_the_decoder_file_in_the_same_folder(fo
     assert "FAILED  intent.sign.items: do not match the payloads" in done.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_the_json_option_prints_a_machine_readable_report(folder: Path) -> None:
     good = run_in_process(folder, "--json")
     report: dict[str, Any] = json.loads(good.stdout)
@@ -130,7 +131,6 @@ def test_the_json_option_prints_a_machine_readable_report(folder: Path) -> None:
     assert (bad.returncode, report["valid"], report["fault"]["what"]) == (1, False, "path")
 
 
-@pytest.mark.slow
 def test_r3_an_address_is_verified_against_the_anchor_at_the_given_path(folder: Path) -> None:
     child = child_of(vault().anchor(), "m/44/60/0/0/7")
     own = addresses(child.key)["Bitcoin P2WPKH"]
@@ -145,6 +145,7 @@ def test_r3_an_address_is_verified_against_the_anchor_at_the_given_path(folder: 
     assert (bad.returncode, "FAILED  address" in bad.stdout) == (1, True)
 
 
+@pytest.mark.core
 def test_an_anchor_is_required_unless_a_keygen_is_checked_as_open(
     folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -169,6 +170,7 @@ def test_a_receipt_is_printed_only_if_all_checks_pass(folder: Path) -> None:
         assert ("FAILED  address" in done.stdout, bool(report["receipt"])) == (not says, says)
 
 
+@pytest.mark.core
 def test_a_utf16_file_exits_with_status_2(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (folder / "anchor.json").write_text(vault().anchor().encode().decode(), encoding="utf-16")
     with pytest.raises(SystemExit) as caught:
@@ -197,6 +199,7 @@ def test_a_missing_file_exits_with_status_2(folder: Path) -> None:
     assert (done.returncode, "other.json" in done.stderr) == (2, True)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("error", [EOFError, KeyboardInterrupt, MemoryError])
 def test_an_unexpected_error_prints_failed_without_quoting_its_message(
     error: type[BaseException], capsys: pytest.CaptureFixture[str]

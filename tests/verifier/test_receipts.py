@@ -87,6 +87,7 @@ def test_r9_r34_a_receipt_says_what_was_signed_and_who_approved_it() -> None:
     assert f'of vault "Treasury" ({VAULT})' in words
 
 
+@pytest.mark.core
 def test_a_text_is_shown_as_it_was_signed() -> None:
     batch = SignBatch("ed25519", "none", (BatchItem(TEXT.encode()), BatchItem(TRANSFER)))
     document = receipt(batch)
@@ -101,6 +102,7 @@ def test_a_text_is_shown_as_it_was_signed() -> None:
     assert fault_of(swapped).what == "signatures[0].signature"
 
 
+@pytest.mark.core
 def test_r34_typed_data_is_shown_and_must_match_the_signed_items() -> None:
     payloads = (
         SignPayload("evm-typed", encode_document(permit()), (0, 7)),
@@ -128,6 +130,7 @@ def test_r34_a_user_operation_is_shown_and_must_match_the_signed_items() -> None
         quorate_read.readings(corrupted)
 
 
+@pytest.mark.core
 def test_r34_a_bitcoin_receipt_shows_the_recipient_and_the_transaction_id() -> None:
     root = EXPECTED[0].extended()
     coins = payment(
@@ -145,6 +148,7 @@ def test_r34_a_bitcoin_receipt_shows_the_recipient_and_the_transaction_id() -> N
     assert f"  Transaction {transaction.txid[::-1].hex()}\n\nAPPROVED BY" in words
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("batch", BATCHES, ids=lambda batch: f"{batch.scheme} {batch.hash}")
 def test_signatures_of_every_scheme_are_verified(batch: SignBatch) -> None:
     document = receipt(batch)
@@ -179,6 +183,7 @@ def test_the_messages_of_a_request_without_signatures_are_still_described() -> N
     assert words["message 1 of 2"].startswith(f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum.")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("needed", "warned"), [(2, True), (3, False)])
 def test_an_old_receipt_warns_if_its_tier_was_counted_too_low(needed: int, warned: bool) -> None:
     asked, report = intent("Sign", sign=UNDERSTATED["amino"]).to_json(), VerificationReport()
@@ -188,6 +193,7 @@ def test_an_old_receipt_warns_if_its_tier_was_counted_too_low(needed: int, warne
     assert [note.startswith("OLD DECODING") for note in report.notes] == [True] * warned
 
 
+@pytest.mark.core
 def test_a_missing_decoder_file_gives_a_fault_or_a_not_decoded_note(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quorate_verify, "load_reader", lambda: None)
     document = receipt()
@@ -208,6 +214,7 @@ def test_a_missing_decoder_file_gives_a_fault_or_a_not_decoded_note(monkeypatch:
     assert fault_of(document).what == "quorate_read.py"
 
 
+@pytest.mark.core
 def test_the_transaction_hash_matches_the_eip_155_example() -> None:
     """The example of EIP-155."""
     numbers = [*map(rlp.encode_integer, (9, 20 * 10**9, 21000)), b"5" * 20, rlp.encode_integer(10**18), b""]

@@ -29,8 +29,6 @@ from tests.signers.world import VAULT, World
 from verifier import quorate_recover, quorate_verify
 from verifier.quorate_recover import BackupFile, PrivateKey, best_share_sets, check_files
 
-pytestmark = pytest.mark.slow
-
 Run = subprocess.CompletedProcess[str]
 
 
@@ -109,7 +107,7 @@ def lines(done: Run, curve: str, path: str) -> dict[str, str]:
     return dict(line.strip().rsplit(maxsplit=1) for line in block.splitlines())
 
 
-@pytest.mark.many
+@pytest.mark.core
 @pytest.mark.parametrize("names", [("alice", "bob"), ("carol", "alice"), ("bob", "carol", "alice")])
 def test_a_threshold_of_backups_recovers_the_vaults_private_keys(
     offline_machine: OfflineMachine, names: tuple[str, ...]
@@ -259,6 +257,7 @@ def backup_with_other_share(
     (desk.folder / f"{name}.forged").write_bytes(forged)
 
 
+@pytest.mark.core
 def test_a_share_that_is_not_the_certified_one_is_blamed_on_its_file(offline_machine: OfflineMachine) -> None:
     def other_share(share: dict[str, Any]) -> None:
         share["keys"][1]["secret_share"] = ED25519.encode_int(12345).hex()
@@ -319,6 +318,7 @@ def backup(change: dict[str, Any], first: bytes = b"quorate-backup/1") -> bytes:
     return first + b" " + hashlib.sha256(rest).hexdigest().encode() + b"\n" + rest
 
 
+@pytest.mark.core
 def test_an_invalid_or_newer_backup_file_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_bytes(backup({"cost": 20}))
@@ -338,6 +338,7 @@ def test_an_invalid_or_newer_backup_file_is_refused(tmp_path: Path) -> None:
             BackupFile(path, "file")
 
 
+@pytest.mark.core
 def test_a_file_that_is_not_there_or_holds_no_share_is_named(offline_machine: OfflineMachine) -> None:
     (offline_machine.folder / "empty").write_bytes(backup({}))
     done = offline_machine.run("verify", "alice", "bob", "none", "empty")
@@ -398,6 +399,7 @@ def test_a_mistyped_password_is_prompted_for_again(
     assert "the password is wrong" in capsys.readouterr().err
 
 
+@pytest.mark.core
 def test_a_python_without_scrypt_is_refused(
     offline_machine: OfflineMachine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -406,6 +408,7 @@ def test_a_python_without_scrypt_is_refused(
         offline_machine.run("verify", "alice", "bob")
 
 
+@pytest.mark.core
 def test_two_backups_of_one_holder_count_once(offline_machine: OfflineMachine) -> None:
     shutil.copy(offline_machine.folder / "alice", offline_machine.folder / "alice.copy")
     done = offline_machine.run("verify", "alice", "alice.copy")
@@ -427,6 +430,7 @@ def test_the_recovery_program_imports_only_the_standard_library_and_the_verifier
     }
 
 
+@pytest.mark.core
 def test_decryption_matches_the_xchacha20_poly1305_vector() -> None:
     """draft-irtf-cfrg-xchacha-03, A.3.1."""
     text = (
@@ -473,6 +477,7 @@ def test_verify_finds_an_address_without_its_key_and_fails_if_it_does_not(offlin
     assert revealed["key to import"] not in found.stdout
 
 
+@pytest.mark.core
 def test_the_parts_of_a_backup_must_be_in_the_order_of_their_vaults() -> None:
     def two_parts(first_vault: str, second_vault: str) -> bytes:
         share = {"certificate_hash": "00" * 32, "group_id": "group", "role": "main"}

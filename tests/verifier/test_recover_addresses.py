@@ -48,6 +48,7 @@ def test_another_wallet_imports_the_bitcoin_descriptors_and_keys():
         assert PrivateKey.from_wif(found["key to import (WIF)"]).secret == change.keys[0].private_key.secret
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "options",
     [
@@ -79,6 +80,7 @@ def test_the_import_for_bitcoin_core_reaches_the_last_customer(private):
     assert descriptors[0].derive(LAST_INDEX).address() == given_out(chain="btc", first=LAST_INDEX)["address"]
 
 
+@pytest.mark.core
 def test_a_regtest_address_is_found():
     row = given_out(chain="btc-regtest", first=2)
     assert recover.find_address_key(ROOTS, row["address"], 2)[0].endswith(row["path"])

@@ -113,6 +113,7 @@ def test_the_windows_bundle_joins_uses_dpapi_and_installs_a_scheduled_task(windo
     assert windows.run("taskkill", "/f", "/im", launcher.name).returncode == 0
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("name", "content"), [("BCryptPrimitives.dll", b""), ("a.dll", b"MZ Wine builtin DLL")]
 )

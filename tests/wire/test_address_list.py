@@ -73,6 +73,7 @@ def test_the_solana_address_matches_the_published_wallet_vector() -> None:
     assert ADDRESS_TYPES["sol"]["ed25519"].address(key) == "HAgk14JpMQLgt6rVgv7cBQFJWFto5Dqxi472uT3DKpqk"
 
 
+@pytest.mark.core
 def test_a_listed_ed25519_child_matches_an_independent_implementation() -> None:
     # tests/mpc/test_xpub.py: the key at m/44/501/0/0/19.
     key = bytes.fromhex("15d21ccd7ee42959562fc8aa63224c8851fb3ec85a3faf66040d380fb9738673")
@@ -140,6 +141,7 @@ def test_each_chain_defaults_to_its_standard_derivation_path() -> None:
     assert listed(chain="cosmos", prefix="osmo")["addresses"][0]["address"].startswith("osmo1")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("field", "wanted"),
     [

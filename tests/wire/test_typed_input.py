@@ -60,6 +60,7 @@ def test_a_pasted_evm_address_is_accepted(pattern):
         assert parse_address(pattern.format(text), "chain 1") == EVM
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("text", "chain", "address"),
     [
@@ -106,6 +107,7 @@ def test_an_address_is_refused_with_the_cause(text, chain, cause):
         parse_address(text, chain)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("text", "link"),
     [
@@ -118,10 +120,12 @@ def test_a_payment_link_gives_its_recipient_token_and_amount(text, link):
     assert parse_payment_link(text, "chain 1") == link
 
 
+@pytest.mark.core
 def test_a_bitcoin_link_gives_its_amount_in_satoshis():
     assert parse_payment_link(f"bitcoin:{SEGWIT}?amount=20.3", "Bitcoin").amount == 2_030_000_000
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "rest",
     [
@@ -171,12 +175,14 @@ def test_an_amount_is_refused_with_the_cause(text, cause):
         parse_amount(text, 2)
 
 
+@pytest.mark.core
 def test_a_known_decimal_separator_resolves_an_ambiguous_amount():
     assert (parse_amount("1,250", 2, "."), parse_amount("1,250", 2, ",")) == (125_000, 125)
     with pytest.raises(UserInputError, match="does not use the decimal comma"):
         parse_amount("1.5", 2, ",")
 
 
+@pytest.mark.core
 def test_a_symbol_is_found_in_any_case_unless_that_is_ambiguous():
     known = ["ETH", "xDAI", "usdx", "USDX"]
     assert [parse_symbol(text, known) for text in (" eth", "XDAI\u200b", "usdx")] == ["ETH", "xDAI", "usdx"]
@@ -186,6 +192,7 @@ def test_a_symbol_is_found_in_any_case_unless_that_is_ambiguous():
         parse_symbol("DOGE", known)
 
 
+@pytest.mark.core
 def test_a_name_is_normalized_and_control_characters_are_refused():
     assert normalize_name(unicodedata.normalize("NFD", " Zoë\u00a0\tO\u2019Neil\u200b ")) == "Zoë O'Neil"
     assert normalize_name("株式会社\u3000サンプル") == "株式会社 サンプル"
@@ -203,6 +210,7 @@ def test_an_amount_may_use_non_latin_digits_and_surrounding_whitespace():
     assert {parse_amount(text, 0) for text in ("\u0661\u0660\u0665", "\t105\r\n")} == {105}
 
 
+@pytest.mark.core
 def test_text_beside_a_solana_address_does_not_become_part_of_it():
     assert parse_address(f"2{SOLANA}", "Solana") != SOLANA
     for text in (f"2 {SOLANA}", f"2\t{SOLANA}.", f"solana:2 {SOLANA}"):

@@ -22,7 +22,7 @@ def generated_vectors():
     return make()
 
 
-@pytest.mark.slow
+@pytest.mark.core
 @pytest.mark.parametrize("name", PUBLISHED)
 def test_generated_vectors_equal_the_published_ones(generated_vectors, name: str) -> None:
     """Another value is another protocol: nodes and backups of before would not know it."""

@@ -65,6 +65,7 @@ def psbt_sentences(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
 # the BIPs
 
 
+@pytest.mark.core
 def test_valid_bip_psbt_vectors_round_trip_and_invalid_ones_are_refused() -> None:
     """BIP 174, 370 and 371."""
     cases = load("vectors/psbt/psbt.json")
@@ -84,6 +85,7 @@ def test_valid_bip_psbt_vectors_round_trip_and_invalid_ones_are_refused() -> Non
 LOCK_TIMES = [0, 10000, 10000, 10000, 1657048460, 1657048460]
 
 
+@pytest.mark.core
 def test_the_lock_time_of_a_psbt_matches_the_bip370_vectors() -> None:
     """The six cases of BIP 370, "Determining Lock Time"."""
     cases = load("vectors/psbt/psbt.json")
@@ -149,6 +151,7 @@ def test_every_sighash_of_a_mixed_payment_matches_an_independent_library(sighash
         assert digests == [psbt.sighash(at, sighash_type or default) for at in positions]
 
 
+@pytest.mark.core
 def test_a_psbt_with_ecdsa_and_taproot_inputs_is_fully_signed_after_two_requests() -> None:
     """No scheme signs both; what the first one made is in the PSBT that the second one gets."""
     psbt = payment(ROOT, [Coin(BTC, kind) for kind in PATHS], [(4 * BTC - 5000, PAYEE)])
@@ -170,6 +173,7 @@ def test_a_psbt_with_ecdsa_and_taproot_inputs_is_fully_signed_after_two_requests
         first_scheme(base64.b64decode(whole["psbt"]), ROOT)
 
 
+@pytest.mark.core
 def test_a_psbt_built_by_electrum_is_decoded_with_its_key_paths_and_finalized() -> None:
     """By Electrum 4.3.4, which watches the vault by an extended key alone."""
     spend = BitcoinSpend.decode(parse_psbt_input(ELECTRUM.encode(), MAX_PSBT_BYTES), ROOT, ECDSA)
@@ -249,6 +253,7 @@ def test_input_that_is_not_a_psbt_is_refused(text: bytes) -> None:
         parse_psbt_input(text, MAX_PSBT_BYTES)
 
 
+@pytest.mark.core
 def test_signing_clears_the_flags_that_allow_adding_inputs_and_outputs() -> None:
     """PSBT_GLOBAL_TX_MODIFIABLE of BIP 370."""
     psbt = payment_psbt()
@@ -259,6 +264,7 @@ def test_signing_clears_the_flags_that_allow_adding_inputs_and_outputs() -> None
     assert Psbt.parse(base64.b64decode(finished["psbt"])).common[b"\x06"] == b"\x04"
 
 
+@pytest.mark.core
 def test_a_taproot_signature_ends_in_sighash_all_if_the_input_requests_it() -> None:
     psbt = payment_psbt("p2tr")
     psbt.inputs[0].sighash_type = 1
@@ -373,6 +379,7 @@ def test_a_cancellation_returns_the_coins_to_the_vault(kind: str) -> None:
     ] == [(0, 3)]
 
 
+@pytest.mark.core
 def test_a_payment_with_foreign_inputs_or_too_little_change_cannot_be_sped_up() -> None:
     others = payment(ROOT, [Coin(BTC), Coin(BTC, place="0/4")], [(BTC, PAYEE), CHANGE])
     _lose_the_path(others)
@@ -426,6 +433,7 @@ def test_outputs_to_a_nonstandard_account_are_change_only_up_to_its_inputs() -> 
     assert payments(BTC) == [BTC]
 
 
+@pytest.mark.core
 def test_a_cancelled_payment_returns_to_a_usual_account() -> None:
     coins = [Coin(1000, path="m/84/0/7/0/0"), Coin(BTC)]
     psbt = payment(ROOT, coins, [(BTC - 5000, PAYEE), Coin(1000, path="m/84/0/7/1/0")])
@@ -468,6 +476,7 @@ def test_a_taproot_sighash_covers_the_amount_and_needs_no_previous_transaction()
         decode_spend(psbt, BIP340)
 
 
+@pytest.mark.core
 def test_foreign_inputs_and_outputs_without_an_address_are_unknown_effects() -> None:
     scripts = map(script.Script, (b"\x6a\x04data", b"\x51", b"\x51", b"\x6a\x01a"))
     outputs = [*zip((0, 7, 0, 1), scripts, strict=True), (BTC, PAYEE)]
@@ -572,6 +581,7 @@ def test_an_oversized_or_noncanonical_length_prefix_is_refused(size: bytes) -> N
             (Psbt if each.startswith(b"psbt") else BitcoinTransaction).parse(each)
 
 
+@pytest.mark.core
 def test_a_field_with_bytes_after_its_value_is_refused() -> None:
     psbt = payment_psbt("p2tr")
     key, value = encode_var_bytes(WITNESS_UTXO), psbt.inputs[0].witness_utxo.serialize()
@@ -586,6 +596,7 @@ def test_a_signature_is_never_added_to_a_foreign_input() -> None:
     assert (signed.inputs, transaction) == (unsigned.inputs, None)
 
 
+@pytest.mark.core
 def test_a_reader_without_keys_is_told_that_the_fee_is_unknown_if_an_input_has_no_amount() -> None:
     psbt = payment_psbt()
     psbt.inputs[0].witness_utxo = psbt.inputs[0].non_witness_utxo = None
@@ -594,6 +605,7 @@ def test_a_reader_without_keys_is_told_that_the_fee_is_unknown_if_an_input_has_n
     assert fee.why.startswith("the fee is unknown, because input 0 of the PSBT lacks")
 
 
+@pytest.mark.core
 def test_a_reader_without_keys_refuses_outputs_that_exceed_the_inputs_by_one_satoshi() -> None:
     psbt = payment_psbt()
     psbt.outputs[0].value += 5000
@@ -603,6 +615,7 @@ def test_a_reader_without_keys_refuses_outputs_that_exceed_the_inputs_by_one_sat
         list_outputs(psbt.serialize())
 
 
+@pytest.mark.core
 def test_a_psbt_without_previous_transactions_is_already_minimal() -> None:
     psbt = payment_psbt("p2tr")
     psbt.inputs[0].non_witness_utxo = None

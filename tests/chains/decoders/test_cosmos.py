@@ -37,6 +37,7 @@ SIGNATURE = (
 cosmos_sentences = partial(effect_sentences, hash="sha256")
 
 
+@pytest.mark.core
 def test_r35_a_cosmos_payment_is_described_with_names_from_the_address_book() -> None:
     chain = "simd-testing (Cosmos)"
     (paid, *_) = decode_effects("ecdsa", "sha256", PAYMENT)
@@ -62,6 +63,7 @@ def test_a_payment_is_decoded_with_its_fee_and_memo() -> None:
     assert cosmos_sentences(WITH_A_NOTE) == [paid, "Attach a memo.", fee]
 
 
+@pytest.mark.core
 def test_the_signed_transaction_has_the_standard_broadcast_encoding() -> None:
     made = Signature(bytes.fromhex(SIGNATURE), b"")
     body = BODY + b"\x12\0\x18\0"
@@ -69,6 +71,7 @@ def test_the_signed_transaction_has_the_standard_broadcast_encoding() -> None:
     assert build_signed_output("ecdsa", "sha256", PAYMENT, made) == {"transaction": sent}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "corrupted",
     [
@@ -99,6 +102,7 @@ def test_a_mutated_transaction_never_crashes_the_decoder(data: st.DataObject) ->
     )
 
 
+@pytest.mark.core
 def test_a_signer_with_an_unknown_field_has_no_nonce() -> None:
     def sequence(field: bytes) -> int | None:
         return CosmosTransaction.parse(PAYMENT.replace(b"\x08\1\x18\0", b"\x08\1" + field)).sequence
@@ -106,6 +110,7 @@ def test_a_signer_with_an_unknown_field_has_no_nonce() -> None:
     assert (sequence(b"\x18\5"), sequence(b"\x20\5")) == (5, None)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("amount", [[], {"amount": "1", "denom": "uatom"}, 1])
 def test_a_payment_without_a_list_of_coins_is_an_unknown_message(amount) -> None:
     sent = {"amount": amount, "from_address": PAYER, "to_address": PAYEE}
@@ -113,6 +118,7 @@ def test_a_payment_without_a_list_of_coins_is_an_unknown_message(amount) -> None
     assert "cannot be fully decoded: a message of type cosmos-sdk/MsgSend" in first
 
 
+@pytest.mark.core
 def test_a_protobuf_number_is_not_read_beyond_ten_bytes() -> None:
     with pytest.raises(DecodeError, match=r"number is too large$"):
         parse_message(b"\x08" + b"\x80" * 10 + b"\1", {1: int})

@@ -39,7 +39,7 @@ AUTHORIZED = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_every_ethers_transaction_vector_round_trips_and_gives_its_signed_form() -> None:
     forms = {"Legacy": 0, "Eip155": 0, "Berlin": 1, "London": 2, "Cancun": 3}
     number = 0
@@ -228,6 +228,7 @@ def test_blobs_are_reported_and_their_gas_is_included_in_the_fee() -> None:
     assert fee == "Pay a fee of at most 0.004262144 ETH."
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "corrupted",
     [
@@ -266,6 +267,7 @@ def test_a_delegatecall_that_looks_like_a_transfer_is_described_as_a_possible_ta
     assert effect_sentences(message) == [f"Sign data that cannot be fully decoded: {alarm}", FEE]
 
 
+@pytest.mark.core
 def test_only_a_well_formed_call_to_the_known_multisend_contract_is_split_into_its_calls() -> None:
     many = multi_send_entry(0, TO, 10**18, b"") + multi_send_entry(1, OTHER, 0, b"x")
     data = abi_call("multiSend(bytes)", many)
@@ -396,6 +398,7 @@ def test_abi_arguments_are_accepted_only_in_their_canonical_encoding(
     assert abi_call("", *found)[4:] == data
 
 
+@pytest.mark.core
 def test_deeply_nested_rlp_and_huge_integers_are_not_decoded() -> None:
     deep = b""
     for _ in range(3000):
@@ -407,10 +410,12 @@ def test_deeply_nested_rlp_and_huge_integers_are_not_decoded() -> None:
     assert isinstance(decode_effects("ecdsa", "keccak256", b"\x02" + huge)[0], UnknownEffect)
 
 
+@pytest.mark.core
 def test_the_keyword_tuple_is_not_part_of_the_canonical_signature() -> None:
     assert str(AbiFunction.parse("f(tuple(address to,uint value)[] calls)")) == "f((address,uint256)[])"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("signature", "reason"),
     [
@@ -425,6 +430,7 @@ def test_a_malformed_function_signature_is_refused_with_the_reason(signature, re
         AbiFunction.parse(signature)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("parameter", "reason"),
     [
@@ -455,6 +461,7 @@ def test_an_argument_just_outside_its_type_is_refused(kind, valid, value, invali
         decode_argument(kind, invalid)
 
 
+@pytest.mark.core
 def test_a_string_argument_that_is_not_utf8_keeps_its_bytes() -> None:
     assert decode_argument("string", 32, 1, 0xFF << 248) == b"\xff"
 
@@ -474,6 +481,7 @@ def test_the_chain_of_a_guessed_legacy_transaction_follows_eip_155(rest, chain_i
     assert guess_transaction(message) == GuessedTransaction(chain_id, PAYEE, 5, b"data", 6)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "rest",
     [[PAYEE, b""], [PAYEE, [], b""], [PAYEE, b"\1" * 33, b""], [PAYEE[1:], b"", b""]],

@@ -49,6 +49,7 @@ def digest(document: dict[str, Any]) -> str:
 # what is signed
 
 
+@pytest.mark.core
 def test_the_eip_712_example_is_displayed_and_gives_the_published_digest() -> None:
     person = [{"name": "name", "type": "string"}, {"name": "wallet", "type": "address"}]
     mail = [{"name": name, "type": "Person"} for name in ("from", "to")]
@@ -140,6 +141,7 @@ def test_the_domain_is_hashed_and_validated_by_its_declared_type() -> None:
     assert "field 'chainId', which its types do not declare" in parse_error(document | shorter)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("changes", "why"),
     [
@@ -233,6 +235,7 @@ def test_an_array_without_its_declared_length_is_refused() -> None:
     )
 
 
+@pytest.mark.core
 def test_typed_data_nested_deeper_than_16_levels_is_refused() -> None:
     """A type may have lists of itself."""
     fields = [{"name": "of", "type": "Node[]"}, {"name": "sizes", "type": "uint8[]"}]
@@ -263,6 +266,7 @@ def test_r34_a_permit_is_described_with_its_spender_amount_and_deadline() -> Non
     )
 
 
+@pytest.mark.core
 def test_a_dai_permit_is_described_as_an_unlimited_or_zero_allowance() -> None:
     fields = {
         "holder": "address",
@@ -292,6 +296,7 @@ def test_a_dai_permit_is_described_as_an_unlimited_or_zero_allowance() -> None:
     assert said(True, 1).endswith("(if submitted by 1970-01-01 00:00:01 UTC).")
 
 
+@pytest.mark.core
 def test_the_largest_160_bit_amount_in_permit2_is_described_as_unlimited() -> None:
     (allowed,) = effects(permit2(2**160 - 1, 1_800_000_000))
     assert describe_effect(allowed) == (
@@ -314,6 +319,7 @@ def test_an_empty_permit_batch_still_has_an_effect_that_names_its_type() -> None
     assert "(PermitBatch)" in describe_effect(unknown)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("witness", [False, True])
 def test_a_permit2_transfer_is_a_one_time_allowance_and_its_witness_is_flagged(witness: bool) -> None:
     fields = {
@@ -345,6 +351,7 @@ def test_a_permit2_transfer_is_a_one_time_allowance_and_its_witness_is_flagged(w
     ] * witness
 
 
+@pytest.mark.core
 def test_a_permit_is_recognized_by_its_contract_and_not_by_its_domain_name() -> None:
     """Its name is free text."""
     for domain in ({"name": "Permit2", "chainId": 1, "verifyingContract": PAYEE_TEXT}, {"name": "Permit2"}):
@@ -391,6 +398,7 @@ def test_a_safes_legacy_data_gas_field_is_accepted_only_if_it_equals_base_gas() 
         assert parse_error(safe_transaction(PAYEE_TEXT) | {"message": message})
 
 
+@pytest.mark.core
 def test_a_safe_message_that_may_be_a_digest_is_forbidden() -> None:
     (digest,), (text,) = (effects(safe_message(content)) for content in (b"d" * 32, b"hello"))
     assert isinstance(digest, UnknownEffect)

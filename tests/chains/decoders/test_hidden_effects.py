@@ -119,6 +119,7 @@ def test_a_nonce_account_may_be_in_a_lookup_table():
     )
 
 
+@pytest.mark.core
 def test_a_durable_nonce_is_recognized_despite_a_trailing_byte():
     plain = SolanaMessage.parse(LASTING)
     advance, transfer = plain.instructions
@@ -178,7 +179,7 @@ def test_an_amino_payment_is_decoded_with_its_memo_and_fee(hash):
         amino(memo="\u202e"),
         amino(memo=7),
         amino().replace(b'"memo":""', b'"memo":"","memo":""'),
-        amino().replace(b'"3"', b"[" * 5000 + b"]" * 5000),
+        amino().replace(b'"3"', b"[" * 45_000 + b"]" * 45_000),
         amino().replace(b'"3"', b"3" * 5000),
         json.dumps(json.loads(amino()), indent=2).encode(),
     ],
@@ -195,6 +196,7 @@ def test_other_amino_transactions_are_unknown(message):
         assert said[-1] == "Sign a text message."
 
 
+@pytest.mark.core
 def test_a_cosmos_login_and_other_json_are_decoded_as_text():
     login = amino(account_number="0", chain_id="", msgs=[{"type": "sign/MsgSignData", "value": {}}])
     for message in (login, b'{"chain_id":"cosmoshub-4"}'):
@@ -204,6 +206,7 @@ def test_a_cosmos_login_and_other_json_are_decoded_as_text():
 # Permits
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_a_permit_time_of_zero_is_not_decoded_as_expired():
     document = permit2(5, 0)
@@ -263,6 +266,7 @@ def test_the_safe_takeover_check_follows_offsets_and_ignores_unused_bits():
     assert not is_forbidden(safe_effects(safe_exec_call(OTHER, operation=256)))
 
 
+@pytest.mark.core
 def test_safe_calls_that_are_nested_too_deeply_are_forbidden():
     content = b""
     for _ in range(5):
@@ -270,11 +274,13 @@ def test_safe_calls_that_are_nested_too_deeply_are_forbidden():
     assert is_forbidden(safe_effects(content))
 
 
+@pytest.mark.core
 def test_a_safe_payment_with_a_suffix_and_a_set_guard_call_are_not_forbidden():
     for content in (safe_exec_call(TO, value=1) + b"\x5a\xfe", abi_call("setGuard(address)", 0)):
         assert not is_forbidden(safe_effects(content))
 
 
+@pytest.mark.core
 def test_safe_typed_data_is_forbidden_if_it_hides_a_digest_or_a_delegatecall():
     assert is_forbidden(typed_data_effects(safe_message(b"\x19\x01" + b"\xab" * 64)))
     assert not is_forbidden(typed_data_effects(safe_message(b"Log in to example.com")))
@@ -285,6 +291,7 @@ def test_safe_typed_data_is_forbidden_if_it_hides_a_digest_or_a_delegatecall():
         assert is_forbidden(typed_data_effects(document)) == bool(operation)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("content", "words"),
     [
@@ -326,6 +333,7 @@ def test_batches_of_safe_150_are_decoded(library):
     assert [(each.to, each.amount) for each in (first, second)] == [(PAYEE_TEXT, 5), (SAFE_TEXT, 7)]
 
 
+@pytest.mark.core
 def test_every_contract_that_is_called_is_named():
     taken = abi_call("transferFrom(address,address,uint256)", OTHER, TO, 5)
     no_items = abi_call(
@@ -376,6 +384,7 @@ def test_a_low_min_software_lowers_no_tier_but_old_receipts_verify(batch):
     assert required_approval_counts(batch, "0.2.0") == required_approval_counts(batch, "0.1.0") == (3, 2)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("batch", OVERSTATED.values(), ids=OVERSTATED)
 def test_a_request_that_allows_old_nodes_needs_their_higher_approval_count(batch):
     assert required_approval_counts(batch, "0.3.0") == (2, 2)

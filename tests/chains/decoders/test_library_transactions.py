@@ -110,6 +110,7 @@ def test_another_program_with_the_data_of_a_stake_instruction_is_not_decoded():
     assert isinstance(decode_effects("ed25519", "none", message)[0], ContractCallEffect)
 
 
+@pytest.mark.core
 def test_r35_release_0_2_0_decoding_puts_only_plain_payments_and_amino_below_the_tier():
     """Its count decides whether a request is gated. It took amino JSON for a text, which spends nothing."""
     below_tier = {
@@ -229,6 +230,7 @@ def test_r35_stake_is_merged_only_into_a_listed_account():
     assert verdict(library_batch("solana: merge"), RULE | {"to": ["Our stake"]}, book=book) == "auto"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("scheme", ["ed25519", "ed25519-cobo"])
 @pytest.mark.parametrize("new_account", ["other", "vault"])
 def test_r35_no_rule_turns_the_vaults_address_into_a_stake_account(scheme, new_account):
@@ -250,6 +252,7 @@ def test_r35_no_rule_turns_the_vaults_address_into_a_stake_account(scheme, new_a
     assert reader.approvals_to_pay(rules, reader.readings(asked.to_json())) == expected
 
 
+@pytest.mark.core
 def test_r35_each_memo_at_an_address_is_a_recipient_of_its_own():
     first, second = "solana: deposit", "solana: deposit for the other account"
     only_exchange = RULE | {"to": ["Exchange"]}
@@ -262,12 +265,14 @@ def test_r35_each_memo_at_an_address_is_a_recipient_of_its_own():
     assert summarize(library_batch(first, second), BOOK).title == "Pay 3 SOL to 2 recipients"
 
 
+@pytest.mark.core
 def test_r35_a_memo_does_not_let_a_text_message_into_a_payment_rule():
     batch = library_batch("solana: memo")
     with_text = replace(batch, items=(*batch.items, replace(batch.items[0], message=b"Invoice 17")))
     assert verdict(with_text, RULE, book=BOOK).startswith("no_rule")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("name", "problem"),
     [

@@ -38,6 +38,7 @@ TOKEN_PROGRAM = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
 solana_sentences = partial(effect_sentences, scheme="ed25519", hash="none")
 
 
+@pytest.mark.core
 def test_sol_and_token_transfers_are_decoded_as_payments() -> None:
     assert solana_sentences(TRANSFER) == [
         f"Pay 1.5 SOL to {TWO} on Solana.",
@@ -65,6 +66,7 @@ def test_a_token_accounts_owner_is_named_if_the_message_or_the_address_book_show
     assert f"to payroll (token account {account}) on Solana" in describe_effect(paid, book)
 
 
+@pytest.mark.core
 def test_a_version_1_message_is_decoded_with_its_fee_and_refused_if_malformed() -> None:
     assert solana_sentences(NEWEST) == [
         f"Pay 1.5 SOL to {TWO} on Solana.",
@@ -86,6 +88,7 @@ def test_payers_are_named_if_a_message_has_several_signers() -> None:
     assert fee == f"Pay a fee of at most 0.00001 SOL from {SIX}."
 
 
+@pytest.mark.core
 def test_the_expiry_note_distinguishes_a_durable_nonce_from_a_recent_blockhash() -> None:
     batch = SignBatch("ed25519", "none", (BatchItem(LASTING), BatchItem(TRANSFER), BatchItem(NEWEST)))
     stays, lapses = transaction_expiry.expiry_notes(batch)
@@ -171,5 +174,6 @@ def test_a_mutated_message_is_decoded_or_refused_without_a_crash(message: bytes,
     assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in parsed.effects()]
 
 
+@pytest.mark.core
 def test_a_stated_mint_is_never_resolved_to_a_listed_mint() -> None:
     assert find_unstated_mint(TWO, [FOUR, TWO]) == ""

@@ -40,6 +40,7 @@ ACCOUNT, WITH_PREFIX = int("bf" * 20, 16), int("41" + "bf" * 20, 16)
 tron_sentences = partial(effect_sentences, hash="sha256")
 
 
+@pytest.mark.core
 def test_trx_and_token_transfers_are_decoded_as_payments() -> None:
     paid, fee = tron_sentences(COINS)
     assert paid == f"Pay 125 TRX to {PAYEE} on Tron from {OWNER}."
@@ -96,6 +97,7 @@ def test_other_bytes_before_an_address_and_other_functions_stay_undecoded(data) 
     assert isinstance(decoded_by_node_and_verifier(data)[0], ContractCallEffect)
 
 
+@pytest.mark.core
 def test_r35_legacy_decoding_keeps_its_old_fee_and_does_not_decode_prefixed_addresses() -> None:
     for message, missed in ((PREFIXED, 1_268_000), (MESSAGES["tron: permission"], 0)):
         *_, fee = TronTransaction.parse(message).effects()
@@ -122,6 +124,7 @@ def test_the_prefix_is_not_an_address_on_ethereum() -> None:
     assert isinstance(decode_effects("ecdsa", "keccak256", message)[0], ContractCallEffect)
 
 
+@pytest.mark.core
 def test_the_signed_output_contains_the_unchanged_transaction_and_its_signature() -> None:
     made = bytes.fromhex(SIGNED)
     key = PublicKey.from_signature_and_message(made + b"\0", COINS)
@@ -132,6 +135,7 @@ def test_the_signed_output_contains_the_unchanged_transaction_and_its_signature(
     }
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "corrupted",
     [
@@ -156,6 +160,7 @@ def test_a_mutated_transaction_never_crashes_the_decoder(message: bytes, data: s
     assert tron_sentences(changed)
 
 
+@pytest.mark.core
 def test_a_call_data_suffix_is_shown_unchanged() -> None:
     data = abi_call("transfer(address,uint256)", ACCOUNT, 5) + b"\xbf" * 20
     paid, suffix, _ = decoded_by_node_and_verifier(data)

@@ -81,7 +81,6 @@ def nested_groups(depth):
     return [{"path": "#.x.[]", "fields": nested_groups(depth - 1)}] if depth else []
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     ("signature", "fields", "data"),
     [
@@ -219,8 +218,6 @@ def test_no_display_format_crashes_or_loses_an_argument(fields, intent):
 LONG = "z" * 40_000
 
 
-@pytest.mark.variation
-@pytest.mark.many
 @pytest.mark.parametrize(
     "entry",
     [

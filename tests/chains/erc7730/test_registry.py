@@ -87,7 +87,6 @@ def outside_names(suite):
     return [{address.lower(): name for address, name in table.items()} for table in tables]
 
 
-@pytest.mark.slow
 def test_every_case_is_described_as_the_registry_expects_or_not_at_all(registry, tmp_path):
     count, wrong, refused = 0, [], []
     for path in sorted(registry.glob("**/*.tests.json")):

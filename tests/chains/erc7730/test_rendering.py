@@ -30,6 +30,7 @@ METADATA = {
 }
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("type", "word", "format", "params", "shown"),
     [
@@ -124,6 +125,7 @@ AMOUNTS = {
 ARRAYS = "f(address[2] tokens,uint256[2] amounts)", (USDC, BOB, 10**6, 5)
 
 
+@pytest.mark.core
 def test_each_element_takes_the_parameter_at_its_own_position():
     shown = [each.value for each in render(ARRAYS[0], [AMOUNTS], *ARRAYS[1]).fields]
     assert shown == ["1 USDC", f"5 base units of token {BOB}"]
@@ -131,6 +133,7 @@ def test_each_element_takes_the_parameter_at_its_own_position():
     assert (uneven.fields, "one value for each field" in uneven.problem) == ((), True)
 
 
+@pytest.mark.core
 def test_a_bundled_group_alternates_between_its_arrays():
     group = {
         "label": "Leg",
@@ -141,6 +144,7 @@ def test_a_bundled_group_alternates_between_its_arrays():
     assert labels == ["Leg: Token", "Leg: Amount"] * 2
 
 
+@pytest.mark.core
 def test_paths_in_a_group_are_relative_to_each_element():
     amount = {"path": "amount", "label": "Pay", "format": "tokenAmount", "params": {"tokenPath": "token"}}
     group = {"path": "legs.[]", "fields": [amount | {"separator": "leg {index}"}]}
@@ -148,6 +152,7 @@ def test_paths_in_a_group_are_relative_to_each_element():
     assert pairs(described.fields) == [("Pay (leg 0)", "1 USDC"), ("Pay (leg 1)", "2 USDC")]
 
 
+@pytest.mark.core
 def test_a_reference_overrides_its_definition():
     value = document(
         "f(uint256 x)", [{"path": "x", "$ref": "$.display.definitions.a", "params": {"token": USDC}}]
@@ -156,6 +161,7 @@ def test_a_reference_overrides_its_definition():
     assert pairs(describe(value, call_data("f(uint256)", 10**6)).fields) == [("A", "1 USDC")]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("visible", "count", "fits"),
     [
@@ -173,12 +179,14 @@ def test_visibility_rules_never_remove_an_argument(visible, count, fits):
     assert pairs(described.arguments) == [("x", "5")]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("template", "sentence"), [("Pay {{{#.x}}}", "Pay {1 ETH}"), ("Pay {y}", "")])
 def test_an_interpolated_intent_uses_only_displayed_values(template, sentence):
     fields = [{"path": "x", "format": "amount"}, {"path": "y", "visible": "never"}]
     assert render("f(uint256 x,uint8 y)", fields, 10**18, 1, interpolatedIntent=template).sentence == sentence
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("params", "expected"),
     [
@@ -211,6 +219,7 @@ def test_a_nested_call_has_only_the_container_values_that_its_descriptor_determi
 ABI = [{"type": "function", "name": "f", "inputs": [{"name": "to", "type": "address"}]}, {"type": "event"}]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("key", ["f(address)", f"0x{call_data('f(address)').hex()}"])
 def test_version_1_takes_the_names_of_parameters_from_its_abi(key):
     value = document(key, [{"path": "to", "label": "To"}], required=["to"])
@@ -218,12 +227,14 @@ def test_version_1_takes_the_names_of_parameters_from_its_abi(key):
     assert pairs(describe(value, call_data("f(address)", BOB)).fields) == [("To", BOB)]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("value", [ABI, {"abi": ABI, "bytecode": "0x"}])
 def test_a_plain_abi_shows_the_function_and_its_arguments(value):
     described = describe(value, call_data("f(address)", BOB) + b"\x01")
     assert (described.intent, pairs(described.fields), described.trailing) == ("f", [("to", BOB)], b"\x01")
 
 
+@pytest.mark.core
 def test_the_including_file_overrides_fields_with_the_same_path():
     included = document(
         "f(uint8 x,uint8 y)", [{"path": "x", "label": "X", "format": "unit", "params": {"base": "s"}}]
@@ -251,6 +262,7 @@ def describe_order(context, key="Order(uint256 price)", **domain):
     return describe_message(TypedData.parse(json.dumps(message).encode()), BOB, FakeDirectory([load(value)]))
 
 
+@pytest.mark.core
 def test_a_message_is_described_only_in_the_context_of_its_descriptor():
     context = {"domain": {"name": "Acme"}, "deployments": [{"chainId": 1, "address": CONTRACT}]}
     for key in ("Order(uint256 price)", "Order"):
@@ -261,27 +273,32 @@ def test_a_message_is_described_only_in_the_context_of_its_descriptor():
     assert describe_order({"domainSeparator": f"0x{'00' * 32}"}) is None
 
 
+@pytest.mark.core
 def test_a_malformed_domain_separator_is_reported_and_the_message_keeps_its_values():
     described = describe_order({"domainSeparator": 1})
     assert "'domainSeparator' in the descriptor must be" in described.problem
     assert (described.fields, pairs(described.arguments)) == ((), [("price", str(10**18))])
 
 
+@pytest.mark.core
 def test_a_parameter_that_names_a_whole_array_is_matched_element_by_element():
     described = render(ARRAYS[0], [AMOUNTS | {"params": {"tokenPath": "tokens"}}], *ARRAYS[1])
     assert [each.value for each in described.fields] == ["1 USDC", f"5 base units of token {BOB}"]
 
 
+@pytest.mark.core
 def test_an_index_into_bytes_selects_one_byte():
     described = render("f(bytes2 x)", [{"path": f"x.[{at}]"} for at in (0, 1, -2)], b"\x12\x34")
     assert [each.value for each in described.fields] == ["0x12", "0x34", "0x12"]
 
 
+@pytest.mark.core
 def test_an_encrypted_value_is_not_formatted_as_an_amount():
     field = {"path": "x", "label": "X", "format": "amount", "encryption": {"scheme": "fhevm"}}
     assert pairs(render("f(uint256 x)", [field], 5).fields) == [("X", "encrypted (5)")]
 
 
+@pytest.mark.core
 def test_a_nested_call_can_take_its_selector_from_another_argument():
     run, params = "run(bytes4 selector,bytes data)", {"calleePath": "@.to", "selectorPath": "selector"}
     value = document(run, [{"path": "data", "format": "calldata", "params": params}])

@@ -54,6 +54,7 @@ def test_a_50_mb_body_is_refused_without_being_held_in_memory(port: int) -> None
     assert grown < 16 * 1024  # KiB
 
 
+@pytest.mark.core
 def test_a_chunked_body_above_the_limit_is_refused(port: int) -> None:
     """Without a length, what was sent is counted."""
     chunk = b"10000\r\n" + b"a" * 0x10000 + b"\r\n"

@@ -27,6 +27,7 @@ SIGNATURE = (
 )
 
 
+@pytest.mark.core
 def test_the_response_signature_matches_the_worked_example() -> None:
     key = SigningKey(b"\x11" * 32)
     assert bytes(key.verify_key).hex() == "d04ab232742bb4ab3a1368bd4615e4e6d0224ab71a016baf8520a332c9778737"
@@ -37,6 +38,7 @@ def unsigned(method: str, path: str, **changes: Any) -> ApiReply:
     return send(SignedApiRequest(method, path, "", b"", {}), **changes)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("path", ["/v2", "/v2/", "/v2/nothing/here", "/v2/wallets/mpc/vaults/", "/v2/%00"])
 def test_an_unknown_path_returns_404_with_an_error_id(path: str) -> None:
     reply = unsigned("GET", path)
@@ -133,6 +135,7 @@ def test_a_chunked_response_gets_one_signature_over_the_whole_body() -> None:
     assert json.loads(reply.body) == {"a": 1}
 
 
+@pytest.mark.core
 def test_a_crash_outside_the_framework_is_a_signed_500() -> None:
     async def app(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": []})

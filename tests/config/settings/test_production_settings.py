@@ -51,14 +51,11 @@ def load_settings(monkeypatch):
     return run
 
 
-@pytest.mark.slow
 def test_the_production_settings_pass_the_deployment_check():
     result = run_deploy_check()
     assert result.returncode == 0, result.stderr
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "program",
     [
@@ -80,8 +77,6 @@ def test_every_process_exits_with_a_one_line_error_on_an_invalid_database_url(pr
     assert done.stderr.startswith("DATABASE_URL is not a valid URL. In the username and password, write")
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 @pytest.mark.parametrize("wanted", [True, False])
 def test_the_access_log_follows_the_uvicorn_setting(wanted):
     script = f"""
@@ -95,8 +90,6 @@ print(logging.getLogger("uvicorn.access").hasHandlers())
     assert done.stdout == f"{wanted}\n", done.stderr
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_a_command_without_its_database_says_so_in_one_line():
     url = f"postgresql://quorate:secret@127.0.0.1:{free_port()}/quorate"
     environment = {**os.environ, **VALID_ENVIRONMENT, "DATABASE_URL": url}
@@ -107,12 +100,14 @@ def test_a_command_without_its_database_says_so_in_one_line():
     assert "secret" not in done.stderr
 
 
+@pytest.mark.core
 def test_emails_need_an_smtp_host_and_a_sender_address(load_settings):
     assert load_settings(EMAIL_HOST="mail.example", EMAIL_FROM="quorate@example.com")["QUORATE"]["LETTERS"]
     with pytest.raises(ImproperlyConfigured, match="EMAIL_FROM"):
         load_settings(EMAIL_HOST="mail.example", EMAIL_FROM="")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("name", "value"),
     [
@@ -212,6 +207,7 @@ def test_unambiguous_variants_of_a_setting_are_normalised(variables, name, expec
     assert settings.get(name, settings["QUORATE"].get(name)) == expected
 
 
+@pytest.mark.core
 def test_a_setting_file_may_have_a_bom_and_a_final_newline_but_may_not_be_empty(
     load_settings, tmp_path, monkeypatch
 ):
@@ -229,6 +225,7 @@ def test_the_obsolete_service_signer_setting_is_accepted_and_ignored(load_settin
     assert load_settings(SERVICE_SIGNER=way)["QUORATE"] == load_settings()["QUORATE"]
 
 
+@pytest.mark.core
 def test_relay_and_service_signer_settings_are_normalised_and_validated_too(load_settings, tmp_path):
     relay = load_settings("relay", RELAY_STATE=str(tmp_path), ALLOWED_HOSTS="*, Relay.Example")
     assert relay["ALLOWED_HOSTS"] == ["*", "relay.example"]
@@ -262,8 +259,6 @@ def test_a_postgres_password_with_special_characters_works_raw_or_percent_encode
             admin.execute(sql.SQL("DROP ROLE {}").format(sql.Identifier(role)))
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_a_redis_password_with_special_characters_works_raw_or_percent_encoded():
     """Both the coordinator's own Redis client and Celery's client read the URL."""
     with provide_redis() as server:

@@ -33,6 +33,7 @@ def open_event_stream(
     return open_stream(client.sign("GET", PATH, query=query), headers or {})
 
 
+@pytest.mark.core
 def test_a_stream_delivers_only_the_signed_events_of_its_own_organisation(
     tenant: Tenant, other_tenant: Tenant
 ) -> None:
@@ -143,6 +144,7 @@ BAD: list[tuple[str, dict[str, str], str]] = [
 ]
 
 
+@pytest.mark.core
 def test_an_invalid_stream_parameter_is_refused_by_name(tenant: Tenant) -> None:
     for query, headers, field in BAD:
         call = tenant.client.sign("GET", PATH, query=query)
@@ -150,6 +152,7 @@ def test_an_invalid_stream_parameter_is_refused_by_name(tenant: Tenant) -> None:
         assert tenant.client.send(call).error == (400, 2006, field), (query, headers)
 
 
+@pytest.mark.core
 def test_a_stream_needs_a_signed_get_request_with_the_right_scope(tenant: Tenant) -> None:
     key = services.generate_api_key(
         actor=ACTOR, organisation=tenant.organisation, name="x", scopes=["mpc_vault.read"]
@@ -197,6 +200,7 @@ def test_streams_above_the_limit_per_process_get_429(
     assert asyncio.run(run()) == (200, 429)
 
 
+@pytest.mark.core
 def test_a_stream_ends_when_its_api_key_is_revoked(tenant: Tenant, settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAM_HEARTBEAT_S": 0}
 

@@ -44,6 +44,7 @@ def workers(monkeypatch: pytest.MonkeyPatch, settings: Settings) -> None:
         heartbeats.record(part)
 
 
+@pytest.mark.core
 @pytest.mark.usefixtures("workers")
 def test_a_healthy_coordinator_reports_ready_with_all_checks_ok() -> None:
     status, body = get_readiness()
@@ -90,6 +91,7 @@ def test_readiness_reports_stale_heartbeats_and_a_full_or_unreachable_redis(
     assert metric_value("quorate_check_failed", check="audit") == 0
 
 
+@pytest.mark.core
 def test_clock_skew_is_reported_but_the_coordinator_stays_ready(monkeypatch: pytest.MonkeyPatch) -> None:
     if connection.vendor != "postgresql":
         pytest.skip("one machine")
@@ -127,6 +129,7 @@ def test_a_repeated_readiness_check_is_cached_and_makes_no_query(
         assert get_readiness()[0] == 200
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/metrics"])
 def test_health_endpoints_refuse_post_with_405(path: str) -> None:
     assert Client().post(path).status_code == 405
@@ -168,7 +171,6 @@ def metric_value(name: str, **labels: str) -> float:
     return scrape_metrics()[name, frozenset(labels.items())]
 
 
-@pytest.mark.slow
 def test_metrics_match_the_stored_requests_nodes_and_audit_events(coordinator: SimulatedCoordinator) -> None:
     coordinator.succeeded()
     audit.checkpoint()
@@ -188,8 +190,6 @@ def test_metrics_match_the_stored_requests_nodes_and_audit_events(coordinator: S
     assert metric_value("quorate_nodes", kind="API", online="yes") == 1
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_metrics_show_slow_and_stuck_signing(coordinator: SimulatedCoordinator) -> None:
     coordinator.succeeded()
     names = "quorate_signing_oldest_seconds", "quorate_signing_p90_seconds"
@@ -231,7 +231,6 @@ def test_metrics_show_open_webhook_deliveries_and_the_age_of_the_oldest() -> Non
     assert metric_value("quorate_webhook_endpoints", status="STATUS_ACTIVE") == 1
 
 
-@pytest.mark.slow
 def test_metrics_are_read_in_a_bounded_number_of_queries(
     coordinator: SimulatedCoordinator,
     django_assert_max_num_queries: DjangoAssertNumQueries,
@@ -262,6 +261,7 @@ def test_metrics_are_served_only_to_localhost_if_no_token_is_configured(
     assert metrics(request).status_code == status
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("authorization", "status"),
     [(f"Bearer {TOKEN}", 200), ("", 403), (TOKEN, 403), (f"Bearer {TOKEN}x", 403), ("Bearer é", 403)],

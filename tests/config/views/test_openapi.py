@@ -104,6 +104,7 @@ RELEASED_RESPONSES = """
 """
 
 
+@pytest.mark.core
 def test_released_component_names_stay() -> None:
     assert set(RELEASED_RESPONSES.split()) <= set(openapi.document()["components"]["schemas"])
 
@@ -129,6 +130,7 @@ def test_the_openapi_document_is_served_without_authentication_and_with_an_etag(
     assert send(SignedApiRequest("POST", "/v2/openapi.json", "", b"{}", {})).error == (405, 2002, "")
 
 
+@pytest.mark.core
 def test_the_api_docs_page_uses_no_inline_or_external_resources() -> None:
     reply = get("/docs/api")
     assert reply.status == 200

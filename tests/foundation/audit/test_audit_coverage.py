@@ -110,7 +110,7 @@ def test_every_service_is_listed_as_either_audited_or_not_audited() -> None:
     assert not set(ACTS) & NO_ACT
 
 
-@pytest.mark.slow
+@pytest.mark.core
 @pytest.mark.django_db
 def test_every_service_records_the_audit_events_listed_for_it(coordinator: SimulatedCoordinator) -> None:
     book = ServiceRecorder()
@@ -218,8 +218,8 @@ def call_webhook_services(book: ServiceRecorder, coordinator: SimulatedCoordinat
     book.do(webhooks.resend_since, actor=ACTOR, endpoint=endpoint, since=began)
 
 
+@pytest.mark.core
 @pytest.mark.django_db(transaction=True)
-@pytest.mark.slow
 def test_repeated_forged_node_requests_are_audited_once_a_minute(
     coordinator: SimulatedCoordinator,
 ) -> None:

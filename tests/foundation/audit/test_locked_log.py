@@ -5,7 +5,7 @@ import pytest
 from django.db import connection
 from django.test import Client
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 
 @pytest.mark.parametrize(("table", "check"), [("audit_pendingevent", "audit"), ("tss_ceremony", "jobs")])

@@ -177,6 +177,7 @@ def rolled_back_migration():
         migration.apply(before, editor)
 
 
+@pytest.mark.released
 def test_the_migration_keeps_pending_events_and_hashes_in_both_directions():
     record("a")
     first_hash = sequencer.current_rows().get().hash
@@ -188,6 +189,7 @@ def test_the_migration_keeps_pending_events_and_hashes_in_both_directions():
     assert AuditRow.objects.get(hash=first_hash).subject == "a"
 
 
+@pytest.mark.released
 def test_an_altered_hash_does_not_stop_the_migration_and_is_still_found():
     record(*"abc")
     with rolled_back_migration() as cursor:
@@ -203,6 +205,7 @@ def test_postgres_stores_a_hash_in_32_bytes():
         assert cursor.fetchall() == [(32, 32)]
 
 
+@pytest.mark.core
 @on_both_databases
 @pytest.mark.parametrize(
     ("altered", "subject"),

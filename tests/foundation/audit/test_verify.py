@@ -91,6 +91,7 @@ def reorder() -> None:
     current_rows().filter(sequence=100).update(sequence=5)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("attack", "row"),
     [(edit, 4), (rewrite, 5), (delete, 4), (insert, 5), (reorder, 4)],
@@ -147,6 +148,7 @@ def test_a_truncated_log_is_detected_by_an_exported_checkpoint(tmp_path: Path) -
         run_audit_command("verify", "--checkpoint", str(kept))
 
 
+@pytest.mark.core
 def test_a_rewritten_chain_is_found_by_checkpoints() -> None:
     audit.checkpoint()
     rewrite_from(3, actor="user:2")
@@ -154,6 +156,7 @@ def test_a_rewritten_chain_is_found_by_checkpoints() -> None:
         run_audit_command("verify")
 
 
+@pytest.mark.core
 def test_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
     """A page may end between the words of two nodes about one row."""
     monkeypatch.setattr(selectors, "_PAGE", 2)
@@ -166,6 +169,7 @@ def test_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyPatch
     assert audit.verify() == ROWS
 
 
+@pytest.mark.core
 def test_no_checkpoint_is_signed_over_a_broken_hash_chain() -> None:
     audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:9", detail={})
@@ -177,6 +181,7 @@ def test_no_checkpoint_is_signed_over_a_broken_hash_chain() -> None:
         run_audit_command("checkpoint")
 
 
+@pytest.mark.core
 def test_a_checkpoint_of_another_key_does_not_count(tmp_path: Path) -> None:
     sequence, digest = audit.head()
     other = SigningKey.generate()
@@ -202,6 +207,7 @@ def test_checkpoints_are_made_for_new_rows_only_and_never_too_far_apart(
     assert audit.verify() is None
 
 
+@pytest.mark.core
 def test_an_export_is_verified_without_the_database(
     tmp_path: Path, django_assert_num_queries: DjangoAssertNumQueries
 ) -> None:
@@ -224,6 +230,7 @@ def test_an_export_is_verified_without_the_database(
                 run_audit_command(*verify)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("text", "says"),
     [

@@ -13,7 +13,7 @@ from foundation.db.failover import FailoverConnection
 from tests.services import provide_postgres
 from tests.services.tcp_link import link_to
 
-pytestmark = [pytest.mark.django_db, pytest.mark.slow]
+pytestmark = pytest.mark.django_db
 
 
 @pytest.fixture(autouse=True)
@@ -45,6 +45,7 @@ def query(database, sql="SELECT 1"):
         database.close()
 
 
+@pytest.mark.core
 def test_silent_connections_fail_one_query_and_are_all_replaced(settings):
     with link_to(os.environ["DATABASE_URL"]) as (link, url), pooled_database(url, connections=3) as database:
         assert query(database) == 1
@@ -106,6 +107,7 @@ def test_a_waiting_query_gets_a_connection_after_the_pool_has_given_up(caplog):
     assert restarted
 
 
+@pytest.mark.core
 def test_the_url_overrides_the_network_timeouts_and_several_hosts_exclude_standbys():
     one = postgres_settings("postgresql://q@a.example/quorate?connect_timeout=9")["OPTIONS"]
     assert (one["connect_timeout"], one["tcp_user_timeout"]) == ("9", "10000")

@@ -19,8 +19,6 @@ from tests.foundation.runtime import busy_task
 from tests.services import provide_redis
 from tests.services.tcp_link import link_to
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("answer", ["ack", "reject"])
 def test_ack_and_reject_work_while_connected_and_do_not_raise_after_a_disconnect(answer):

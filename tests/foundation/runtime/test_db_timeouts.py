@@ -57,7 +57,6 @@ def test_a_new_session_of_a_migrated_database_has_the_timeouts():
     assert session_timeouts(f"postgresql://{settings['USER']}:{settings['PASSWORD']}@{place}") == WANTED
 
 
-@pytest.mark.slow
 def test_migrate_sets_missing_timeouts_for_an_unprivileged_owner_and_keeps_custom_ones(owner_url, tmp_path):
     """Again, where the role was made anew; one that the operator has set stays."""
     settings = {"DJANGO_SETTINGS_MODULE": "config.settings.relay", "RELAY_STATE": str(tmp_path)}

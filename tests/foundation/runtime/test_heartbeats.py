@@ -16,7 +16,7 @@ from tests.services import provide_redis
 
 __all__ = ["uncached_readiness"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.django_db(transaction=True)]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 WORKER = ("-m", "celery", "-A", "config", "worker", "--queues", "coordinator")
 

@@ -66,7 +66,6 @@ def test_a_closed_subscription_is_removed_from_the_registry() -> None:
     assert pubsub._registry._subscriptions == {}
 
 
-@pytest.mark.slow
 def test_the_event_loop_ends_even_while_the_redis_listener_is_connecting() -> None:
     """A coordinator that is stopped right after its start must not hang."""
 
@@ -79,7 +78,6 @@ def test_the_event_loop_ends_even_while_the_redis_listener_is_connecting() -> No
         asyncio.run(run(steps))
 
 
-@pytest.mark.slow
 def test_a_notification_from_another_process_wakes_a_subscriber() -> None:
     code = (
         "import django; django.setup(); from foundation.runtime import pubsub;"

@@ -22,7 +22,6 @@ from tests.services.certificates import create_certificate
 from tests.services.sentinel import PASSWORD, SENTINEL_PASSWORD, provide_sentinel
 from tests.waiting import wait_for
 
-pytestmark = pytest.mark.slow
 PATIENCE_S = 90
 
 
@@ -47,6 +46,7 @@ def tls_group(tmp_path_factory):
         yield group
 
 
+@pytest.mark.core
 def test_all_three_clients_reach_the_master_with_tls_and_special_characters_in_passwords(tls_group):
     url = normalize_redis_url(f"{tls_group.url}&ssl_check_hostname=false")
     with celery_app(url) as app:
@@ -78,6 +78,7 @@ def test_a_certificate_is_verified_by_all_three_clients(fault, tls_group, tmp_pa
         connection.connect()
 
 
+@pytest.mark.core
 def test_setup_accepts_sentinel_and_says_what_to_check_if_there_is_no_master(tls_group):
     url = f"{tls_group.url}&ssl_check_hostname=false"
     preflight.check_redis(url, on_command_line=False)
@@ -87,6 +88,7 @@ def test_setup_accepts_sentinel_and_says_what_to_check_if_there_is_no_master(tls
         preflight.check_redis(f"{url}&sentinel_password=wrong", on_command_line=False)
 
 
+@pytest.mark.core
 def test_setup_refuses_a_sentinel_password_on_the_command_line():
     with pytest.raises(SetupError, match="Set REDIS_URL in the environment"):
         preflight.check_redis(

@@ -37,7 +37,6 @@ def test_after_a_failure_one_caller_at_a_time_tries_the_server(clock):
     assert [breaker.allows_call() for _ in range(2)] == [True, True]
 
 
-@pytest.mark.slow
 def test_commands_skip_a_silent_redis_and_then_reconnect(settings, clock):
     with link_to(settings.REDIS_URL) as (link, url):
         client = redis_client(url, 1.0)
@@ -51,7 +50,6 @@ def test_commands_skip_a_silent_redis_and_then_reconnect(settings, clock):
         assert client.ping()
 
 
-@pytest.mark.slow
 def test_health_checks_and_metrics_do_not_wait_again_for_a_silent_redis(settings, clock):
     with link_to(settings.REDIS_URL) as (link, url):
         settings.QUORATE = settings.QUORATE | {"REDIS_URL": url}
@@ -62,7 +60,6 @@ def test_health_checks_and_metrics_do_not_wait_again_for_a_silent_redis(settings
             heartbeats.read_ages()
 
 
-@pytest.mark.slow
 def test_an_unresponsive_subscription_is_reconnected_but_an_idle_one_is_kept(settings, monkeypatch):
     monkeypatch.setattr(pubsub, "_PING_AFTER_S", 0.05)
     monkeypatch.setattr(pubsub, "_RECONNECT_S", 0)
@@ -87,6 +84,7 @@ def test_an_unresponsive_subscription_is_reconnected_but_an_idle_one_is_kept(set
         asyncio.run(run(link))
 
 
+@pytest.mark.core
 def test_callers_do_not_each_wait_for_a_silent_broker(monkeypatch, clock):
     attempts = []
 
@@ -105,6 +103,7 @@ def test_callers_do_not_each_wait_for_a_silent_broker(monkeypatch, clock):
     assert attempts == ["first", "later"]
 
 
+@pytest.mark.core
 def test_a_silent_mail_server_occupies_no_thread_of_the_worker(monkeypatch):
     replied, sent = threading.Event(), threading.Event()
     monkeypatch.setattr(approver_emails, "send_email", lambda _: replied.wait(PATIENCE) and sent.set())

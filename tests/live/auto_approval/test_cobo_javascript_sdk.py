@@ -1,6 +1,6 @@
 """Cobo's JavaScript SDK creates and reshares a key on a live stack, with only its base path changed.
 
-Node.js and the SDK come from the environment that bin/test creates, not from the machine.
+Node.js and the SDK come from the environment that bin/test --all creates, not from the machine.
 """
 
 import pytest
@@ -16,7 +16,7 @@ from tests.live.sdk_runner import (
 )
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 TYPES = {
     "vault": "MPCVault",

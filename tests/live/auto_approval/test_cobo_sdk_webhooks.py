@@ -19,7 +19,7 @@ from tests.live.stack import Stack
 from tests.quorate.webhooks.receiver import ReceivedWebhook, running_receivers
 from tests.vaults.client import double_sha256
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 @dataclass(frozen=True)

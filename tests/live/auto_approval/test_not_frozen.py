@@ -1,11 +1,8 @@
 """Running nodes exchange "not frozen" statements through a running coordinator."""
 
-import pytest
-
 from tests.live.ceremonies import succeeded
 from tests.live.stack import Stack
 
-pytestmark = pytest.mark.slow
 HOLDERS = ["alice", "bob", "carol"]
 
 

@@ -21,7 +21,7 @@ from tests.live.recording_proxy import carries_round
 from tests.live.secret_search import SecretSearch
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 MEMBERS = ["alice", "bob", "service"]
 SIGNERS = ["bob", "dave", "erin"]
@@ -70,14 +70,17 @@ def secrets_of_a_ceremony(
     return found
 
 
+@pytest.mark.core
 def test_no_secret_appears_in_the_database_or_mailbox(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.database_dump(stack)) == set()
 
 
+@pytest.mark.core
 def test_no_secret_appears_in_redis(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.redis_dump(stack)) == set()
 
 
+@pytest.mark.core
 def test_no_secret_appears_in_the_logs(stack: Stack, search: SecretSearch) -> None:
     for name in ("site", "worker"):
         lines = stack.processes.children[name].log.read_text().splitlines()
@@ -85,12 +88,13 @@ def test_no_secret_appears_in_the_logs(stack: Stack, search: SecretSearch) -> No
     assert search.find(secret_search.logs(stack)) == set()
 
 
+@pytest.mark.core
 def test_no_secret_appears_in_http_traffic(stack: Stack, search: SecretSearch) -> None:
     assert any(proxy.traffic for proxy in stack.proxies.values())
     assert search.find(secret_search.traffic(stack)) == set()
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 @pytest.mark.parametrize("process", ["site", "worker"])
 def test_no_secret_appears_in_the_memory_of_the_web_process_or_worker(
     stack: Stack, search: SecretSearch, process: str

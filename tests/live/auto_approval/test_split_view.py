@@ -16,7 +16,7 @@ from tests.live.secret_search import unlock_node
 from tests.live.stack import Stack
 from wire.ceremonies.envelope import Envelope
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 MAIN = ["alice", "bob", "carol"]
 LAST = 3
@@ -75,7 +75,7 @@ def equivocation(stack: Stack, request_id: str) -> set[str]:
 
 
 @pytest.mark.parametrize(
-    "round_number", [*(pytest.param(each, marks=pytest.mark.long_story) for each in range(LAST)), LAST]
+    "round_number", [*(pytest.param(each, marks=pytest.mark.story) for each in range(LAST)), LAST]
 )
 def test_two_messages_for_one_slot_become_evidence_and_nodes_stay_on_one_epoch(
     stack: Stack, round_number: int

@@ -24,6 +24,7 @@ def test_the_linter_accepts_the_sources():
     subprocess.run([NODE, biome, "ci", "--error-on-warnings"], cwd=WALLET, check=True)
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_npm_test_passes(tmp_path):
     copy = tmp_path / "client" / "wallet"

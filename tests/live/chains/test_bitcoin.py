@@ -15,7 +15,6 @@ from tests.live.chains.conftest import LiveVault
 
 pytestmark = [
     pytest.mark.story,
-    pytest.mark.slow,
     pytest.mark.timeout(600),
     pytest.mark.skipif(sys.version_info >= (3, 14), reason="py-bitcoinkernel has no build for it"),
 ]

@@ -16,8 +16,7 @@ from tests.live.chains.bitcoin import COIN, BdkWallet, Regtest
 from tests.live.chains.bitcoin_shell import PAGE, docs_example, shell
 
 pytestmark = [
-    pytest.mark.long_story,
-    pytest.mark.slow,
+    pytest.mark.story,
     pytest.mark.timeout(600),
     pytest.mark.skipif(sys.version_info >= (3, 14), reason="bdkpython has no build for it"),
 ]

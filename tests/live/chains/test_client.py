@@ -16,7 +16,7 @@ from tests.live.chains.conftest import LiveVault, ManualApprovers
 from tests.live.chains.ethereum import AnvilChain
 from tests.live.chains.external_clients import docs_code_blocks
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 PAYEE = "0x52908400098527886E0F7030069857D2E4169EE7"
 

@@ -12,7 +12,7 @@ from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, abi_call
 from tests.live.chains.conftest import LiveVault
 from tests.live.chains.ethereum import AnvilChain
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 # Commitment to a blob of zeros, and each proof of it: the curve's point at infinity.
 NOTHING = b"\xc0" + bytes(47)

@@ -11,7 +11,7 @@ import pytest
 from tests.live.chains.ethereum import PACKAGES, foundry_program
 from tests.live.chains.external_clients import NODE, RpcPayment, run
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 HERE = Path(__file__).parent
 
@@ -65,7 +65,6 @@ def test_a_script_that_rules_approve_deploys_anew_on_each_run(ethereum, project,
         assert [each["nonce"] for each in transfers()] == list(range(count))
 
 
-@pytest.mark.long_story
 def test_a_second_run_before_approval_reuses_the_transfers_of_the_first(
     stack, ethereum, project, approvers, transfers, timed_out
 ):
@@ -84,7 +83,6 @@ def test_a_second_run_before_approval_reuses_the_transfers_of_the_first(
     assert len(transfers()) == 6
 
 
-@pytest.mark.long_story
 def test_after_the_approvals_a_second_run_is_refused_and_the_first_can_be_resumed(
     stack, ethereum, project, approvers, transfers, timed_out, tmp_path
 ):

@@ -16,7 +16,7 @@ from chains.addresses import evm_checksum_address
 from tests.live.chains.ethereum import PACKAGES
 from tests.live.chains.external_clients import NODE, RpcPayment, cast, run, until_answered
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 SCRIPT = Path(__file__).with_name("pay.mjs")
 
@@ -74,7 +74,6 @@ def rpc_client(request: pytest.FixtureRequest, tmp_path: Path) -> Tool:
     return lambda order: TOOLS[request.param](order, tmp_path)
 
 
-@pytest.mark.long_story
 @pytest.mark.parametrize("mined", [False, True], ids=["before approval", "after mining"])
 def test_a_client_that_is_run_again_after_a_timeout_pays_once(
     stack, ethereum, rpc_payment, approvers, rpc_client, transfers, mined
@@ -92,7 +91,6 @@ def test_a_client_that_is_run_again_after_a_timeout_pays_once(
     assert (transfer["transaction_hash"][2:] in output, ethereum.balance(rpc_payment.to)) == (True, 1)
 
 
-@pytest.mark.long_story
 def test_the_client_gets_a_user_rejected_error_when_approvers_reject(
     stack, ethereum, rpc_payment, approvers, rpc_client, transfers
 ):
@@ -106,7 +104,6 @@ def test_the_client_gets_a_user_rejected_error_when_approvers_reject(
     assert ([each["state"] for each in transfers()], ethereum.balance(rpc_payment.to)) == (["Cancelled"], 0)
 
 
-@pytest.mark.long_story
 def test_equal_payments_are_deduplicated_only_until_the_client_knows_the_outcome(
     request, stack, ethereum, rpc_payment, rpc_client, transfers
 ):
@@ -132,7 +129,6 @@ def test_a_transaction_for_a_chain_other_than_that_of_the_rpc_url_is_refused(
     assert transfers() == []
 
 
-@pytest.mark.long_story
 def test_a_second_cast_payment_needs_the_next_nonce_while_the_first_awaits_approval(
     stack, ethereum, rpc_payment, approvers, transfers
 ):
@@ -160,7 +156,6 @@ def test_a_legacy_gas_price_is_paid_as_named(ethereum, rpc_payment):
     assert (receipt["type"], int(receipt["effectiveGasPrice"], 16)) == ("0x0", 50 * 10**9)
 
 
-@pytest.mark.long_story
 def test_twenty_payments_at_once_are_each_mined_once(ethereum, rpc_payment, transfers):
     orders = [replace(rpc_payment, to=evm_checksum_address(token_bytes(20))) for _ in range(20)]
     with ThreadPoolExecutor(len(orders)) as pool:

@@ -12,7 +12,7 @@ import pytest
 from tests.live.chains.ethereum import AnvilChain, foundry_program
 from tests.live.chains.external_clients import cast, run, until_answered
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 @pytest.fixture
@@ -36,7 +36,6 @@ def test_after_a_speed_up_the_client_gets_the_hash_that_was_mined(
     assert (ethereum.ask("eth_getTransactionReceipt", stuck), ethereum.balance(rpc_payment.to)) == (None, 1)
 
 
-@pytest.mark.long_story
 def test_the_same_nonce_with_higher_fees_corrects_a_payment(
     stack, ethereum, rpc_payment, transfers, manual_mining
 ):
@@ -51,7 +50,6 @@ def test_the_same_nonce_with_higher_fees_corrects_a_payment(
     assert [ethereum.balance(order.to) for order in (wrong, right)] == [0, 1]
 
 
-@pytest.mark.long_story
 def test_a_payment_survives_being_dropped_and_a_reorg(stack, ethereum, rpc_payment, transfers, manual_mining):
     def mine_and_wait():
         stack.wait_for(lambda: ethereum.ask("eth_getTransactionByHash", hash), "another broadcast", 120)

@@ -12,7 +12,7 @@ from mpc.base58 import b58encode
 from tests.live.chains.conftest import LiveVault, ManualApprovers
 from tests.live.chains.external_clients import NODE, docs_code_blocks, run
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 SOL = 10**9
 # In the account's data: version, state, authority, nonce.

@@ -11,7 +11,7 @@ from tests.live.chains.conftest import LiveVault
 from tests.live.chains.ethereum import AnvilChain
 from tests.live.chains.external_clients import docs_code_blocks
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 # Version 1.4.1.
 _PACKAGE = "@safe-global/safe-contracts/build/artifacts/contracts"

@@ -7,7 +7,7 @@ import pytest
 from chains import solana_token_account
 from tests.live.chains.conftest import LiveVault
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 SOL = 10**9
 

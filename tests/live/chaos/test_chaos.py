@@ -8,8 +8,6 @@ import pytest
 from tests.live.chaos.campaign import run_campaign
 from tests.live.chaos.deposits import MODES, run_deposit_campaign
 
-pytestmark = pytest.mark.slow
-
 
 def test_the_records_equal_the_chain_after_every_kind_of_fault(tmp_path):
     run_campaign(tmp_path, "brief", transfers=17, accounts=5)
@@ -22,7 +20,7 @@ def test_the_records_equal_the_chain_after_a_long_campaign(tmp_path):
     run_campaign(tmp_path, seed, int(os.environ.get("QUORATE_CHAOS_TRANSFERS") or 1000), accounts=5)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 @pytest.mark.parametrize("mode", MODES)
 def test_each_deposit_is_confirmed_once_despite_faults_reorgs_and_kills(tmp_path, mode):
     run_deposit_campaign(tmp_path, "brief", mode, addresses=20, deposits=24)

@@ -10,7 +10,7 @@ from tests.live.sdk_bridge import running_sdk
 from tests.live.sdk_runner import NEWEST
 from vaults.scopes import WALLET_SCOPES
 
-pytestmark = [pytest.mark.story, pytest.mark.slow]
+pytestmark = pytest.mark.story
 
 
 @pytest.fixture

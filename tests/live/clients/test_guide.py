@@ -16,10 +16,9 @@ from tests.live.chains.external_clients import docs_code_blocks
 from tests.live.clients.exchange import PAYEE
 from tests.services.server import free_port
 
-pytestmark = [pytest.mark.story, pytest.mark.slow]
+pytestmark = pytest.mark.story
 
 
-@pytest.mark.long_story
 @pytest.mark.parametrize("language", ["python", "typescript"])
 def test_r35_the_guide_receives_sweeps_and_pays_under_rules_with_requesters(
     exchange, project, language, tmp_path
@@ -69,7 +68,6 @@ def test_r35_the_guide_receives_sweeps_and_pays_under_rules_with_requesters(
     assert chain.balance(PAYEE) - before == 5 * 10**17
 
 
-@pytest.mark.long_story
 def test_r35_a_token_sweep_names_missing_gas_and_can_be_repeated(exchange):
     exchange.require_requester()
     vault, to = exchange.vault, evm_address(exchange.xpub, 1)

@@ -10,7 +10,7 @@ from client import evm_address
 from tests.live.chains.external_clients import run
 from tests.live.clients.exchange import HOLDERS, PAYEE
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(900)]
 
 HOT, GAS = 10, 11
 _RULE = (
@@ -44,7 +44,6 @@ def test_the_typescript_client_sweeps_under_a_rule(project, exchange):
     run(*script, folder=project.folder, SENDERS=senders, **exchange.environment)
 
 
-@pytest.mark.long_story
 def test_a_single_transfer_to_a_collection_address_does_not_use_up_the_daily_limit(exchange):
     senders, hot = receive_deposits(exchange, 1, AUTO), evm_address(exchange.xpub, HOT)
     exchange.deposit_ether(senders[0], 10**18)
@@ -54,7 +53,6 @@ def test_a_single_transfer_to_a_collection_address_does_not_use_up_the_daily_lim
     withdraw(exchange)
 
 
-@pytest.mark.long_story
 @pytest.mark.parametrize("by_hand", [False, True], ids=["by a rule", "by hand"])
 def test_fifty_addresses_without_gas_take_one_call_and_two_requests(exchange, tmp_path, by_hand):
     stack, vault, api = exchange.stack, exchange.vault, exchange.stack.api

@@ -18,7 +18,7 @@ from vaults.scopes import ALL_SCOPES
 from vaults.services import generate_api_key
 
 __all__ = ["bitcoin", "pipeline"]
-pytestmark = [pytest.mark.story, pytest.mark.slow]
+pytestmark = pytest.mark.story
 
 
 def run_script(project, name, **options):
@@ -29,6 +29,7 @@ def run_script(project, name, **options):
     )
 
 
+@pytest.mark.core
 def test_the_typescript_client_passes_the_shared_vectors_and_distrusts_the_coordinator(project):
     run_script(project, "mocked.mjs", given=json.dumps(VECTORS))
 

@@ -17,7 +17,7 @@ from tests.wire.cobo_bodies import GWEI, TEXT, contract, fee, output
 from vaults.scopes import WALLET_SCOPES
 
 __all__ = ["receiver"]
-pytestmark = [pytest.mark.story, pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(900)]
 EVENTS = [f"wallets.transaction.{each}" for each in ("created", "updated", "succeeded", "failed")]
 
 

@@ -18,7 +18,7 @@ from tests.live.console.people import PATIENCE_MS, Album, Person, pair_on_a_call
 from tests.services.browser import chromium
 from tests.services.smtp import find_link
 
-pytestmark = [pytest.mark.campaign, pytest.mark.slow, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.campaign, pytest.mark.timeout(2400)]
 
 NEW_NODE = "Carol's new laptop"
 

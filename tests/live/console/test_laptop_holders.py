@@ -24,7 +24,7 @@ from tests.live.console.laptop_steps import (
 from tests.live.console.people import Album, Person, pair_on_a_call
 from tests.services.browser import chromium
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(1200)]
 
 PAIRING = "Compare the code"
 

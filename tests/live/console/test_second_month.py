@@ -35,7 +35,7 @@ from tests.services.smtp import find_link
 from tests.signers.desktop.computer import install
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.campaign, pytest.mark.slow, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.campaign, pytest.mark.timeout(3600)]
 
 
 def test_holders_handle_every_emergency_in_the_app(tmp_path):

@@ -28,7 +28,7 @@ from tests.services.browser import DESKTOP
 from tests.services.smtp import find_link
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(1800)]
 
 SEPOLIA = 11155111
 THIEFS_REASON = "Nothing was stolen, so reject it"

@@ -10,17 +10,17 @@ from tests.live.ceremonies import ceremony_state
 from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 HELD = "bob"
 MEMBERS = ["alice", "bob", "carol"]
 VICTIMS = ("site", "worker", "node-carol", f"node-{HELD}")
-# bin/campaign long-stories runs each victim and each round once; bin/campaign kill-matrix runs the others.
+# bin/test --all runs each victim and each round once; bin/campaign kill-matrix runs the others.
 KILLS = [
     pytest.param(
         victim,
         number,
-        marks=pytest.mark.long_story if number == place else pytest.mark.campaign,
+        marks=pytest.mark.story if number == place else pytest.mark.campaign,
     )
     for place, victim in enumerate(VICTIMS)
     for number in range(4)
@@ -58,7 +58,7 @@ def test_a_ceremony_succeeds_or_fails_with_a_reason_after_a_process_is_killed(
     assert stack.finished(again, second)["status"] == "Success"
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 @pytest.mark.parametrize("victim", ["worker", "site"])
 def test_an_approved_request_succeeds_after_a_process_is_killed_before_its_start(
     stack: Stack, victim: str
@@ -77,7 +77,7 @@ def test_an_approved_request_succeeds_after_a_process_is_killed_before_its_start
     assert stack.finished(vault_id, request_id)["status"] == "Success"
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_ceremony_fails_and_names_a_node_that_stays_offline(stack: Stack) -> None:
     with stack.proxies[HELD].holding(carries_round(1)) as gate:
         vault_id = stack.vault("gone for good")

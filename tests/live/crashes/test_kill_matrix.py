@@ -5,7 +5,7 @@ import pytest
 from tests.campaigns.kill_matrix import Cell, CellOutcome, KillMatrix, all_cells
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 SHORT = Cell("Refresh", "site", "deal")
 CELLS = (
@@ -31,7 +31,7 @@ def test_the_whole_matrix_has_at_least_sixty_cells() -> None:
 
 @pytest.mark.parametrize(
     "cell",
-    [pytest.param(each, marks=() if each == SHORT else pytest.mark.long_story) for each in CELLS],
+    [pytest.param(each, marks=() if each == SHORT else pytest.mark.story) for each in CELLS],
     ids=str,
 )
 def test_one_epoch_stays_usable_in_every_cell_of_the_kill_matrix(matrix: KillMatrix, cell: Cell) -> None:

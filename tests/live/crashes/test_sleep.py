@@ -11,7 +11,7 @@ from tests.live.recording_proxy import carries_decision, carries_round
 from tests.live.stack import running_stack
 from tests.services.smtp import provide_smtp
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 @pytest.fixture(scope="module")

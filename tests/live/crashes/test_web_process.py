@@ -4,7 +4,7 @@ import pytest
 
 from tests.campaigns import kill_signing
 
-pytestmark = [pytest.mark.slow, pytest.mark.long_story]
+pytestmark = pytest.mark.story
 
 
 def test_another_web_process_completes_the_requests() -> None:

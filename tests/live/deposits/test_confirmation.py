@@ -71,7 +71,6 @@ def test_an_invented_outflow_does_not_cover_an_invented_deposit(exchange):
     assert states(exchange) == [HELD]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_an_earlier_surplus_does_not_cover_an_invented_deposit(exchange, is_pruned):
     exchange.call("issue", 5)
@@ -87,7 +86,6 @@ def test_an_earlier_surplus_does_not_cover_an_invented_deposit(exchange, is_prun
     assert states(exchange) == [HELD]
 
 
-@pytest.mark.variation
 def test_in_a_rescan_old_money_does_not_cover_an_invented_deposit(exchange):
     report_amount(exchange, 0)
     for amount in (9, 0):
@@ -100,7 +98,6 @@ def test_in_a_rescan_old_money_does_not_cover_an_invented_deposit(exchange):
     assert states(exchange) == [HELD]
 
 
-@pytest.mark.variation
 def test_a_surplus_that_has_confirmed_one_deposit_confirms_no_other(exchange):
     exchange.prune_state()
     for amount, reported in ((5, 0), (0, 5)):
@@ -113,7 +110,6 @@ def test_a_surplus_that_has_confirmed_one_deposit_confirms_no_other(exchange):
     assert states(exchange) == [CONFIRMED, HELD]
 
 
-@pytest.mark.variation
 def test_a_deposit_whose_block_cannot_be_read_again_is_held(exchange):
     exchange.call("issue", 5)
     report_amount(exchange, 2)
@@ -123,7 +119,6 @@ def test_a_deposit_whose_block_cannot_be_read_again_is_held(exchange):
     assert states(exchange) == [("Mined", "unreadable")]
 
 
-@pytest.mark.variation
 def test_an_exhausted_url_does_not_stop_what_another_can_serve(exchange, monkeypatch):
     def respond(request):
         return httpx2.Response(429) if request.url.host == "spent.example" else exchange.respond(request)
@@ -142,7 +137,6 @@ def test_an_exhausted_url_does_not_stop_what_another_can_serve(exchange, monkeyp
     assert states(exchange) == [CONFIRMED]
 
 
-@pytest.mark.variation
 def test_after_downtime_a_spent_deposit_is_confirmed_when_a_later_reading_is_final(exchange):
     exchange.use_signing_address()
     exchange.prune_state()
@@ -158,7 +152,6 @@ def test_after_downtime_a_spent_deposit_is_confirmed_when_a_later_reading_is_fin
     assert states(exchange) == [CONFIRMED] * 2
 
 
-@pytest.mark.variation
 def test_a_held_deposit_is_confirmed_when_a_misread_payment_in_another_block_is_corrected(exchange):
     exchange.use_signing_address()
     exchange.prune_state()
@@ -193,7 +186,6 @@ def test_an_outflow_counts_only_with_the_signature_of_its_address(exchange, is_s
     assert states(exchange) == [CONFIRMED, state]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("field", ["l1Fee", "effectiveGasPrice"])
 def test_an_invented_fee_does_not_cover_an_invented_deposit(exchange, monkeypatch, field):
     monkeypatch.setitem(networks.RULES, 1, networks.RULES[8453])
@@ -205,7 +197,6 @@ def test_an_invented_fee_does_not_cover_an_invented_deposit(exchange, monkeypatc
     assert states(exchange) == [CONFIRMED, HELD, HELD]
 
 
-@pytest.mark.variation
 def test_with_a_surplus_a_reading_without_the_trace_does_not_vouch_for_an_internal_call(exchange):
     def understate_once(rows, _):
         exchange.distortions = dict.fromkeys(TRACE_METHODS, fail())
@@ -223,7 +214,6 @@ def test_with_a_surplus_a_reading_without_the_trace_does_not_vouch_for_an_intern
     assert exchange.deposits("state", "amount") == [("Confirmed", "1")]
 
 
-@pytest.mark.variation
 def test_a_balance_that_times_out_is_read_again_instead_of_counting_as_pruned(exchange):
     def time_out(*_):
         raise httpx2.ReadTimeout("")
@@ -236,7 +226,6 @@ def test_a_balance_that_times_out_is_read_again_instead_of_counting_as_pruned(ex
     assert exchange.events() == [("confirmed",)]
 
 
-@pytest.mark.variation
 def test_a_reading_of_a_replaced_block_confirms_nothing(exchange):
     exchange.call("issue", 5)
     exchange.scan(1)
@@ -247,7 +236,6 @@ def test_a_reading_of_a_replaced_block_confirms_nothing(exchange):
     assert states(exchange) == [HELD, ("Reorged", None)]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("is_corrected", "amount"), [(True, "5"), (False, "2")])
 def test_an_amount_below_the_balance_is_confirmed_only_if_readings_agree(exchange, is_corrected, amount):
     exchange.call("issue", 5)
@@ -259,7 +247,6 @@ def test_an_amount_below_the_balance_is_confirmed_only_if_readings_agree(exchang
     assert exchange.deposits("state", "amount_base_units") == [("Confirmed", amount)]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     ("amount", "excess", "state"), [(ETHER, 3, CONFIRMED), (ETHER, 4, HELD), (5, 1, HELD)]
 )
@@ -271,7 +258,6 @@ def test_a_token_may_round_by_a_few_negligible_base_units(exchange, amount, exce
 
 
 @pytest.mark.security
-@pytest.mark.variation
 def test_on_zksync_only_the_events_of_the_coin_contract_are_payments(exchange, monkeypatch):
     monkeypatch.setitem(networks.RULES, 1, rules := networks.RULES[324])
     paid = transfer_log(rules.coin_contract, CUSTOMER, exchange.address, ETHER)
@@ -293,7 +279,6 @@ def test_on_celo_an_event_of_the_coin_contract_is_a_deposit_of_the_coin(exchange
     assert exchange.deposits("amount", "token_contract", "state") == [("1", None, "Confirmed")]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("chain_id", [43114, 324])
 def test_a_header_s_bloom_filter_may_have_other_logs_on_avalanche_and_zksync(exchange, monkeypatch, chain_id):
     monkeypatch.setitem(networks.RULES, 1, networks.RULES[chain_id])

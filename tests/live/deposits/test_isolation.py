@@ -57,7 +57,6 @@ def test_a_token_that_times_out_holds_up_no_deposit_of_the_coin(exchange, monkey
     assert CONFIRMED[0] in found(exchange)
 
 
-@pytest.mark.variation
 def test_a_slow_token_is_not_awaited_for_each_address(exchange, monkeypatch):
     monkeypatch.setattr(leased_chain, "_MAX_REQUESTS", 1)
     calls = break_token(exchange)
@@ -71,7 +70,6 @@ def test_a_slow_token_is_not_awaited_for_each_address(exchange, monkeypatch):
     assert found(exchange) == CONFIRMED * 4
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("token", ["", UNLISTED_TOKEN])
 def test_the_many_differences_of_one_asset_do_not_delay_the_search_of_another(exchange, monkeypatch, token):
     monkeypatch.setattr(search, "_SEARCHES_PER_PASS", 1)
@@ -89,7 +87,6 @@ def test_the_many_differences_of_one_asset_do_not_delay_the_search_of_another(ex
     assert found(exchange) == CONFIRMED
 
 
-@pytest.mark.variation
 def test_a_rebasing_token_is_recognised_while_first_searches_are_still_waiting(exchange, monkeypatch):
     monkeypatch.setattr(search, "_REBASING_DIFFERENCES", 1)
     monkeypatch.setattr(search, "_MAX_BLOCKS", 2)
@@ -105,7 +102,6 @@ def test_a_rebasing_token_is_recognised_while_first_searches_are_still_waiting(e
     assert not exchange.calls[RECEIPTS]
 
 
-@pytest.mark.variation
 def test_the_readings_of_a_rebasing_token_do_not_pile_up(exchange, monkeypatch):
     monkeypatch.setattr(differences, "KEPT_DIFFERENCES", 2)
     monkeypatch.setattr(search, "_SEARCHES_PER_PASS", 0)
@@ -116,7 +112,6 @@ def test_the_readings_of_a_rebasing_token_do_not_pile_up(exchange, monkeypatch):
     assert BalanceReading.objects.filter(address__external_id="customer-1").count() == 3
 
 
-@pytest.mark.variation
 def test_a_long_search_of_logs_is_spread_over_its_attempts(exchange, monkeypatch):
     def limit_range(logs, parameters):
         return logs if parameters[0]["fromBlock"] == parameters[0]["toBlock"] else fail()(logs, parameters)
@@ -137,7 +132,6 @@ def test_a_long_search_of_logs_is_spread_over_its_attempts(exchange, monkeypatch
     assert found(exchange) == CONFIRMED
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_turned_off", [False, True])
 def test_without_traces_dust_from_a_contract_adds_no_passes(exchange, monkeypatch, is_turned_off):
     monkeypatch.setitem(settings.QUORATE, "DEPOSIT_SCAN_INTERVAL_S", 86_400)
@@ -148,7 +142,6 @@ def test_without_traces_dust_from_a_contract_adds_no_passes(exchange, monkeypatc
     assert ChainCursor.objects.get().look_at > db_clock.now() + timedelta(hours=1)
 
 
-@pytest.mark.variation
 def test_the_searches_of_one_pass_read_a_block_once(exchange):
     exchange.lack(*TRACE_METHODS)
     for address in allocate(exchange, 4):

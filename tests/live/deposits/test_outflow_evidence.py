@@ -58,7 +58,6 @@ def test_a_failed_payment_that_is_reported_as_paid_covers_nothing(exchange):
     assert_held(exchange, "unreadable")
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("fields", [("gasUsed",), ("gasUsed", "cumulativeGasUsed")])
 def test_overstated_gas_within_the_signed_limit_covers_nothing(exchange, fields):
     pay(exchange)
@@ -67,7 +66,6 @@ def test_overstated_gas_within_the_signed_limit_covers_nothing(exchange, fields)
     assert_held(exchange, "unreadable")
 
 
-@pytest.mark.variation
 def test_an_overstated_price_within_the_signed_maximum_covers_nothing(exchange):
     pay(exchange, maxFeePerGas=hex(10**10), maxPriorityFeePerGas="0x1")
     alter_receipts(exchange, lambda row: {"effectiveGasPrice": hex(int(row["effectiveGasPrice"], 16) + 1)})
@@ -75,7 +73,6 @@ def test_an_overstated_price_within_the_signed_maximum_covers_nothing(exchange):
     assert_held(exchange, "balance_too_low")
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_in_own_receipt", [True, False])
 def test_a_token_transfer_that_moved_nothing_covers_nothing(exchange, is_in_own_receipt):
     # This token answers every call with 6, which are its decimals.
@@ -91,7 +88,6 @@ def test_a_token_transfer_that_moved_nothing_covers_nothing(exchange, is_in_own_
 
 
 @pytest.mark.security
-@pytest.mark.variation
 @pytest.mark.parametrize("place", ["next block", "later pass", "earlier block"])
 def test_a_repeated_transaction_covers_nothing(exchange, without_root, place):
     hashes = {}
@@ -117,7 +113,6 @@ def test_a_repeated_transaction_covers_nothing(exchange, without_root, place):
     assert_held(exchange, "balance_too_low")
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("mode", ["selective"])
 @pytest.mark.parametrize("has_block_receipts", [True, False])
 def test_all_receipts_of_a_payment_are_read_only_if_a_deposit_depends_on_it(exchange, has_block_receipts):
@@ -137,7 +132,6 @@ def test_all_receipts_of_a_payment_are_read_only_if_a_deposit_depends_on_it(exch
     assert exchange.events() == [("confirmed",), ("mined",), ("confirmed",)]
 
 
-@pytest.mark.variation
 def test_a_false_fee_leaves_the_ledger_although_the_trace_is_gone(exchange):
     exchange.lack(*TRACE_METHODS)
     pay(exchange)
@@ -169,7 +163,6 @@ def test_the_receipt_of_a_deposit_transaction_of_the_op_stack_matches_its_root(t
     assert matches_root([encode_receipt(receipt, [], 0)], root), receipt
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("mode", ["selective"])
 def test_a_payment_is_proved_although_its_token_has_left_the_address_book(exchange):
     exchange.call("issue", 10**6)

@@ -44,7 +44,6 @@ def test_coins_and_listed_tokens_are_mined_and_then_confirmed(exchange, missing)
     assert exchange.totals() == {"ETH": ("1", "0"), "USDC": ("0.000002", "0")}
 
 
-@pytest.mark.variation
 def test_a_failed_transaction_creates_no_deposit(exchange):
     exchange.chain.ask("anvil_setCode", exchange.address, "0x60006000fd")
     exchange.send(value=ETHER)
@@ -52,7 +51,6 @@ def test_a_failed_transaction_creates_no_deposit(exchange):
     assert exchange.events() == []
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("missing", TRACE_METHODS)
 def test_either_trace_format_shows_the_internal_calls_that_have_paid(exchange, missing):
     exchange.lack(missing)
@@ -63,7 +61,6 @@ def test_either_trace_format_shows_the_internal_calls_that_have_paid(exchange, m
     assert exchange.totals()["ETH"] == ("3", "0")
 
 
-@pytest.mark.variation
 def test_an_internal_call_stays_unexplained_until_a_rescan_with_traces_finds_it(exchange, monkeypatch):
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_TRACES", (1,))
     exchange.call("forward", value=ETHER)
@@ -90,7 +87,6 @@ def test_a_reorg_takes_back_an_unexplained_difference(exchange):
     assert exchange.events("unexplained") == [("unexplained", "1"), ("unexplained", "0")]
 
 
-@pytest.mark.variation
 def test_a_deposit_keeps_its_id_when_it_is_mined_again_with_another_log_index(exchange):
     exchange.call("issue", 10**6)
     exchange.scan(1)
@@ -112,7 +108,6 @@ def test_a_deposit_keeps_its_id_when_it_is_mined_again_with_another_log_index(ex
     assert exchange.totals()["USDC"] == ("1", "0")
 
 
-@pytest.mark.variation
 def test_a_reorg_during_downtime_confirms_only_what_the_final_block_paid(exchange):
     exchange.call("issueBlockNumber")
     exchange.send(value=ETHER)
@@ -125,7 +120,6 @@ def test_a_reorg_during_downtime_confirms_only_what_the_final_block_paid(exchang
     assert exchange.totals() == {"ETH": ("0", "0"), "USDC": ("0.000068", "0")}
 
 
-@pytest.mark.variation
 def test_payments_and_fees_leave_nothing_unexplained_even_after_a_reorg(exchange):
     exchange.send(value=ETHER)
     exchange.confirm()
@@ -142,7 +136,6 @@ def test_payments_and_fees_leave_nothing_unexplained_even_after_a_reorg(exchange
     assert ("unexplained",) not in exchange.events()
 
 
-@pytest.mark.variation
 def test_sending_the_whole_balance_leaves_neither_tokens_nor_coins(exchange):
     exchange.send(value=ETHER)
     exchange.call("issue", 7)
@@ -169,7 +162,6 @@ def test_a_rescan_finds_what_an_address_received_before_it_was_watched(exchange,
     assert exchange.deposits("address_index", "external_id") == [(140, None)]
 
 
-@pytest.mark.variation
 def test_a_rescan_also_covers_the_blocks_that_are_not_final_yet(exchange):
     exchange.send(accounts.sender_at(exchange.vault, 102).address, ETHER)
     exchange.scan(2)
@@ -190,7 +182,6 @@ def test_blocks_that_the_operator_skips_are_not_searched(exchange):
     assert exchange.events() == [("unexplained",)]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_a_mined_deposit_in_a_skipped_block_is_confirmed_or_held(exchange, is_pruned):
     exchange.send(value=ETHER)
@@ -249,7 +240,6 @@ def test_a_worker_that_has_lost_its_lease_records_nothing(exchange, monkeypatch)
     assert exchange.deposits() == []
 
 
-@pytest.mark.variation
 def test_a_delayed_first_scan_still_starts_from_the_time_the_chain_was_configured(exchange):
     exchange.send(value=1)
     exchange.mine(5)
@@ -264,7 +254,6 @@ def test_a_delayed_first_scan_still_starts_from_the_time_the_chain_was_configure
     assert exchange.deposits("amount") == [("1",)]
 
 
-@pytest.mark.variation
 def test_a_rescan_that_starts_during_a_pass_waits_until_skipped_addresses_are_watched(exchange, monkeypatch):
     def restart_allocation(_):
         patch.undo()
@@ -281,7 +270,6 @@ def test_a_rescan_that_starts_during_a_pass_waits_until_skipped_addresses_are_wa
     assert exchange.deposits("address_index") == [(102,)]
 
 
-@pytest.mark.variation
 def test_a_deposit_is_confirmed_only_with_the_corrected_name_and_decimals_of_its_token(exchange):
     token = BOOK["tokens"][0] | {"symbol": "OLD", "decimals": 2}
     overwrite_policy(exchange.pipeline.coordinator, book=BOOK | {"tokens": [token]})
@@ -296,7 +284,6 @@ def test_a_deposit_is_confirmed_only_with_the_corrected_name_and_decimals_of_its
     ]
 
 
-@pytest.mark.variation
 def test_a_mined_deposit_is_confirmed_although_its_token_has_left_the_address_book(exchange):
     exchange.call("issue", 10**6)
     exchange.scan(1)

@@ -84,7 +84,6 @@ def test_only_the_blocks_behind_a_difference_are_traced(exchange):
     assert (exchange.calls[TRACE], unattributed(exchange)) == (2, 0)
 
 
-@pytest.mark.variation
 def test_the_final_reading_traces_an_internal_call_again(exchange):
     exchange.call("forward", value=ETHER)
     exchange.scan(1)
@@ -93,7 +92,6 @@ def test_the_final_reading_traces_an_internal_call_again(exchange):
     assert exchange.deposits("hold_reason") == [("not_in_final_block",)]
 
 
-@pytest.mark.variation
 def test_a_payment_from_a_contract_is_found_although_it_is_spent_at_once(exchange):
     exchange.use_signing_address()
     exchange.call("forward", value=ETHER)
@@ -103,7 +101,6 @@ def test_a_payment_from_a_contract_is_found_although_it_is_spent_at_once(exchang
     assert (found(exchange), exchange.totals()["ETH"]) == (CONFIRMED, ("0", "0"))
 
 
-@pytest.mark.variation
 def test_without_old_state_all_blocks_since_the_last_comparison_are_traced(exchange):
     exchange.prune_state()
     exchange.call("forward", value=ETHER)
@@ -112,7 +109,6 @@ def test_without_old_state_all_blocks_since_the_last_comparison_are_traced(excha
     assert (found(exchange), exchange.total()["untraced_blocks"]) == (CONFIRMED, 0)
 
 
-@pytest.mark.variation
 def test_a_failed_trace_is_shown_and_tried_again_before_the_next_interval(exchange, monkeypatch):
     def is_paused():
         return ChainCursor.objects.get().look_at > db_clock.now() + timedelta(hours=1)
@@ -142,7 +138,6 @@ def test_a_difference_without_a_cause_is_reported_until_it_is_booked(exchange):
     assert unattributed(exchange) == 0
 
 
-@pytest.mark.variation
 def test_a_search_survives_the_reorg_of_a_later_block(exchange):
     watch_many(exchange)
     exchange.call("forward", value=ETHER)
@@ -156,7 +151,6 @@ def test_a_search_survives_the_reorg_of_a_later_block(exchange):
     assert found(exchange) == CONFIRMED
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("next_mode", ["selective", "full"])
 def test_a_crash_before_the_comparison_loses_no_payment(exchange, monkeypatch, next_mode):
     def crash(*_):
@@ -173,7 +167,6 @@ def test_a_crash_before_the_comparison_loses_no_payment(exchange, monkeypatch, n
     assert found(exchange) == CONFIRMED
 
 
-@pytest.mark.variation
 def test_a_sparse_bloom_filter_reveals_missing_logs_at_once(exchange):
     exchange.distortions[LOGS] = lambda *_: []
     exchange.call("issue", 10**6)
@@ -181,7 +174,6 @@ def test_a_sparse_bloom_filter_reveals_missing_logs_at_once(exchange):
     assert found(exchange) == CONFIRMED
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_first_wrong", [True, False])
 def test_a_log_that_only_one_reading_has_is_enough(exchange, is_first_wrong):
     exchange.call("issue", 10**6)
@@ -194,7 +186,6 @@ def test_a_log_that_only_one_reading_has_is_enough(exchange, is_first_wrong):
     assert not exchange.calls[RECEIPTS]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_a_log_that_both_readings_lack_is_found_after_the_next_round(exchange, is_pruned):
     hide_logs(exchange)
@@ -209,7 +200,6 @@ def test_a_log_that_both_readings_lack_is_found_after_the_next_round(exchange, i
     assert (found(exchange), exchange.totals()["USDC"], exchange.calls[TRACE]) == (CONFIRMED, ("1", "0"), 0)
 
 
-@pytest.mark.variation
 def test_for_a_token_whose_searches_keep_failing_only_logs_are_searched(exchange, monkeypatch):
     monkeypatch.setattr(search, "_REBASING_DIFFERENCES", 1)
     hide_logs(exchange)
@@ -222,7 +212,6 @@ def test_for_a_token_whose_searches_keep_failing_only_logs_are_searched(exchange
     assert not BalanceReading.objects.exclude(search_at=None)
 
 
-@pytest.mark.variation
 def test_doubled_and_altered_logs_change_no_deposit(exchange):
     exchange.distortions[LOGS] = lambda logs, _: [log | {"data": f"0x{9:064x}"} for log in logs * 2]
     exchange.call("issue", 10**6)
@@ -230,7 +219,6 @@ def test_doubled_and_altered_logs_change_no_deposit(exchange):
     assert exchange.events("amount") == [("confirmed", "1")]
 
 
-@pytest.mark.variation
 def test_an_orphaned_block_of_a_stale_node_is_not_taken_for_the_final_one(exchange):
     exchange.send(value=ETHER)
     exchange.scan(1)
@@ -242,7 +230,6 @@ def test_an_orphaned_block_of_a_stale_node_is_not_taken_for_the_final_one(exchan
     assert exchange.events() == [("mined",)]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("limit", [0, 3])
 def test_a_range_is_halved_to_the_provider_s_limit_before_receipts_replace_it(exchange, limit):
     def limit_range(logs, parameters):
@@ -258,7 +245,6 @@ def test_a_range_is_halved_to_the_provider_s_limit_before_receipts_replace_it(ex
     assert (found(exchange), exchange.calls[RECEIPTS]) == (CONFIRMED * 7, 0 if limit else 7)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("method", [LOGS, "eth_call"])
 def test_a_rate_limit_selects_no_costlier_method(exchange, monkeypatch, method):
     monkeypatch.setattr(pacing, "_MAX_INTERVAL_S", 0.001)
@@ -269,7 +255,6 @@ def test_a_rate_limit_selects_no_costlier_method(exchange, monkeypatch, method):
     assert not exchange.calls.keys() & {RECEIPTS, TRACE, "eth_getBalance"}
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("reason", ["setting", "cursor of 0.4.0", "unfinished upgrade", "no batches"])
 def test_every_block_is_read_in_full_where_the_selective_reading_is_off(exchange, monkeypatch, reason):
     if reason == "setting":
@@ -284,7 +269,6 @@ def test_every_block_is_read_in_full_where_the_selective_reading_is_off(exchange
     assert (exchange.scan(), exchange.calls[RECEIPTS], exchange.calls[TRACE]) == ("", 1, 1)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("size", "calls"), [(3000, 1 + 2), (110, 3 + 2 + 5)])
 def test_a_round_reads_as_many_balances_in_one_call_as_the_provider_allows(exchange, size, calls):
     watch_many(exchange)
@@ -301,7 +285,6 @@ def test_a_broken_token_is_not_asked_for_each_address(exchange):
     assert exchange.calls["eth_call"] == 4
 
 
-@pytest.mark.variation
 def test_a_balance_that_a_batch_cannot_hold_is_read_singly(exchange):
     exchange.call("issue", 2**96)
     exchange.call("issue", 2**96 - 2, to=CUSTOMER)
@@ -313,7 +296,6 @@ def test_a_balance_that_a_batch_cannot_hold_is_read_singly(exchange):
     assert (exchange.total()["error"], exchange.events()) == (None, [("confirmed",)])
 
 
-@pytest.mark.variation
 def test_a_found_block_is_searched_again_after_its_state_is_gone(exchange):
     exchange.distortions[TRACE] = lambda rows, _: [{"result": rows[0]["result"] | {"calls": []}}]
     exchange.call("forward", value=ETHER)
@@ -325,7 +307,6 @@ def test_a_found_block_is_searched_again_after_its_state_is_gone(exchange):
     assert found(exchange) == CONFIRMED
 
 
-@pytest.mark.variation
 def test_a_deposit_that_splits_an_interval_does_not_end_the_search_before_it(exchange):
     exchange.call("forward", value=ETHER)
     exchange.mine(2)
@@ -340,7 +321,6 @@ def test_a_deposit_that_splits_an_interval_does_not_end_the_search_before_it(exc
     assert found(exchange) == CONFIRMED * 2
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_known", [False, True])
 def test_a_missing_receipt_does_not_discard_the_blocks_before_it(exchange, is_known):
     for _ in range(2):

@@ -1,4 +1,4 @@
-"""The anvil program and the compiled contracts of the differential environment, which bin/test installs."""
+"""The anvil program and the compiled contracts of the differential environment."""
 
 import os
 import re

@@ -2,7 +2,7 @@
 
 In every case the node and the verifier must say the same, without an exception. If a transaction counts as
 fully decoded, no balance may fall by more, and no other party may gain more, than the decoding says.
-bin/test runs a few cases with a fixed seed, bin/campaign differential many with a new one.
+bin/test --all runs a few cases with a fixed seed, bin/campaign differential many with a new one.
 """
 
 import os
@@ -17,9 +17,7 @@ from tests.live.differential.anvil import anvil
 from tests.live.differential.oracle import ENVIRONMENT, run_cases
 from verifier import quorate_verify
 
-pytestmark = pytest.mark.slow
-
-# Cases in bin/test, and in the campaign.
+# Cases in bin/test --all, and in the campaign.
 CASES = {"solana": (1000, 100_000), "ethereum": (400, 20_000), "bitcoin": (300, 20_000)}
 
 
@@ -27,7 +25,7 @@ CASES = {"solana": (1000, 100_000), "ethereum": (400, 20_000), "bitcoin": (300, 
 def chain(request, monkeypatch, tmp_path):
     """Return the name of a chain and its model, which needs the packages of the differential environment."""
     packages = [*map(str, ENVIRONMENT.glob("lib/python*/site-packages"))]
-    assert packages, "run `python3 -m bin._bootstrap node differential` first, as bin/test does"
+    assert packages, "run `python3 -m bin._bootstrap node differential` first, as bin/test --all does"
     monkeypatch.setattr(sys, "path", [*sys.path, *packages])
     # The verifier's Keccak in Python would take most of the time.
     monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))

@@ -10,7 +10,7 @@ from wire.policy.address_book import AddressBook, NamedRecipient
 
 __all__ = ["_restore_node_rules"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.long_story, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 NAME = "株式会社サンプル"
 RULES = f"""version = 3

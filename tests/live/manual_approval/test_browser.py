@@ -12,7 +12,7 @@ from tests.services.browser import PHONE, chromium, tab
 from tests.signers.cli.running import confirm_page
 from wire.holders.fingerprint import comparison_words, grouped_code
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 NAMES = ["alice", "bob", "carol"]
 _SET_BOOK = """

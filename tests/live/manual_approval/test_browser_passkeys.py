@@ -19,7 +19,7 @@ from tests.live.ceremonies import approve, assert_no_keys, force_start
 from tests.live.stack import Stack
 from tests.services.browser import DESKTOP, PHONE, Tab, chromium, tab
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 NAMES = ["alice", "bob", "carol"]
 _PATIENCE_MS = 60_000
@@ -94,7 +94,6 @@ def _offer_only_rs256(route: Route) -> None:
     route.fulfill(response=answer, json=options)
 
 
-@pytest.mark.long_story
 def test_a_windows_hello_passkey_can_approve_a_key_generation(stack: Stack, tmp_path: Path) -> None:
     """Before alice's card asks for hers."""
     with chromium() as browser, _registered(stack, browser, tmp_path, "wendy", "bob", hello=True) as at:
@@ -229,7 +228,6 @@ def test_r10_a_passkey_vote_for_a_swapped_request_does_not_make_the_node_approve
     passkey_tab.check()
 
 
-@pytest.mark.long_story
 def test_a_request_can_be_rejected_on_a_phone_with_nothing_cut_off(stack: Stack, passkey_tab: Tab) -> None:
     """The whole way from the inbox to a rejection, 390 pixels wide (`Tab.keep` refuses what is cut off)."""
     page = passkey_tab.page

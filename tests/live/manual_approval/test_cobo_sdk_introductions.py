@@ -19,7 +19,7 @@ from signers.checks.rules import local_policy
 from tests.live.sdk_runner import NEWEST, assert_documented, assert_keys, python_sdk, run_on_stack
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 MAIN, JOINING = ("alice", "bob", "carol"), ("frank", "gina")
 # Who compares whose fingerprint; bob is in no group that recovers the key.

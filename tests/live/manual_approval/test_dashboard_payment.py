@@ -11,7 +11,7 @@ from tests.live.browser_users import open_account, origin
 from tests.live.stack import Stack
 from tests.services.browser import PHONE, Tab, chromium, tab
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 NAMES = ["alice", "bob", "carol"]
 _PATIENCE_MS = 60_000

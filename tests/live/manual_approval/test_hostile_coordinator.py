@@ -25,9 +25,10 @@ from wire.intents.intent import Intent, intent_digest
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import NodeApproval
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 
+@pytest.mark.core
 def test_nodes_refuse_a_ceremony_whose_approval_rows_are_forged(stack: Stack) -> None:
     request_id, vault_id = new_request(stack, "forged")
     intent = intent_of(stack, request_id)
@@ -153,7 +154,6 @@ def test_a_node_refuses_an_approval_that_was_given_for_a_different_roster(stack:
         stack.proxies["carol"].rewrite = None
 
 
-@pytest.mark.variation
 def test_r1_two_service_members_of_three_are_refused_by_the_nodes(stack: Stack) -> None:
     second = DemoNode("service2", stack.folder / "nodes" / "service2")
     code = stack.manage("create_enrolment_code", "--service", "--name", "service2")["code"]

@@ -8,7 +8,7 @@ from tests.live.ceremonies import MEMBERS, _restore_node_rules, vault_with_key
 
 __all__ = ["_restore_node_rules"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 RULES = """version = 3
 [[rule]]

@@ -14,7 +14,7 @@ from tests.live.ceremonies import (
 from tests.live.stack import Stack
 from wire.ceremonies.envelope import Envelope
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 SCHEMES = ["ecdsa", "bip340", "ed25519"]
 
@@ -31,7 +31,7 @@ def test_a_vault_signs_with_every_scheme(stack: Stack) -> None:
         check_signatures(stack, scheme, PATHS, request)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519"])
 def test_r23_a_node_killed_during_signing_uses_new_nonces_in_the_next_attempt(
     stack: Stack, scheme: str

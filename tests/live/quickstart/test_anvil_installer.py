@@ -34,6 +34,7 @@ def test_a_failed_installation_is_reported_and_leaves_the_demo_without_a_chain(t
     assert (demo.record.data, list((tmp_path / "cache").iterdir())) == ({"chain_url": None}, [])
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("program", "reason"),
     [

@@ -22,6 +22,7 @@ def test_another_mode_is_refused_before_anything_changes(tmp_path, first, second
     assert [path.name for path in tmp_path.iterdir()] == ["setup.json"]
 
 
+@pytest.mark.core
 def test_the_refusal_gives_a_command_that_starts_a_manual_demo(tmp_path):
     state = tmp_path / "my demo"
     for folder in (state, tmp_path / "my demo-manual"):

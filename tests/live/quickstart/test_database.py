@@ -27,7 +27,6 @@ def describe_database(folder, *arguments):
 
 
 @pytest.mark.story
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_the_demos_database_has_the_tables_indexes_and_rows_of_a_migrated_one(tmp_path):
     migrated = describe_database(tmp_path / "migrated", "manage.py", "migrate")

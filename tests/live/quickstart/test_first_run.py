@@ -16,7 +16,7 @@ from tests.quorate.dashboard.health_tiles import parse_health_tiles
 from tests.services.browser import Tab, chromium, tab
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 STEP = re.compile(r"\[ *[\d.]+s\] (.*)")
 TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text()

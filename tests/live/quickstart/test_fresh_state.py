@@ -12,7 +12,7 @@ from quickstart import signer_command
 from tests.live.quickstart.demo_process import read_state_file, read_until, run, running_demo
 from tests.quorate.accounts.authenticator import Authenticator
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 
 def test_a_taken_port_is_a_clear_error(tmp_path: Path) -> None:
@@ -47,7 +47,7 @@ def _create_second_key(api: Quorate, known: dict[str, Any]) -> str:
     return str(api.post(f"{path}/tss_requests", body)["tss_request_id"])
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_manual_approval_prints_commands_that_work(tmp_path: Path) -> None:
     state = tmp_path / "state"
     with running_demo(state, "--port", "0", "--approve", "manual", "--verbose", "--no-chain") as process:

@@ -12,7 +12,7 @@ from tests.live.chains.ethereum import PACKAGES, AnvilChain
 from tests.live.chains.external_clients import NODE
 from tests.live.quickstart.demo_process import child_processes, read_state_file, read_until, running_demo
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 PATH = os.pathsep.join((str(PACKAGES / ".bin"), str(NODE.parent), os.environ["PATH"]))
 RECIPIENT = transfers.RECIPIENT.address

@@ -21,7 +21,7 @@ from tests.services.browser import PHONE, chromium, tab
 from tests.services.server import free_port
 from tests.signers.cli.running import confirm_page
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 PEOPLE = ("ann", "bob", "carol")
 _PATIENCE_MS = 60_000

@@ -12,7 +12,7 @@ from config.settings.base import MAX_BODY_BYTES
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.vaults.client import Client, now_ms
 
-pytestmark = pytest.mark.long_story
+pytestmark = pytest.mark.story
 
 # No test waits so long: an answer that is held back ends it as a failure.
 _HELD_BACK_S = 30

@@ -9,7 +9,7 @@ from tests.live.setup.documented_commands import adapted_command
 FORGET_LOGINS = "from django.contrib.auth.models import User; print(User.objects.update(last_login=None))"
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_second_run_changes_nothing(machine, setup_output):
     settings = machine.environment_file.read_bytes()
     codes = re.findall(r"quorate-signer join \S+ (\w+) --start$", setup_output, re.M)

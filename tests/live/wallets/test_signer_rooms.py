@@ -15,7 +15,7 @@ from signers.wallets.device import DeviceParams
 from signers.wallets.wallet_shares import MAX_LONG_WAITS
 from tests.live.wallets.wallet_stack import Phone
 
-pytestmark = [pytest.mark.slow, pytest.mark.story]
+pytestmark = pytest.mark.story
 
 
 def test_a_room_stays_joinable_after_the_signer_has_left_and_the_token_has_expired(coordinator):

@@ -13,7 +13,7 @@ from signers.wallets.device import DeviceParams
 from tests.live.wallets.wallet_stack import Phone, WalletStack
 from tests.services.browser import chromium
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 MODULES = ROOT / ".venv-node" / "javascript" / "node_modules"
 PAGE = ROOT / "tests" / "sdk" / "javascript" / "shop.html"
@@ -99,7 +99,7 @@ def test_the_browser_sdk_finds_the_wallets_of_its_user_and_can_read_error_respon
     assert call_sdk(shop, coordinator, "getEnvironmentSettings")["status"] == 404
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_the_browser_sdk_refreshes_a_wallet_and_keeps_its_address(
     coordinator: WalletStack, shop: Page
 ) -> None:

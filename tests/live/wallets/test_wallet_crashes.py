@@ -11,7 +11,7 @@ from tests.live.wallets.wallet_stack import Phone, WalletStack, assert_signs
 from wire.ceremonies.envelope import Envelope
 from wire.wallets.room import RoomRequest, RoomResponse
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 ROUNDS = ("hello", "deal", "prepared", "activated")
 
@@ -41,7 +41,6 @@ def active_sets(phone: Phone, wallet_id: str) -> list[str]:
     return [properties["shareSetId"], *(each["shareSetId"] for each in properties["otherShareSets"])]
 
 
-@pytest.mark.long_story
 def test_a_refresh_survives_a_signer_or_coordinator_crash_in_each_round(coordinator: WalletStack) -> None:
     phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
@@ -61,7 +60,6 @@ def test_a_refresh_survives_a_signer_or_coordinator_crash_in_each_round(coordina
         assert_signs(phone, wallet_id, f"the {victim} died at {ROUNDS[number]}")
 
 
-@pytest.mark.long_story
 def test_a_refresh_can_be_resumed_after_a_device_crash_in_each_round(coordinator: WalletStack) -> None:
     phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
@@ -83,7 +81,6 @@ def test_a_refresh_can_be_resumed_after_a_device_crash_in_each_round(coordinator
         assert_signs(phone, wallet_id)
 
 
-@pytest.mark.long_story
 def test_crashes_during_share_set_activation_leave_one_active_set_that_signs(
     coordinator: WalletStack,
 ) -> None:

@@ -15,7 +15,7 @@ from signers.rooms.relay_client import HttpRelay
 from tests.live.wallets.wallet_stack import Phone, assert_signs
 from tests.signers.wallets.state_device import UserWallet
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600), pytest.mark.security]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600), pytest.mark.security]
 
 
 class RoomsApi:

@@ -1,7 +1,7 @@
 """Dynamic's generated client, and a listener like that of its wallet SDK, against a live coordinator.
 
-Only the base path is changed. Node.js and the client come from the environment that bin/test creates, not
-from the machine.
+Only the base path is changed. Node.js and the client come from the environment that bin/test --all creates,
+not from the machine.
 """
 
 import json
@@ -18,7 +18,7 @@ from signers.wallets.device import DeviceParams
 from tests.live.sdk_runner import NODE_PATH, javascript
 from tests.live.wallets.wallet_stack import Phone, WalletStack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
 

@@ -15,7 +15,7 @@ from signers.errors import NodeError
 from signers.wallets.device import DeviceParams
 from tests.live.wallets.wallet_stack import Phone, WalletStack, assert_signs
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 def test_a_personal_message_signature_recovers_to_the_address_of_the_wallet(coordinator: WalletStack) -> None:
@@ -90,7 +90,6 @@ def test_a_taproot_signature_verifies_against_the_address_of_the_wallet(coordina
     assert PublicKeyXOnly(bytes(program)).verify(outcome.signature.signature, b"\xab" * 32)
 
 
-@pytest.mark.long_story
 @pytest.mark.parametrize(
     ("shares", "options"),
     [

@@ -20,8 +20,6 @@ from vaults import services as vaults
 from wire.holders.fingerprint import comparison_words, grouped_code
 from wire.holders.passkey_credential import EDDSA, RS256
 
-pytestmark = pytest.mark.slow
-
 
 def audit_events() -> list[str]:
     return list(current_rows().order_by("sequence").values_list("act", flat=True))
@@ -52,6 +50,7 @@ def set_up_totp(person: BrowserUser) -> pyotp.TOTP:
     return totp
 
 
+@pytest.mark.core
 def test_a_passkey_logs_in_and_leaves_audit_rows(alice: BrowserUser) -> None:
     assert alice.client.get("/account/passkeys").status_code == 200
     assert [each for each in audit_events() if each.startswith(("passkey", "login", "recovery"))] == [
@@ -70,6 +69,7 @@ def test_eddsa_and_rs256_passkeys_can_register_and_log_in(
     assert person.log_in()[0] == 200
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "changes",
     [
@@ -130,6 +130,7 @@ def test_a_registration_with_a_wrong_origin_or_no_user_verification_is_refused(
     assert Passkey.objects.count() == 1
 
 
+@pytest.mark.core
 def test_a_passkey_cannot_be_registered_for_a_second_account(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
@@ -149,6 +150,7 @@ def test_a_malformed_credential_is_refused_with_its_field_name(
         assert str(answer["field"]).startswith("credential")
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 def test_a_password_login_needs_an_unused_totp_code(alice: BrowserUser) -> None:
     assert log_in_with_password(alice, "") == 403
@@ -249,6 +251,7 @@ def test_only_the_owner_can_download_the_credential_file_of_a_passkey(
     assert create_logged_in_user(coordinator, "bert").client.get(url).status_code == 404
 
 
+@pytest.mark.core
 def test_removing_a_passkey_deletes_it_and_is_audited(alice: BrowserUser) -> None:
     url = f"/account/passkeys/{Passkey.objects.get().pk}/remove"
     assert alice.client.post(url, {"csrfmiddlewaretoken": alice.token()}).status_code == 302
@@ -303,6 +306,7 @@ def test_replacing_the_authenticator_app_ends_the_other_sessions_that_it_opened(
     assert log_in_with_password(alice, new.now()) == 302
 
 
+@pytest.mark.core
 def test_confirming_totp_is_refused_if_its_setup_was_not_started(alice: BrowserUser) -> None:
     form = {"act": "confirm", "code": "123456", "csrfmiddlewaretoken": alice.token()}
     assert alice.client.post("/account/totp", form).status_code == 400

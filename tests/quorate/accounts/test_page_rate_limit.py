@@ -16,7 +16,6 @@ def exhaust_limit(name: str, settings: LazySettings) -> None:
     use_up_rate(f"pages:{name}", settings)
 
 
-@pytest.mark.slow
 def test_a_user_above_the_rate_limit_gets_429_for_pages_and_votes(
     alice: BrowserUser, settings: LazySettings
 ) -> None:

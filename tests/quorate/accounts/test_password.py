@@ -10,8 +10,6 @@ from quorate.accounts.models import LoginTries
 from quorate.accounts.services import lockout
 from tests.quorate.accounts.conftest import PASSWORD, BrowserUser
 
-pytestmark = pytest.mark.slow
-
 NEW = "another long password"
 
 
@@ -46,6 +44,7 @@ def test_a_weak_or_mismatched_new_password_is_refused(alice: BrowserUser) -> Non
     assert alice.user.check_password(PASSWORD)
 
 
+@pytest.mark.core
 def test_repeated_wrong_current_passwords_lock_the_password_change(alice: BrowserUser) -> None:
     for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
         assert change_password(alice, present="wrong") == 403

@@ -28,8 +28,6 @@ from vaults.services import HolderChoice
 from wire.intents.intent import RetiredSets
 from wire.intents.sign_batch import BatchItem, SignBatch
 
-pytestmark = pytest.mark.slow
-
 INVOICE = SignBatch("ed25519", "none", (BatchItem(b"Invoice 17"),))
 
 

@@ -25,9 +25,8 @@ from vaults.models import Node
 from wire.codec.canonical_json import canonical_bytes
 from wire.votes.passkey_approval import PasskeyApproval
 
-pytestmark = pytest.mark.slow
 
-
+@pytest.mark.core
 def test_a_passkey_vote_is_stored_and_gets_a_signed_receipt(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
@@ -66,6 +65,7 @@ def test_a_passkey_with_the_longest_id_logs_in_and_votes(coordinator):
     assert PasskeyApproval.from_json(Approval.objects.get().signed).credential_id == person.device.id
 
 
+@pytest.mark.core
 def test_a_rejection_with_its_reason_ends_the_request(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
@@ -86,6 +86,7 @@ def test_a_repeated_vote_is_stored_once(alice: BrowserUser, coordinator: Simulat
     assert Approval.objects.count() == 1
 
 
+@pytest.mark.core
 def test_a_vote_for_another_request_is_refused(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
     request, other = coordinator.request(), coordinator.request(coordinator.new_group())
     _, options = vote_options(alice, request)
@@ -147,8 +148,6 @@ def test_a_user_who_owns_no_holder_of_the_request_cannot_vote(
     assert vote_options(nobody, request)[0] == 403
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "changes",
     [
@@ -170,6 +169,7 @@ def test_an_invalid_passkey_assertion_is_refused_and_audited(
     assert current_rows().order_by("-sequence")[0].act == "denied"
 
 
+@pytest.mark.core
 def test_the_passkey_of_somebody_else_is_refused(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
@@ -206,7 +206,6 @@ def test_a_vote_needs_a_post_with_a_csrf_token(alice: BrowserUser, coordinator: 
     assert not Approval.objects.exists()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("field", "body"),
     [
@@ -293,6 +292,7 @@ def test_the_second_vote_of_a_user_with_two_holders_counts_for_the_other_holder(
     }
 
 
+@pytest.mark.core
 def test_r33_a_confirmation_code_reaches_only_the_voters_node_once_and_is_not_audited(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:

@@ -50,6 +50,7 @@ def rescan(bitcoin, first, **more):
     )
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 def test_a_deposit_comes_only_from_a_block_and_keeps_its_id_through_a_reorg(bitcoin):
     node, address = bitcoin.node, bitcoin.allocate("ann").json["address"]
@@ -92,6 +93,7 @@ def test_a_mining_reward_waits_for_100_blocks_and_other_address_types_are_only_s
     assert (bitcoin.total("available"), bitcoin.read("deposits", "state=Mined")) == ("50", [])
 
 
+@pytest.mark.core
 def test_change_is_no_deposit_and_no_customer_is_credited_twice_for_one_coin(bitcoin):
     ann, bob, eve = (bitcoin.allocate(name).json["address"] for name in ("ann", "bob", "eve"))
     txid = bitcoin.node.pay({ann: BTC, eve: BTC, bitcoin.address(0, 1): 9 * BTC})
@@ -267,6 +269,7 @@ def test_a_flood_of_dust_costs_no_query_for_each_output(bitcoin):
     assert len(queries) < 100
 
 
+@pytest.mark.core
 def test_a_rescan_reaches_the_blocks_that_have_replaced_those_before_the_vault(bitcoin):
     bitcoin.mine()
     BitcoinAccount.objects.update(first_block=len(bitcoin.node.blocks))

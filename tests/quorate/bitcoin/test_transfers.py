@@ -25,6 +25,7 @@ def message(reply):
     return reply.json["error_message"]
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 def test_a_transfer_pays_once_and_its_change_is_spent_only_when_final(bitcoin):
     (coin,) = bitcoin.fund("1")
@@ -235,6 +236,7 @@ def test_uploaded_psbts_and_transfers_respect_each_others_coins(bitcoin):
     bitcoin.create()
 
 
+@pytest.mark.core
 def test_a_transfer_is_refused_with_the_reason(bitcoin, monkeypatch):
     bitcoin.fund("1")
     assert "max_fee: must be at least 0.00000282" in message(bitcoin.post(max_fee="0.00000281"))

@@ -45,6 +45,7 @@ def balance(backend, part="total", path=""):
     return read(backend, f"{backend.wallet}{path}/tokens", "balance", f"token_ids={CHAIN}")[0][part]
 
 
+@pytest.mark.core
 def test_bitcoin_is_listed_only_for_those_who_ask(backend, bitcoin):
     for path, column in (
         ("chains", "chain_id"),

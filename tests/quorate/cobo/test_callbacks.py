@@ -24,7 +24,7 @@ from tss.models import TssRequest
 from vaults.models import ApiKey, Member
 from vaults.scopes import SWEEP_SCOPE, WALLET_SCOPES
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 count_requests = TssRequest.objects.filter(type="Sign").count
 
 
@@ -57,6 +57,7 @@ def test_each_kind_of_transaction_waits_for_a_signed_callback(backend, receiver)
     assert backend.post(destination=output(RECIPIENT, "99.5")).error[1] == 12007
 
 
+@pytest.mark.core
 def test_a_denied_id_is_paid_through_neither_api(backend, pipeline, receiver):
     receiver.answer = lambda _: ReceiverReply(body=b"deny")
     id = backend.create(request_id="a")
@@ -130,7 +131,6 @@ def test_the_backends_key_cannot_avoid_the_callback(backend, pipeline, capsys):
     assert pipeline.api.post("/transactions/transfer", backend.body()).json["status"] == "PendingSignature"
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_snapshot", [False, True])
 def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypatch, is_snapshot):
     old, recent = backend.create(), backend.create(request_id="recent")
@@ -156,7 +156,6 @@ def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypa
     assert succeeded(backend.api.post(f"/transactions/{old}/cancel"))["status"] == "Failed"
 
 
-@pytest.mark.variation
 def test_replacements_have_a_fee_limit_that_they_cannot_raise(backend):
     id = backend.create(fee=fee(10, 1))
     backend.work()
@@ -186,6 +185,7 @@ def test_a_key_that_starts_sweeps_still_pays_only_through_the_callback(backend, 
     assert customers.post().status == 201
 
 
+@pytest.mark.core
 def test_a_callback_that_reads_underscores_can_approve(backend, receiver):
     receiver.answer = lambda sent: ReceiverReply(200 if "BIZ_RESP_SIGNATURE" in sent.headers else 401)
     backend.create()

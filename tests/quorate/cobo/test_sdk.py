@@ -25,12 +25,12 @@ from tests.wire.cobo_bodies import fee, typed
 from vaults.scopes import WALLET_SCOPES
 from vaults.services import generate_api_key
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 
 @pytest.fixture(scope="module", autouse=True)
 def installed_sdk():
-    """Install the SDK, or wait for the lane of bin/test that does so beside these tests."""
+    """Install the SDK, which plain pytest does not do."""
     subprocess.run([sys.executable, "-m", "bin._bootstrap", "cobo-waas2"], cwd=ROOT, check=True)
 
 
@@ -38,7 +38,6 @@ def test_the_manual_lists_the_operations_that_are_served():
     assert PAGE.read_text() == render_page(), "Run `python -m tests.interface.cobo_operations --update`."
 
 
-@pytest.mark.variation
 def test_every_other_operation_is_refused_by_name():
     client = Client("01" * 32)
     others = [

@@ -27,9 +27,10 @@ from tss.services import retry_request
 from vaults.actors import Actor
 from vaults.models import Organisation
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 def test_a_transfer_is_completed_only_in_a_final_block(backend, pipeline):
     id = backend.create(token_id="ETH_USDC", category_names=["payout"], description="Rent")
@@ -49,7 +50,6 @@ def test_a_transfer_is_completed_only_in_a_final_block(backend, pipeline):
     }
 
 
-@pytest.mark.variation
 def test_a_revert_fails_only_when_final_and_an_unknown_outcome_never_does(backend, pipeline):
     reverted = backend.broadcast("contract_call")
     pipeline.chain.mine(reverted=True)
@@ -121,7 +121,6 @@ def test_a_speed_up_has_the_named_fee_and_stays_the_same_transaction(backend, pi
     assert backend.find() == backend.find("request_id=second&statuses=Completed") == [id]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("in_time", [True, False])
 def test_either_a_drop_or_its_payment_is_completed(backend, pipeline, in_time):
     id = backend.broadcast()
@@ -163,7 +162,6 @@ def test_a_message_gets_its_signature_but_its_events_do_not(backend):
     assert signature not in str([each.data for each in OutboxEvent.objects.all()])
 
 
-@pytest.mark.variation
 def test_concurrent_repeats_of_a_request_id_create_one_transaction(backend):
     for kind in KINDS:
         path, body = f"/transactions/{kind}", backend.body(kind)
@@ -172,7 +170,7 @@ def test_concurrent_repeats_of_a_request_id_create_one_transaction(backend):
     assert Entry.objects.count() == TssRequest.objects.filter(type="Sign").count() == 3
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_one_id_pays_once_across_both_apis(backend, pipeline):
     native = {"from": backend.address}
     first, second = backend.create(request_id="a"), str(pipeline.create(external_id="b", **native).pk)
@@ -209,7 +207,7 @@ def test_each_fee_level_gets_its_estimate(backend):
     assert estimate(source=backend.source | {"address": None}, destination=None) == levels
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_what_cannot_be_honoured_is_refused_by_name(backend):
     foreign = backend.create_wallet()[1][0]
     for kind, changes, code, name in [
@@ -312,7 +310,7 @@ def test_a_repeated_speed_up_must_have_the_same_fee(backend):
     assert backend.replace(id, "speedup", fee=fee(20, 4)).error == (422, 12009, "request_id")
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_an_estimate_must_describe_the_replaced_transaction(backend):
     body = backend.body(request_type="Transfer", replaced_transaction_id=backend.broadcast())
     (other,) = succeeded(backend.api.post(f"/wallets/{backend.wallet}/addresses", {"chain_id": "ETH"}))
@@ -340,6 +338,7 @@ def test_a_request_id_of_another_organisation_is_no_repetition(backend):
     assert find_earlier(order) is None
 
 
+@pytest.mark.core
 def test_a_drop_is_not_replaced_under_its_own_id(backend):
     drop = succeeded(backend.replace(backend.broadcast(), "drop"))["transaction_id"]
     assert "This is a drop" in backend.replace(drop, "speedup").json["error_message"]

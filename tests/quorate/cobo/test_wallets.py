@@ -22,9 +22,10 @@ from vaults.errors import ServiceError
 from vaults.models import Vault
 from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 
+@pytest.mark.core
 def test_two_wallets_share_no_address_and_no_balance(backend):
     def balance(path):
         (row,) = succeeded(backend.api.get(f"/wallets/{path}/tokens", "token_ids=ETH_USDC"))["data"]
@@ -50,7 +51,6 @@ def test_two_wallets_share_no_address_and_no_balance(backend):
             adopt(wallet, index, index)
 
 
-@pytest.mark.variation
 def test_a_sweep_between_adopted_addresses_is_listed_and_its_gas_is_marked(backend, pipeline):
     addresses.watch_next_addresses()
     customers = Customers(pipeline)
@@ -61,6 +61,7 @@ def test_a_sweep_between_adopted_addresses_is_listed_and_its_gas_is_marked(backe
     backend.broadcast(source=backend.source | {"address": pipeline.sender})
 
 
+@pytest.mark.core
 def test_chains_and_tokens_have_cobos_ids_and_pages(backend):
     get = backend.api.get
     assert [each["chain_id"] for each in get("/wallets/chains").json["data"]] == ["ETH", "EVM5"]
@@ -114,7 +115,6 @@ def test_a_wallet_waits_for_the_upgrade_and_then_prevents_a_rollback(pipeline):
         upgrades.reopen(SYSTEM, "0.4.0")
 
 
-@pytest.mark.variation
 def test_every_route_with_every_role_and_another_organisation(backend, pipeline):
     id, stranger = backend.broadcast(request_id="a"), make_tenant("other").client
     wallet, transaction = f"/wallets/{backend.wallet}", f"/transactions/{id}"
@@ -163,6 +163,7 @@ def test_every_route_with_every_role_and_another_organisation(backend, pipeline)
         assert (reply.json["data"], reply.json["pagination"]["total_count"]) == ([], 0)
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 def test_a_lost_wallet_gets_its_id_and_its_missed_deposits_back(backend):
     def restore(id):
@@ -186,6 +187,7 @@ def test_a_lost_wallet_gets_its_id_and_its_missed_deposits_back(backend):
     assert backend.events(missed.pk) == ["created", "succeeded"]
 
 
+@pytest.mark.core
 def test_a_test_event_cannot_name_a_real_transaction(pipeline, receiver):
     def trigger(**data):
         return pipeline.api.post("/webhooks/events/trigger", {"event_type": type, "override_data": data})

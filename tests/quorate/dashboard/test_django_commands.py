@@ -35,6 +35,7 @@ def members():
     return sorted(Member.objects.values_list("user__username", "user__email", "organisation__name", "role"))
 
 
+@pytest.mark.core
 def test_a_superuser_logs_in_once_by_link_and_never_by_password_alone(embedded, client, monkeypatch):
     monkeypatch.setenv("DJANGO_SUPERUSER_PASSWORD", PASSWORD)
     monkeypatch.setenv("DJANGO_SUPERUSER_USERNAME", "dev")
@@ -50,6 +51,7 @@ def test_a_superuser_logs_in_once_by_link_and_never_by_password_alone(embedded, 
     assert client.get("/admin/").status_code == 302
 
 
+@pytest.mark.core
 def test_createsuperuser_prompts_in_a_terminal(embedded, monkeypatch):
     monkeypatch.setattr("sys.stdin", io.StringIO("ann\nann@example.com\nAcme\nbob\n\n\ncarol\n"))
     sys.stdin.isatty = lambda: True
@@ -80,6 +82,7 @@ def test_in_production_a_superuser_joins_only_the_organisation_that_is_named(db)
     assert User.objects.count() == 4
 
 
+@pytest.mark.core
 def test_changepassword_is_validated_and_audited(db, monkeypatch):
     User.objects.create(username="ann")
     typed = iter((PASSWORD, "another", "short", "short", PASSWORD, PASSWORD))
@@ -102,6 +105,7 @@ def launches(embedded, monkeypatch):
     return found
 
 
+@pytest.mark.core
 def test_runserver_passes_on_its_arguments(launches):
     run("runserver")
     run("runserver -6 9000 --noreload -v2 --pythonpath /extra")
@@ -113,6 +117,7 @@ def test_runserver_passes_on_its_arguments(launches):
     assert variables["PYTHONPATH"].startswith("/extra:")
 
 
+@pytest.mark.core
 def test_runserver_refuses_what_it_cannot_honour(launches, monkeypatch, settings):
     monkeypatch.setattr(runserver, "list_unapplied", lambda: [("tss", "0001_initial")])
     for arguments, reason in {
@@ -131,6 +136,7 @@ def test_runserver_refuses_what_it_cannot_honour(launches, monkeypatch, settings
     assert not launches
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("command", "advice"), [("test", "bin/test"), ("testserver", "runserver"), ("generateschema", "openapi")]
 )
@@ -139,7 +145,6 @@ def test_a_command_that_cannot_work_names_its_replacement(command, advice):
         command_line.main(["manage.py", command, "--help"])
 
 
-@pytest.mark.slow
 def test_the_settings_option_chooses_the_settings(tmp_path):
     (tmp_path / "mine.py").write_text("CHOSEN = True\n")
     command = [sys.executable, "manage.py", "diffsettings", "--settings=mine", "--pythonpath", tmp_path]

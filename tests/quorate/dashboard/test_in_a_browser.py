@@ -23,7 +23,7 @@ from tss.models import RequestType, TssRequest
 from vaults import services as vaults
 from vaults.models import Vault
 
-pytestmark = [pytest.mark.slow, pytest.mark.django_db]
+pytestmark = pytest.mark.django_db
 
 # Of programs and of the project's own rules; ids and the like are in what is folded.
 API_WORDS = re.compile(
@@ -75,8 +75,7 @@ def test_the_root_url_leads_to_the_login_and_to_the_inbox(
         at.check()
 
 
-# Chromium needs minutes for all pages: login and inbox stand for them in bin/test.
-@pytest.mark.long_story
+@pytest.mark.story
 @pytest.mark.parametrize("username", ["root", "adele", "ann"])
 def test_every_page_passes_the_browser_checks_and_shows_no_raw_api_terms(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState], username: str
@@ -124,7 +123,7 @@ def test_the_history_forms_pass_the_browser_checks(live_coordinator, browser, se
         commit_change(vault, **{column: getattr(vault, column)})
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_every_type_of_request_fits_three_screens_of_a_phone(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
@@ -138,7 +137,7 @@ def test_every_type_of_request_fits_three_screens_of_a_phone(
     assert max(heights.values()) <= 3 * PHONE["height"], heights
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_admin_tables_and_their_rows_pass_the_browser_checks(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
@@ -164,7 +163,7 @@ def test_the_tab_order_starts_with_the_skip_link_and_follows_the_navigation(
     assert places == sorted(places)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_the_400_403_404_and_500_pages_pass_the_browser_checks(
     live_coordinator: PopulatedServer,
     browser: Browser,
@@ -226,7 +225,7 @@ def _fresh_key(coordinator: SimulatedCoordinator, name: str = "Fresh") -> TssReq
     return coordinator.request(coordinator.new_group(vault=vault))
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_live_page_reports_the_passkey_state_a_lost_connection_and_an_expired_login(
     live_coordinator: PopulatedServer,
     browser: Browser,

@@ -123,7 +123,6 @@ def test_every_page_redirects_anonymous_users_to_the_login(coordinator: Simulate
         assert answer.headers[HEADER] == POLICY
 
 
-@pytest.mark.slow
 def test_the_inbox_of_an_approver_lists_only_requests_that_await_their_nodes(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
@@ -202,6 +201,7 @@ def test_r19_the_vault_page_warns_if_the_private_key_was_exported(
     assert "can sign alone" in page
 
 
+@pytest.mark.core
 def test_the_intent_receipt_and_audit_events_of_a_request_can_be_downloaded(
     keyed: SimulatedCoordinator, ann: Browser
 ) -> None:
@@ -219,6 +219,7 @@ def test_the_intent_receipt_and_audit_events_of_a_request_can_be_downloaded(
     assert len(rows[0]["hash"]) == len(rows[0]["previous_hash"]) == 64
 
 
+@pytest.mark.core
 def test_every_response_has_the_content_security_policy_header(coordinator: SimulatedCoordinator) -> None:
     assert "unsafe" not in POLICY
     for address in ("/admin/login/", "/livez", "/nowhere", "/static/dashboard/live.js"):

@@ -25,10 +25,10 @@ from tss.services import cancel_request
 from vaults import services as vaults
 from wire.signing.transfer_request import EvmCall, FeeChoice
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_pages_and_emails_scan_no_table_with_many_finished_requests(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
@@ -52,7 +52,7 @@ def test_pages_and_emails_scan_no_table_with_many_finished_requests(
     assert len(approver_emails.due_email_ids()) == 1
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_every_page_makes_as_many_queries_with_10_000_requests_as_with_a_few(keyed, ann):
     def pay(nonces):
         """Request a transfer for each nonce, approve it once, and cancel every second transfer."""

@@ -30,6 +30,7 @@ def test_the_id_of_a_deposit_never_changes_between_releases():
     assert deposit_id(vault_id, 8453, movement, 2) == uuid.uuid5(vault_id, "8453/0xaa/0xbb/0xdd/2")
 
 
+@pytest.mark.core
 def test_each_filter_selects_its_deposits(pipeline, vault):
     address = allocate(vault, "customer-1")
     token, coin = deposit(address), deposit(pipeline.sender, token="", sender=address, is_final=False)
@@ -94,11 +95,13 @@ def test_the_total_and_the_funded_addresses_need_no_provider(pipeline, vault):
     assert not pipeline.chain.calls
 
 
+@pytest.mark.core
 def test_a_total_is_incomplete_until_a_newly_listed_token_was_read(pipeline, vault):
     VaultScan.objects.create(vault=vault, chain_id=1, tokens=[""], checked_at=timezone.now())
     assert pipeline.api.get(f"{pipeline.path}/balances/total").json["data"][0]["checked_timestamp"] is None
 
 
+@pytest.mark.core
 def test_a_rescan_needs_a_followed_chain_and_a_bounded_range(pipeline, vault, monkeypatch):
     def rescan(**body):
         return pipeline.api.post(f"{pipeline.path}/deposits/rescan", {"chain_id": 1, "from_block": 5} | body)
@@ -116,6 +119,7 @@ def test_a_rescan_needs_a_followed_chain_and_a_bounded_range(pipeline, vault, mo
     assert rescan(to_block=6).error == (400, 2029, "chain_id")
 
 
+@pytest.mark.core
 def test_no_chain_is_scanned_and_no_address_allocated_during_an_upgrade_from_0_3_0(pipeline, monkeypatch):
     dispatched = []
     monkeypatch.setattr(worker.pool, "dispatch", dispatched.append)

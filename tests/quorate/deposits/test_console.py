@@ -101,6 +101,7 @@ def test_the_export_has_deposits_and_differences_without_changing_the_sum_of_pay
     assert "imitates" in rows[3]["note"]
 
 
+@pytest.mark.core
 def test_the_overview_counts_each_address_once_and_reads_no_allocated_one(pipeline, vault):
     address = allocate(vault, "customer-1")
     deposit(pipeline.sender, 1000 * 10**6)
@@ -130,6 +131,7 @@ def test_an_administrator_states_the_first_index_and_then_allocates_and_lists(va
     assert "compare it with the address that a key holder's node shows" in visible_text(older)
 
 
+@pytest.mark.core
 def test_any_address_is_found_watched_and_paid_from_by_its_index(vault, ada):
     def find():
         return visible_text(ada.get(reverse("admin:vault_receive", args=[vault.pk]), {"find": "7000"}))

@@ -81,6 +81,7 @@ def test_a_balance_without_an_earlier_reading_is_corrected_too(scan, again):
     assert scan(*again) == "Confirmed"
 
 
+@pytest.mark.core
 def test_one_url_cannot_confirm_a_deposit_against_the_others(scan, rows):
     assert (scan(EMPTY), scan(TRUE, EMPTY)) == (HELD, HELD)
     rows.reading(8, 100)

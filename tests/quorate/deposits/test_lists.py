@@ -48,6 +48,7 @@ def test_only_a_superuser_finds_the_deposits_of_other_organisations(vault):
         assert [row.source for row in page.context["deposits"]] == expected
 
 
+@pytest.mark.core
 def test_a_request_between_deposits_is_on_its_page(pipeline, vault, ada, monkeypatch):
     monkeypatch.setattr(payment_history, "PAGE_SIZE", 2)
     transfer, older = pipeline.create(), deposit(pipeline.sender)
@@ -71,6 +72,7 @@ def test_queues_have_pages_and_only_the_first_100_accounts_are_cached(pipeline, 
     assert {each.address for each in balance_cache.select_cached_accounts(vault)} == {pipeline.sender, last}
 
 
+@pytest.mark.core
 def test_held_deposits_have_a_filter_and_their_form_names_the_customer_and_the_block(pipeline, vault, ada):
     held = deposit(allocate(vault, "customer-1"), arrives=False)
     deposit(pipeline.sender, is_final=False)
@@ -80,6 +82,7 @@ def test_held_deposits_have_a_filter_and_their_form_names_the_customer_and_the_b
     assert f"of block {held.block_number}." in form
 
 
+@pytest.mark.core
 def test_the_sweep_form_reveals_a_lookalike_label(vault, ada):
     deposit(allocate(vault, "customer-1", "Tre\u0430sury"))
     assert "[U+0430]" in ada.get(reverse("desk:sweep", args=[vault.pk]), {"asset": f"1-{TOKEN}"}).text

@@ -13,7 +13,7 @@ from tests.quorate.deposits.recorded import allocate, deposit
 from tests.services.browser import chromium, tab
 from vaults.models import Vault
 
-pytestmark = [pytest.mark.paired, pytest.mark.long_story]
+pytestmark = [pytest.mark.paired, pytest.mark.story]
 
 
 def test_queues_are_paged_a_period_is_exported_and_an_adjustment_is_offered(

@@ -66,6 +66,7 @@ def test_an_altered_transaction_accounts_for_nothing(changes):
     assert verify_terms(sign() | changes, 1) is None
 
 
+@pytest.mark.core
 def test_a_transaction_of_another_chain_accounts_for_nothing():
     assert verify_terms(sign(), 10) is None
 
@@ -81,6 +82,7 @@ def test_a_fee_includes_the_operator_fee_of_isthmus_or_jovian(fields, scaled):
     assert parse_receipt(HASH, receipt | fields).fee == 30_750 + scaled
 
 
+@pytest.mark.core
 def test_only_a_signed_outflow_needs_a_proof_and_only_an_internal_call_needs_a_trace(rows):
     fields = sign()
     sender, own = fields["from"], fields["hash"]
@@ -101,6 +103,7 @@ def test_only_a_signed_outflow_needs_a_proof_and_only_an_internal_call_needs_a_t
     assert found == {sender: (30, 30, 0, True), rows.address.address: (7, 0, 7, False)}
 
 
+@pytest.mark.core
 def test_a_transaction_whose_internal_call_pays_a_watched_address_needs_its_receipt(rows):
     outer = Movement(HASH, COIN, ADDRESS, ADDRESS, 0, is_transaction_value=True)
     block = BlockContents(

@@ -172,7 +172,7 @@ def month(pipeline, vault):
     return made
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_the_chart_and_its_table_work_in_a_browser(month, ada, monkeypatch):
     session = ada.cookies[settings.SESSION_COOKIE_NAME]
     # Django mistakes Playwright's event loop in this thread for a coroutine.

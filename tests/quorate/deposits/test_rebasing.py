@@ -31,6 +31,7 @@ def test_old_differences_are_merged_except_around_a_deposit(vault, monkeypatch):
     ]
 
 
+@pytest.mark.core
 def test_the_last_reading_of_a_day_is_not_merged(rows, monkeypatch):
     monkeypatch.setattr(differences, "KEPT_DIFFERENCES", 1)
     for number, day in ((1, 1), (2, 1), (3, 1), (4, 2)):

@@ -25,6 +25,7 @@ def ledger_change():
     return sum(AddressBalance.objects.values_list("balance", flat=True))
 
 
+@pytest.mark.core
 def test_a_deposit_is_mined_once_and_confirmed_when_its_block_is_final(rows):
     deposit = rows.new_deposit(5)
     record(deposit, readings=[rows.new_reading(5, 100)])
@@ -49,6 +50,7 @@ def test_a_deposit_that_is_first_seen_in_a_final_block_is_announced_once(rows):
     assert (events(), announced) == (["confirmed"], [deposit.pk])
 
 
+@pytest.mark.core
 def test_during_the_upgrade_finality_alone_confirms_a_deposit_that_was_not_reorged(rows, beside_0_4_0):
     deposit = rows.new_deposit(5)
     record(deposit)
@@ -100,6 +102,7 @@ def test_a_balance_is_compared_again_if_its_block_was_replaced(rows, seen_in, ex
     assert stored(balance, "is_due", "block_number") == expected
 
 
+@pytest.mark.core
 def test_the_reading_of_a_replaced_block_is_deleted_and_the_balance_is_read_again(rows):
     balance, kept = rows.balance(), rows.reading(4, 0)
     rows.reading(5, 100, block_hash=ORPHANED, is_final=False)
@@ -121,6 +124,7 @@ def test_a_reading_gets_the_difference_that_no_deposit_explains(rows):
     assert BalanceReading.objects.get().difference == 7
 
 
+@pytest.mark.core
 def test_an_outflow_is_replaced_only_if_it_has_changed(rows):
     same = rows.outflow(5, 40)
     rows.outflow(6, 40)

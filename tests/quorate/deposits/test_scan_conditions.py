@@ -38,6 +38,7 @@ def chain(rows, monkeypatch):
     return leased
 
 
+@pytest.mark.core
 def test_a_block_that_differs_from_the_finalized_block_does_not_become_final(chain):
     chain.provider.finalized_block.return_value = replace(header(21), hash=ORPHANED)
     with pytest.raises(ProviderUnavailable, match="disagree about block 21"):
@@ -45,6 +46,7 @@ def test_a_block_that_differs_from_the_finalized_block_does_not_become_final(cha
     assert stored(chain.cursor, "final_number") == 20
 
 
+@pytest.mark.core
 def test_a_step_that_ends_before_the_finalized_block_stores_the_hash_of_its_own_last_block(chain):
     chain.update_cursor(recent=[[22, block_hash(22)]])
     chain.provider.finalized_block.return_value = header(25)
@@ -61,6 +63,7 @@ def test_a_rescan_waits_until_it_is_due(chain, rows, days, next_block):
     assert stored(scan, "rescan_next") == next_block
 
 
+@pytest.mark.core
 def test_a_chain_without_traces_drops_only_its_own_gaps(chain, monkeypatch):
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_TRACES", (CHAIN,))
     for chain_id in (CHAIN, OTHER_CHAIN):
@@ -69,6 +72,7 @@ def test_a_chain_without_traces_drops_only_its_own_gaps(chain, monkeypatch):
     assert [each.chain_id for each in TraceGap.objects.all()] == [OTHER_CHAIN]
 
 
+@pytest.mark.core
 def test_the_comparison_stores_only_the_balances_that_differ_or_are_due(chain, rows):
     for index, balance, is_due in ((1, 100, False), (2, 100, True), (3, 99, False)):
         rows.address = WatchedAddress.objects.create(vault=rows.vault, index=index, address=f"0x{index:040x}")
@@ -85,6 +89,7 @@ def test_the_comparison_waits_until_its_first_block_is_scanned(chain):
     assert (stored(chain.cursor, "uncompared_from"), BalanceReading.objects.count()) == (21, 0)
 
 
+@pytest.mark.core
 def test_the_full_reading_traces_the_uncompared_blocks_instead_of_reading_all_balances(chain):
     chain.is_selective = False
     chain.note_uncompared(18)
@@ -104,6 +109,7 @@ def test_a_rebasing_token_does_not_shorten_the_search_of_another_token(chain, ro
     assert {each.first for each in read_again} == {5}
 
 
+@pytest.mark.core
 def test_a_rate_limit_is_not_taken_for_a_delegation(chain, rows, monkeypatch):
     monkeypatch.setattr(delegations, "list_authorities", lambda *_: [(rows.address.address, 0)])
     chain.provider.read_optional.side_effect = RateLimited(CHAIN, "too many requests")
@@ -117,6 +123,7 @@ def test_no_block_is_read_while_the_finalized_block_stays_the_same(chain):
     assert stored(chain.cursor, "final_number") == 20
 
 
+@pytest.mark.core
 def test_a_rescan_can_cover_a_single_block(chain, rows):
     scan = VaultScan.objects.create(
         vault=rows.vault, chain_id=CHAIN, rescan_next=5, rescan_last=5, rescan_at=timezone.now() - DAY
@@ -125,12 +132,14 @@ def test_a_rescan_can_cover_a_single_block(chain, rows):
     assert stored(scan, "rescan_next", "rescan_at") == (6, None)
 
 
+@pytest.mark.core
 def test_a_retry_across_the_final_block_leaves_the_final_part_for_later(chain):
     add_gap(CHAIN, range(19, 23))
     scanner.Scanner(chain, header(30)).reread(Retry(19, 22, None))
     assert TraceGap.objects.values_list("first", "last").get() == (19, 20)
 
 
+@pytest.mark.core
 def test_a_changed_balance_is_reported_and_leaves_the_other_assets_alone(chain, rows):
     coin, rows.token = rows.balance(balance=70, is_due=True), TOKEN
     token = rows.balance(balance=5, is_due=False)
@@ -146,6 +155,7 @@ def test_the_comparison_names_the_tokens_that_it_could_not_read(chain, rows, mon
     assert balance_check._compare(chain, [rows.balance(balance=5)]) == {TOKEN}
 
 
+@pytest.mark.core
 def test_the_round_of_a_vault_reads_only_its_own_addresses(chain, rows):
     other = Vault.objects.create(organisation=rows.organisation, name="Other", policy=rows.vault.policy)
     WatchedAddress.objects.create(vault=other, index=101, address=f"0x{'22' * 20}")
@@ -177,6 +187,7 @@ def test_a_token_is_searched_only_by_its_logs_on_the_chain_where_it_rebases(
     assert (stored(reading, "searches"), stored(earlier, "searches")) == (searches, 2)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("difference", [-50, 50])
 def test_without_old_state_a_gain_is_searched_by_recipient_and_a_loss_by_sender(
     chain, rows, search_logs, monkeypatch, difference
@@ -188,6 +199,7 @@ def test_without_old_state_a_gain_is_searched_by_recipient_and_a_loss_by_sender(
     assert search_logs.call_args.args[3] == ((None, address) if difference > 0 else (address,))
 
 
+@pytest.mark.core
 def test_the_searches_of_a_pass_stop_at_their_limit_of_blocks(chain, rows, search_logs, monkeypatch):
     monkeypatch.setattr(search, "_MAX_BLOCKS", 1)
     rows.reading(4, 0)
@@ -197,6 +209,7 @@ def test_the_searches_of_a_pass_stop_at_their_limit_of_blocks(chain, rows, searc
     assert [each.first for each in read_again] == [6]
 
 
+@pytest.mark.core
 def test_only_nearby_blocks_are_read_in_one_step(chain, rows):
     for number in (21, 23, 40, 44, 48):
         rows.outflow(number, 1)

@@ -33,6 +33,7 @@ def audited(act, *names):
     return tuple(detail[name] for name in names)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("meanwhile", "message"),
     [
@@ -56,6 +57,7 @@ def test_a_settlement_needs_an_administrator_and_a_finished_upgrade(rows, beside
         settle(deposit, arrived=True)
 
 
+@pytest.mark.core
 def test_confirming_a_deposit_leaves_its_shortfall_unexplained(rows):
     balance = rows.balance(unexplained=-100)
     deposit = rows.deposit(5, hold_reason="balance_too_low", asset="ETH")
@@ -111,6 +113,7 @@ def test_a_difference_without_a_block_is_booked_at_the_last_final_block(rows, fi
     assert book(rows.balance(unexplained=7), 7).block_number == number
 
 
+@pytest.mark.core
 def test_after_a_restore_only_an_external_deposit_can_be_settled(rows):
     rows.enter_restored_state()
     internal, external = (rows.deposit(5, hold_reason="unreadable", internal=each) for each in (True, False))
@@ -120,6 +123,7 @@ def test_after_a_restore_only_an_external_deposit_can_be_settled(rows):
     assert outcomes(internal, external) == ["unreadable", "Confirmed"]
 
 
+@pytest.mark.core
 def test_an_adjustment_drops_the_cached_totals_from_the_first_unrecorded_amount_on(rows):
     before, since = (timezone.now() - timedelta(days=days) for days in (2, 1))
     for number, time, amount in ((4, before, 0), (5, since, 7)):

@@ -96,6 +96,8 @@ def test_merging_the_readings_of_a_rebasing_balance_keeps_each_days_closing_bala
     assert books.figures("01-12") == {"opening": 1002, "unexplained": 2, "closing": 1004}
 
 
+@pytest.mark.core
+@pytest.mark.released
 def test_what_an_older_release_wrote_after_a_rollback_is_dated_from_its_transfers(books, rows):
     books.balances[OWN] -= 103
     books.pay("01-12", OUTSIDE, OWN, 0)
@@ -158,6 +160,7 @@ def test_ten_times_the_history_reads_at_most_twice_the_rows(books, monkeypatch):
         assert after.total() <= 2 * before.total(), after.most_common(2)
 
 
+@pytest.mark.core
 def test_the_records_are_not_complete_before_an_address_joins_or_after_a_restore(books, rows):
     def load_coverage():
         return EvmSource(VaultScan.objects.get()).load_coverage(LATEST)
@@ -171,6 +174,7 @@ def test_the_records_are_not_complete_before_an_address_joins_or_after_a_restore
     assert "After a restore" in warning
 
 
+@pytest.mark.core
 def test_a_pruned_block_holds_up_only_its_own_vault(books, rows, monkeypatch):
     other = Vault.objects.create(organisation=rows.organisation, name="Other", policy=rows.vault.policy)
     VaultScan.objects.create(vault=other, chain_id=CHAIN)

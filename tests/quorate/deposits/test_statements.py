@@ -45,6 +45,7 @@ def books(pipeline, vault):
     return made
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 def test_the_api_the_page_and_the_file_show_the_same_month(books, pipeline, vault, ada):
     def read(*names):
@@ -92,6 +93,7 @@ def test_the_api_the_page_and_the_file_show_the_same_month(books, pipeline, vaul
     assert [row["internal"] for row in exported(ada, pipeline.coordinator)] == ["yes", "", "yes", "no", "no"]
 
 
+@pytest.mark.core
 def test_wrong_input_is_refused(pipeline, vault, ada):
     day = "first_day=2026-03-01&last_day=2026-03-01"
     for query, field in {
@@ -116,6 +118,7 @@ def test_wrong_input_is_refused(pipeline, vault, ada):
         assert error in visible_text(page), query
 
 
+@pytest.mark.core
 def test_a_file_of_rates_is_read_as_a_spreadsheet_saves_it():
     rates = parse_rates("Prices\r\nDay;Symbol;Price;Currency\r\n2026/3/1;eth;2.100,50;eur\r\n").rates
     assert rates == {(date(2026, 3, 1), "ETH", "EUR"): "2100.5"}
@@ -139,7 +142,7 @@ def test_a_doubtful_file_of_rates_is_refused(row, problem):
         parse_rates(HEADER + row)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_rates_are_uploaded_and_the_statement_is_printed_in_a_browser(books, vault, ada, monkeypatch):
     session = ada.cookies[settings.SESSION_COOKIE_NAME]
     # Django mistakes Playwright's event loop in this thread for a coroutine.

@@ -71,7 +71,6 @@ def test_one_call_funds_and_empties_each_address_once_with_two_requests(customer
         assert found["not_creditable_reason"] == ("own_address" if transfer.token else "gas")
 
 
-@pytest.mark.variation
 @pytest.mark.embedded
 def test_a_minimum_selects_the_customers_highest_balances(customers, pipeline, vault, monkeypatch):
     deposit(pipeline.sender, 10**12)
@@ -118,7 +117,6 @@ def test_the_maximum_of_gas_holds_over_all_batches(customers, monkeypatch):
     assert "maximum of gas" in sweep["senders"][2]["state_reason"]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("reason", ["did not arrive", "insufficient funds", "no gas to an index"])
 def test_senders_that_get_no_gas_stop_no_other(customers, pipeline, monkeypatch, reason):
     if reason == "insufficient funds":
@@ -134,7 +132,6 @@ def test_senders_that_get_no_gas_stop_no_other(customers, pipeline, monkeypatch,
     assert reason in sweep["senders"][2]["state_reason"]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("base_fee", "state"), [(3 * GWEI, "Confirmed"), (5 * GWEI, "Skipped")])
 def test_one_top_up_covers_a_base_fee_that_has_tripled(customers, pipeline, base_fee, state):
     started = customers.post(senders=customers.addresses[2:], min_amount=None)
@@ -143,7 +140,6 @@ def test_one_top_up_covers_a_base_fee_that_has_tripled(customers, pipeline, base
     assert states(customers.finish(started)) == [state]
 
 
-@pytest.mark.variation
 def test_a_failing_or_lagging_provider_only_delays_a_sweep(customers, pipeline):
     started, chain = customers.post(), pipeline.chain
     chain.intercept = lambda *_: httpx2.Response(502)
@@ -157,7 +153,6 @@ def test_a_failing_or_lagging_provider_only_delays_a_sweep(customers, pipeline):
     assert states(customers.finish(started)) == ["Confirmed"] * 3
 
 
-@pytest.mark.variation
 @pytest.mark.embedded
 @pytest.mark.parametrize("ended", ["gas", "transfers"])
 def test_a_request_that_ends_unsigned_stops_the_later_batches(customers, pipeline, monkeypatch, ended):
@@ -172,7 +167,6 @@ def test_a_request_that_ends_unsigned_stops_the_later_batches(customers, pipelin
     assert f"request {request.pk} ended unsigned" in sweep["senders"][1]["state_reason"]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("cause", ["unmined gas", "failed signing", "no provider"])
 def test_a_sweep_that_is_stuck_for_a_day_releases_its_addresses(customers, pipeline, monkeypatch, cause):
     def wait(hours):
@@ -193,7 +187,6 @@ def test_a_sweep_that_is_stuck_for_a_day_releases_its_addresses(customers, pipel
     assert states(customers.post(external_id="next").json) == ["Pending"] * 3
 
 
-@pytest.mark.variation
 def test_a_fee_bump_of_all_top_ups_keeps_their_mark_and_its_rejection_stops_nothing(
     customers, pipeline, monkeypatch
 ):
@@ -208,13 +201,13 @@ def test_a_fee_bump_of_all_top_ups_keeps_their_mark_and_its_rejection_stops_noth
     assert states(customers.finish(started)) == ["Confirmed"] * 3
 
 
+@pytest.mark.core
 def test_a_coin_is_swept_with_one_request(customers, pipeline):
     started = customers.post(asset="ETH", senders=customers.addresses[:2], gas_from=None, max_gas=None)
     assert (states(customers.finish(started)), sign_requests().count()) == (["Confirmed", "Skipped"], 1)
     assert pipeline.chain.eth_getBalance(customers.addresses[0], "latest") == "0x0"
 
 
-@pytest.mark.variation
 def test_fee_bumps_keep_the_mark_as_gas_and_each_transfers_own_account(customers, pipeline):
     customers.post()
     advance()
@@ -235,7 +228,6 @@ def test_fee_bumps_keep_the_mark_as_gas_and_each_transfers_own_account(customers
     ]
 
 
-@pytest.mark.variation
 def test_an_old_node_gets_top_ups_as_ordinary_payments(customers, pipeline):
     Node.objects.filter(pk=pipeline.coordinator.signers[0].node_id).update(software="0.4.0")
     customers.post()
@@ -244,7 +236,6 @@ def test_an_old_node_gets_top_ups_as_ordinary_payments(customers, pipeline):
     assert parse_intent(sign_requests().get().intent).min_software < "0.5.0"
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("change", ["revoked_at", "expires_at", "token"])
 def test_a_sweep_requests_nothing_once_its_key_or_its_token_is_gone(customers, monkeypatch, change):
     customers.post()
@@ -257,6 +248,7 @@ def test_a_sweep_requests_nothing_once_its_key_or_its_token_is_gone(customers, m
     assert (Sweep.objects.get().state, sign_requests().count()) == ("Finished", 0)
 
 
+@pytest.mark.core
 def test_an_invalid_sweep_is_refused_at_once(customers, pipeline, monkeypatch):
     first = customers.addresses[0]
     for changes, field in (
@@ -284,7 +276,7 @@ def test_an_invalid_sweep_is_refused_at_once(customers, pipeline, monkeypatch):
     assert not Sweep.objects.exists()
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_sweep_waits_for_the_upgrade_and_then_prevents_a_rollback(customers):
     Vault.objects.update(history_tip="")
     upgrades.reopen(SYSTEM, "0.4.0")
@@ -297,7 +289,6 @@ def test_a_sweep_waits_for_the_upgrade_and_then_prevents_a_rollback(customers):
         advance()
 
 
-@pytest.mark.variation
 @pytest.mark.embedded
 def test_a_minimum_selects_a_full_sweep_of_equal_balances(customers, vault):
     rows = WatchedAddress.objects.bulk_create(
@@ -309,7 +300,6 @@ def test_a_minimum_selects_a_full_sweep_of_equal_balances(customers, vault):
     assert (len(sweep["senders"]), sweep["has_more"]) == (1024, True)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("lags", ["sender", "gas address"])
 def test_a_lagging_nonce_only_delays_a_sweep(customers, pipeline, monkeypatch, lags):
     chain, address = pipeline.chain, customers.addresses[0] if lags == "sender" else customers.gas_from

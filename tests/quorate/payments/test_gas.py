@@ -190,7 +190,6 @@ def test_a_failing_l1_fee_oracle_returns_503_only_if_its_contract_exists(pipelin
     assert pipeline.post().status == status
 
 
-@pytest.mark.variation
 def test_a_speed_up_raises_a_gas_limit_that_the_caller_left_open_and_never_lowers_it(pipeline):
     need_gas(pipeline, 22_000)
     transfer = pipeline.broadcast()
@@ -203,7 +202,6 @@ def test_a_speed_up_raises_a_gas_limit_that_the_caller_left_open_and_never_lower
     assert (pipeline.state(transfer), pipeline.chain.paid_to(RECIPIENT)) == ("Confirmed", ETHER)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     ("base_fee", "needed", "gas", "fits"),
     [
@@ -243,7 +241,7 @@ def test_a_speed_up_keeps_a_named_gas_limit_and_says_that_it_is_too_low(pipeline
     assert (newest(transfer).gas, "needs 90000 gas, but its gas limit is 47000" in warning) == (47_000, True)
 
 
-@pytest.mark.variation
+@pytest.mark.released
 @pytest.mark.parametrize(
     ("named", "is_signed", "gas"), [({}, True, 200_000), ({"gas": 21_000}, True, 21_000), ({}, False, 21_000)]
 )
@@ -296,7 +294,6 @@ def test_a_named_maximum_fee_is_never_lowered(pipeline):
     assert (newest(transfer).gas_price, len(pipeline.get(transfer)["warnings"])) == (200 * GWEI, 1)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     ("first", "later", "body", "fits"),
     [(1, 100, {}, True), (50, 50, {}, True), (50, 50, {"rise": 25}, False), (100, 100, {}, False)],

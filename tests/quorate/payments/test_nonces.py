@@ -42,7 +42,6 @@ def test_the_queue_is_read_in_one_query_so_that_a_concurrent_confirmation_cannot
         pipeline.settle()
 
 
-@pytest.mark.variation
 def test_a_lagging_provider_never_causes_a_nonce_to_be_reused(pipeline):
     pipeline.chain.send_foreign(pipeline.sender, 0, EvmCall(bytes(20), 1, b""))
     pipeline.broadcast()
@@ -62,7 +61,6 @@ def test_concurrent_transfers_get_distinct_nonces_and_repeats_are_deduplicated(p
     assert sorted(Transfer.objects.values_list("nonce", flat=True)) == list(range(8))
 
 
-@pytest.mark.variation
 def test_a_transfer_that_awaits_approval_visibly_delays_later_ones(pipeline):
     first, second = pipeline.create(), pipeline.create()
     pipeline.sign(second)
@@ -83,7 +81,6 @@ def test_the_next_transfer_takes_the_nonce_of_a_rejected_one(pipeline):
     assert [pipeline.create().nonce, pipeline.create().nonce] == [0, 2]
 
 
-@pytest.mark.variation
 def test_a_rejection_frees_the_nonce_and_the_funds_before_a_worker_has_seen_it(pipeline):
     rejected, _ = pipeline.create(amount="90"), pipeline.create()
     pipeline.reject(rejected)
@@ -121,7 +118,6 @@ def test_a_filler_closes_the_gap_once_it_is_approved(pipeline):
     assert (pipeline.state(filler), pipeline.state(behind)) == ("Confirmed", "Confirmed")
 
 
-@pytest.mark.variation
 def test_a_new_transfer_takes_the_place_of_an_unapproved_filler(pipeline):
     behind = strand(pipeline)
     filler, new = Transfer.objects.get(fills_gap=True), pipeline.create()
@@ -131,7 +127,6 @@ def test_a_new_transfer_takes_the_place_of_an_unapproved_filler(pipeline):
     assert [pipeline.state(each) for each in (filler, new, behind)] == ["Cancelled", "Confirmed", "Confirmed"]
 
 
-@pytest.mark.variation
 def test_a_filler_that_is_approved_while_a_transfer_is_created_keeps_its_nonce(pipeline, monkeypatch):
     strand(pipeline)
     request = pipeline.newest_request(Transfer.objects.get(fills_gap=True))
@@ -145,7 +140,6 @@ def test_a_filler_that_is_approved_while_a_transfer_is_created_keeps_its_nonce(p
     assert pipeline.create().nonce == 2
 
 
-@pytest.mark.variation
 def test_a_rejected_filler_is_not_requested_again(pipeline):
     behind = strand(pipeline)
     pipeline.reject(Transfer.objects.get(fills_gap=True))
@@ -160,7 +154,6 @@ def test_a_gap_left_by_an_explicit_nonce_gets_no_automatic_filler(pipeline):
     assert "The next new transfer takes it" in pipeline.get(behind)["waits_for"]["reason"]
 
 
-@pytest.mark.variation
 def test_a_transfer_with_a_later_nonce_is_held_until_the_earlier_nonce_is_used(pipeline):
     later = pipeline.create(nonce=1)
     pipeline.sign()
@@ -171,7 +164,6 @@ def test_a_transfer_with_a_later_nonce_is_held_until_the_earlier_nonce_is_used(p
     assert (pipeline.state(later), later.nonce) == ("Confirmed", 1)
 
 
-@pytest.mark.variation
 def test_a_named_nonce_replaces_a_transfer_only_with_higher_fees(pipeline):
     first = pipeline.broadcast(amount="10")
     for fees in ({}, {"max_fee_per_gas": str(100 * GWEI)}):
@@ -222,7 +214,6 @@ def test_the_cancellation_of_a_transfer_that_failed_during_signing_reserves_only
     assert queue.QueueSnapshot(transfer.account, 0).reserved_funds() == {queue.COIN: 21_000 * 5 * GWEI}
 
 
-@pytest.mark.variation
 def test_a_filler_that_the_holders_have_approved_is_not_withdrawn(pipeline):
     account = pipeline.create().account
     replacement.fill_gap(replacement.prepare_gap_filler(account, 1))

@@ -56,11 +56,13 @@ VARIANTS = {
 }
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", VARIANTS)
 def test_every_csv_variant_gives_the_same_payments(name):
     assert payments(VARIANTS[name]) == PAYMENTS
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("delimiter", "amounts", "row"),
     [
@@ -94,6 +96,7 @@ def test_an_amount_that_contradicts_the_chosen_separator_is_refused():
     assert "does not use the decimal point" in file_error(with_amounts(";", "2,5"), ".")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
@@ -141,6 +144,7 @@ def test_a_name_is_valid_only_on_its_chain():
         parse_payouts("recipient,asset,amount\npayroll,ETH,1", BOOK, 10)
 
 
+@pytest.mark.core
 def test_an_excel_workbook_is_refused_with_the_advice_to_save_it_as_csv():
     assert "Save it as CSV" in file_error(b"PK\3\4")
 
@@ -176,6 +180,7 @@ def test_a_row_that_can_be_read_in_two_ways_is_refused_with_its_number(cells, ma
     assert file_error(with_last_cells(cells), mark).startswith(expected)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "text",
     [
@@ -208,6 +213,7 @@ def test_a_number_after_the_amount_is_accepted_if_the_row_is_unambiguous(text, m
     assert (amount / 10**6, external_id) == paid
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
@@ -228,6 +234,7 @@ def test_a_file_at_the_limits_of_the_reader_is_accepted():
     assert payments("a" * 10_000 + "\n" + "a," * 100 + "\n" * 198 + FILE) == PAYMENTS
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("header", ["", "recipient,asset,amount\n"])
 def test_a_long_file_is_refused_without_reading_all_of_it(monkeypatch, header):
     read = []

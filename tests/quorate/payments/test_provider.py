@@ -54,6 +54,7 @@ def test_a_url_that_serves_another_chain_is_skipped_after_the_chain_id_check(hos
     assert ("it serves chain 5" in caplog.text, "hunter2" in caplog.text) == (True, False)
 
 
+@pytest.mark.core
 def test_dead_urls_are_skipped_for_a_while(hosts, monkeypatch):
     def refuse_connection(*_):
         raise httpx2.ConnectError("https://first/hunter2")
@@ -68,12 +69,14 @@ def test_dead_urls_are_skipped_for_a_while(hosts, monkeypatch):
     assert [chain.calls.total() for chain in hosts] == [4, 4]
 
 
+@pytest.mark.core
 def test_a_transfer_does_without_an_optional_method_that_is_over_its_quota(hosts):
     for chain in hosts:
         chain.intercept = fail_with("daily quota exceeded for this method", -32005)
     assert RpcProvider(1).read_optional(parse_quantity, "eth_maxPriorityFeePerGas") is None
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("patience_s", "error"), [(3600, RateLimited), (0, ProviderUnavailable)])
 def test_the_scan_waits_for_the_only_url_with_a_method_until_its_quota_is_used_up(
     hosts, monkeypatch, patience_s, error
@@ -173,6 +176,7 @@ def test_an_optional_method_is_taken_from_any_url_and_its_lack_is_no_failure(hos
     assert not caplog.text
 
 
+@pytest.mark.core
 def test_the_receipt_of_another_transaction_is_not_accepted(hosts):
     receipt = {"transactionHash": "0x" + "22" * 32, "blockHash": "0x" + "33" * 32, "blockNumber": "0x1"}
     receipt |= {"status": "0x1", "gasUsed": "0x2", "effectiveGasPrice": "0x3", "l1Fee": "0x4"}
@@ -183,6 +187,7 @@ def test_the_receipt_of_another_transaction_is_not_accepted(hosts):
         read_receipt(RpcProvider(1), "0x" + "11" * 32)
 
 
+@pytest.mark.core
 def test_a_chain_that_hangs_holds_up_no_other_chain():
     released, done = threading.Event(), {1: threading.Event(), 5: threading.Event()}
 
@@ -202,6 +207,7 @@ def test_a_chain_that_hangs_holds_up_no_other_chain():
         released.set()
 
 
+@pytest.mark.core
 def test_the_settings_take_several_urls_and_one_depth_for_a_chain(monkeypatch):
     monkeypatch.setenv("NODES", "1=https://a, 10=https://b, 1=https://c")
     monkeypatch.setenv("DEPTHS", "137=128, 1=12")
@@ -213,6 +219,7 @@ def test_the_settings_take_several_urls_and_one_depth_for_a_chain(monkeypatch):
             read_confirmations("DEPTHS")
 
 
+@pytest.mark.core
 def test_the_provider_switches_away_from_a_url_whose_latest_block_is_stale(hosts):
     first, second = hosts
     second.mine()
@@ -224,6 +231,7 @@ def test_the_provider_switches_away_from_a_url_whose_latest_block_is_stale(hosts
     assert not first.calls
 
 
+@pytest.mark.core
 def test_a_method_counts_as_missing_only_after_repeated_denials(hosts):
     def ask(method, denials):
         left = [deny] * denials

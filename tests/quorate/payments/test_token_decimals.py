@@ -61,6 +61,7 @@ def test_a_failed_decimals_call_or_a_missing_contract_returns_503(pipeline):
         assert (reply.status, "has no contract at" in reply.json["error_message"]) == (503, True), answer
 
 
+@pytest.mark.core
 def test_wrong_decimals_are_refused_even_if_the_provider_lags(pipeline):
     answer_decimals(pipeline, SIX)
     current = pipeline.chain.intercept

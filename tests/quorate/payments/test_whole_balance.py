@@ -62,6 +62,7 @@ def test_an_estimate_creates_nothing_and_its_numbers_make_the_same_transfer(pipe
     }
 
 
+@pytest.mark.core
 def test_an_estimate_says_how_much_gas_is_missing(pipeline):
     pipeline.chain.eth_getBalance = lambda *_: hex(10**13)
     found = estimate(pipeline, asset="USDC", amount="all").json
@@ -96,6 +97,7 @@ def test_a_batch_has_one_request_and_is_created_once(pipeline):
     assert Transfer.objects.count() == 2
 
 
+@pytest.mark.core
 def test_a_batch_with_one_bad_row_creates_nothing(pipeline):
     for change, field in (
         ({"amount": "all"}, "transfers[1].amount"),

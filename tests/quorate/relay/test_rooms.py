@@ -39,6 +39,7 @@ def full_room(size: int = 2) -> tuple[str, list[RoomParty]]:
     return room, parties
 
 
+@pytest.mark.core
 def test_creating_a_room_needs_the_relay_token_and_a_valid_size(settings: LazySettings) -> None:
     token = settings.QUORATE["RELAY_TOKEN"]
     status, answer = run(post(CREATE, {"size": 3}, token))
@@ -69,6 +70,7 @@ def test_every_party_receives_the_roster_when_the_last_party_joins(monkeypatch: 
     assert run(join()) == [(200, {"size": 3, "parties": roster, "envelopes": []})] * 3
 
 
+@pytest.mark.core
 def test_a_full_room_admits_a_returning_party_and_refuses_a_new_one() -> None:
     room, (first, _) = full_room()
     assert len(run(first.visit(room))[1]["parties"]) == 2
@@ -76,6 +78,7 @@ def test_a_full_room_admits_a_returning_party_and_refuses_a_new_one() -> None:
     assert Room.objects.get(pk=room).joined == 2
 
 
+@pytest.mark.core
 def test_the_purpose_of_a_room_can_be_set_only_once() -> None:
     room = create_room(size=2).pk
     set_room_purpose(room_id=room, size=2, purpose="to sign")
@@ -141,6 +144,7 @@ def test_repeated_aborts_do_not_displace_the_messages_of_other_parties() -> None
     assert shown[0] == said[0]
 
 
+@pytest.mark.core
 def test_a_slot_accepts_a_repeat_of_its_message_but_refuses_a_different_one() -> None:
     room, (first, second) = full_room()
     envelope = first.envelope(1, 0, b"one")
@@ -151,6 +155,7 @@ def test_a_slot_accepts_a_repeat_of_its_message_but_refuses_a_different_one() ->
     assert Room.objects.get(pk=room).stored_bytes == len(envelope)
 
 
+@pytest.mark.core
 def test_a_message_with_a_wrong_sender_or_signature_is_refused() -> None:
     room, (first, second) = full_room()
     cases = {

@@ -26,6 +26,7 @@ def sign(tool: VaultRpcClient, message: bytes, number: str = "") -> str:
     return str(error)
 
 
+@pytest.mark.core
 def test_a_repeated_sign_request_returns_the_signature_after_approval(rpc_client: VaultRpcClient) -> None:
     place = f"keys/{rpc_client.coordinator.vault.id}.3"
     described = call_transit(rpc_client, "GET", place).json["data"]
@@ -42,6 +43,7 @@ def test_a_repeated_sign_request_returns_the_signature_after_approval(rpc_client
     VerifyKey(b64decode(public)).verify(LASTING, b64decode(signature))
 
 
+@pytest.mark.core
 def test_sign_errors_explain_blockhash_expiry_rejection_and_blind_signing(rpc_client: VaultRpcClient) -> None:
     told = sign(rpc_client, TRANSFER)
     assert "will probably expire before people have approved it. A durable nonce" in told
@@ -51,6 +53,7 @@ def test_sign_errors_explain_blockhash_expiry_rejection_and_blind_signing(rpc_cl
     assert "Blind signing is not allowed" in sign(rpc_client, b"d" * 32)
 
 
+@pytest.mark.core
 def test_a_wrong_token_key_name_body_or_method_is_refused(rpc_client: VaultRpcClient) -> None:
     vault = rpc_client.coordinator.vault
     other = services.create_vault(

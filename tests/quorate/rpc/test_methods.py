@@ -24,6 +24,7 @@ from tss.models import TssRequest
 from vaults import services
 
 
+@pytest.mark.core
 def test_batches_work_and_invalid_requests_get_the_matching_json_rpc_error(
     rpc_client: VaultRpcClient,
 ) -> None:
@@ -41,6 +42,7 @@ def test_batches_work_and_invalid_requests_get_the_matching_json_rpc_error(
     assert rpc_client.ask("eth_blockNumber")[0] == 4901
 
 
+@pytest.mark.core
 def test_json_with_duplicate_keys_or_invalid_unicode_is_refused(rpc_client: VaultRpcClient) -> None:
     account = rpc_client.ask("eth_accounts")[0]
     for method, parameters, problem in (
@@ -63,6 +65,7 @@ def test_each_request_of_a_batch_counts_towards_the_rate_limit(
     assert replies[3]["error"]["code"] == -32005
 
 
+@pytest.mark.core
 @pytest.mark.paired
 def test_texts_and_typed_data_are_signed(rpc_client: VaultRpcClient) -> None:
     account = rpc_client.ask("eth_accounts")[0]
@@ -83,6 +86,7 @@ def test_texts_and_typed_data_are_signed(rpc_client: VaultRpcClient) -> None:
     assert TssRequest.objects.filter(type="Sign").count() == 2
 
 
+@pytest.mark.core
 def test_r18_personal_sign_refuses_a_32_byte_hash(rpc_client: VaultRpcClient) -> None:
     """Programs for a Safe can have its owners sign the hash of a transaction so."""
     code, text = rpc_client.ask("personal_sign", "0x" + "5a" * 32, rpc_client.ask("eth_accounts")[0])
@@ -104,6 +108,7 @@ def test_an_rpc_key_works_only_for_its_vault_and_until_it_is_revoked(rpc_client:
     assert rpc_client.post(call, login=good).json["error"]["code"] == 4100
 
 
+@pytest.mark.core
 def test_r12_an_rpc_request_that_the_vault_policy_forbids_is_refused_and_audited(
     rpc_client: VaultRpcClient,
 ) -> None:
@@ -115,6 +120,7 @@ def test_r12_an_rpc_request_that_the_vault_policy_forbids_is_refused_and_audited
     assert denied.subject == f"POST /rpc/{rpc_client.coordinator.vault.id}/1"
 
 
+@pytest.mark.core
 def test_the_rpc_command_adds_lists_and_revokes_keys(rpc_client: VaultRpcClient) -> None:
     def run(*arguments: str) -> dict[str, Any]:
         output = StringIO()

@@ -50,6 +50,7 @@ def pay(rpc_client, pipeline, send):
     return run
 
 
+@pytest.mark.core
 def test_a_repeated_request_reuses_its_transfer_until_the_receipt_is_read(rpc_client, pipeline, send):
     code, text = send(PAYMENT)
     assert (code, pipeline.newest_request().id in text) == (PENDING, True)
@@ -65,7 +66,6 @@ def test_a_repeated_request_reuses_its_transfer_until_the_receipt_is_read(rpc_cl
     assert (send(PAYMENT)[0], Transfer.objects.count()) == (PENDING, 2)
 
 
-@pytest.mark.variation
 def test_a_script_with_several_payments_can_be_run_again(pipeline, send, pay):
     first = pay(PAYMENT)
     assert send(OTHER)[0] == PENDING
@@ -76,7 +76,7 @@ def test_a_script_with_several_payments_can_be_run_again(pipeline, send, pay):
     assert (first != second, pipeline.chain.paid_to(RECIPIENT)) == (True, 3)
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_script_whose_later_payment_was_rejected_does_not_repeat_the_earlier_one(pipeline, send, pay):
     first = pay(PAYMENT)
     send(OTHER)
@@ -87,7 +87,6 @@ def test_a_script_whose_later_payment_was_rejected_does_not_repeat_the_earlier_o
     assert (pay(PAYMENT), send(OTHER)[0], Transfer.objects.count()) == (first, PENDING, 3)
 
 
-@pytest.mark.variation
 def test_a_script_that_stopped_at_a_provider_outage_can_be_run_again(pipeline, send, pay):
     first = pay(PAYMENT)
     pipeline.chain.intercept = lambda *_: httpx2.Response(503)
@@ -109,7 +108,6 @@ def test_an_idempotency_key_deduplicates_until_it_expires_even_after_the_receipt
     assert (send(PAYMENT, **key)[0], Transfer.objects.count()) == (PENDING, 3)
 
 
-@pytest.mark.variation
 def test_one_idempotency_key_covers_several_different_payments(pay):
     key = {"Idempotency-Key": "march"}
     hashes = [pay(PAYMENT, **key), pay(OTHER, **key)]
@@ -133,7 +131,6 @@ def test_equal_calls_of_a_batch_share_its_idempotency_key(rpc_client):
     assert Transfer.objects.count() == 2
 
 
-@pytest.mark.variation
 def test_an_unmined_payment_is_deduplicated_beyond_the_idempotency_window(pipeline, send, monkeypatch):
     send(PAYMENT)
     monkeypatch.setitem(settings.QUORATE, "IDEMPOTENCY_S", -60)
@@ -143,7 +140,6 @@ def test_an_unmined_payment_is_deduplicated_beyond_the_idempotency_window(pipeli
     assert (send(PAYMENT)[0], Transfer.objects.count()) == (PENDING, 2)
 
 
-@pytest.mark.variation
 def test_a_repeat_with_another_nonce_reuses_the_transfer_until_its_hash_was_returned(
     rpc_client, pipeline, send, pay
 ):
@@ -156,6 +152,7 @@ def test_a_repeat_with_another_nonce_reuses_the_transfer_until_its_hash_was_retu
     assert "nonce too low" in send(OTHER | {"nonce": "0x0"})[1]
 
 
+@pytest.mark.core
 def test_equal_payments_that_are_sent_at_once_with_two_nonces_are_not_merged(send):
     send(PAYMENT | {"nonce": "0x0"})
     Asked.objects.update(waiting_until=timezone.now() + timedelta(hours=1))
@@ -183,7 +180,6 @@ def test_a_provider_that_accepts_and_times_out_does_not_cause_a_second_payment(p
     assert [send(PAYMENT)] == [each.hash for each in pipeline.chain.mined()]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("status", [200, 503])
 def test_a_provider_that_accepts_and_says_try_again_does_not_cause_a_second_payment(pipeline, send, status):
     def accept_and_fail(method, parameters):
@@ -239,7 +235,6 @@ def test_the_same_nonce_with_higher_fees_speeds_up_or_replaces_the_payment(pipel
     assert send(PAYMENT)[0] == 4001
 
 
-@pytest.mark.variation
 def test_a_speed_up_is_checked_like_a_new_payment_and_keeps_its_named_gas(pipeline, send):
     send(PAYMENT | {"gas": hex(90_000)})
     pipeline.sign()
@@ -257,6 +252,7 @@ def test_a_speed_up_is_checked_like_a_new_payment_and_keeps_its_named_gas(pipeli
     assert [each.transaction.gas for each in Attempt.objects.all()] == [90_000, 30_000]
 
 
+@pytest.mark.core
 def test_a_speed_up_of_a_payment_that_was_just_mined_gets_its_hash(pipeline, send):
     send(PAYMENT)
     pipeline.sign()
@@ -266,7 +262,6 @@ def test_a_speed_up_of_a_payment_that_was_just_mined_gets_its_hash(pipeline, sen
     assert Attempt.objects.count() == 1
 
 
-@pytest.mark.variation
 def test_a_cancelled_payment_is_reported_and_can_then_be_made_again(pipeline, send):
     send(PAYMENT)
     request = pipeline.sign()
@@ -282,7 +277,6 @@ def test_a_cancelled_payment_is_reported_and_can_then_be_made_again(pipeline, se
     assert [send(PAYMENT)[0], send(PAYMENT)[0]] == [4001, PENDING]
 
 
-@pytest.mark.variation
 def test_a_repeated_request_retries_what_the_nodes_could_not_sign(pipeline, send):
     send(PAYMENT)
     request = pipeline.fail()
@@ -295,7 +289,6 @@ def test_a_repeated_request_retries_what_the_nodes_could_not_sign(pipeline, send
     assert kinds[-2:] == ["payment_sent", "payment_mined"]
 
 
-@pytest.mark.variation
 def test_a_payment_behind_an_unapproved_one_gets_its_hash_before_broadcast(pipeline, send):
     send(PAYMENT)
     send(OTHER)
@@ -317,7 +310,6 @@ def interrupt_query(patch, models, position, action):
     patch.setattr(CursorWrapper, "execute", interrupted)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("situation", ["new", "queued", "sped up"])
 def test_a_client_gets_no_empty_or_old_hash_when_the_worker_runs_during_its_request(
     pipeline, send, situation
@@ -346,7 +338,6 @@ def test_a_client_gets_no_empty_or_old_hash_when_the_worker_runs_during_its_requ
     assert position > 1
 
 
-@pytest.mark.variation
 def test_a_speed_up_behind_a_blocked_nonce_does_not_get_the_old_hash(pipeline, send):
     for payment in (OTHER, PAYMENT):
         send(payment)
@@ -360,7 +351,6 @@ def test_a_speed_up_behind_a_blocked_nonce_does_not_get_the_old_hash(pipeline, s
     assert send(faster)[0] == PENDING
 
 
-@pytest.mark.variation
 def test_two_simultaneous_repeats_of_a_finished_payment_share_one_new_transfer(
     pipeline, send, pay, monkeypatch
 ):
@@ -376,7 +366,6 @@ def test_two_simultaneous_repeats_of_a_finished_payment_share_one_new_transfer(
     assert (send(PAYMENT)[0], Transfer.objects.count()) == (PENDING, 2)
 
 
-@pytest.mark.variation
 def test_a_call_to_a_contract_whose_deployment_was_rejected_is_held_back(pipeline, send):
     address = hash_message("keccak256", rlp.encode([bytes.fromhex(pipeline.sender[2:]), b""]))[12:]
     deployment = {"data": "0x6000", "nonce": "0x0"}
@@ -411,7 +400,6 @@ def test_a_hidden_mempool_does_not_cause_a_nonce_to_be_reused(rpc_client, pipeli
     assert sorted(Transfer.objects.values_list("nonce", flat=True)) == [0, 1]
 
 
-@pytest.mark.variation
 def test_named_fields_are_honoured_and_the_others_filled_in(pipeline, send):
     base = EvmTransaction(2, 0, 4 * GWEI, 21_000, bytes.fromhex(RECIPIENT[2:]), 0, b"", chain_id=1, tip=GWEI)
     access = [{"address": RECIPIENT, "storageKeys": []}]
@@ -455,6 +443,7 @@ INVALID = [
 ]
 
 
+@pytest.mark.core
 def test_invalid_transactions_are_refused_by_name(send):
     for fields, name in INVALID:
         code, text = send(PAYMENT | fields)
@@ -494,7 +483,6 @@ def test_a_signed_transaction_is_returned_but_not_broadcast_or_queued(rpc_client
     assert sign(PAYMENT)[0] == PENDING
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     ("change", "name", "value"), [({"gas": hex(50_000)}, "gas", 50_000), ({"type": "0x0"}, "type", 0)]
 )

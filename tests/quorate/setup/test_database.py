@@ -19,6 +19,7 @@ def administrator():
         connection.execute("DROP ROLE IF EXISTS half_made")
 
 
+@pytest.mark.core
 def test_an_interrupted_run_goes_on_with_the_same_password(administrator):
     planned = database.plan_database(administrator, "half_made")
     # The settings file was written, and nothing else.

@@ -36,11 +36,13 @@ def test_the_parser_and_a_shell_read_back_the_values_that_were_written(tmp_path)
     assert [file.name for file in path.parent.iterdir()] == ["site.env"]
 
 
+@pytest.mark.core
 def test_setting_variables_preserves_all_other_lines():
     text = "# Ours.\nA=1\n\nB='old'\n# B=no\n"
     assert set_variables(text, {"B": "new", "C": "3"}) == "# Ours.\nA=1\n\nB=new\n# B=no\nC=3\n"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("text", "words"),
     [
@@ -65,6 +67,7 @@ def test_a_value_of_several_lines_is_refused():
         set_variables("", {"KEY": "a\nB=2"})
 
 
+@pytest.mark.core
 def test_errors_name_the_file(tmp_path):
     with pytest.raises(EnvironmentFileError, match=r"Cannot read .*gone\.env: No such file"):
         read(tmp_path / "gone.env")

@@ -28,7 +28,6 @@ def promtool(*arguments: str) -> str:
     return done.stdout
 
 
-@pytest.mark.slow
 def test_the_alert_rules_pass_their_promtool_tests(tmp_path: Path) -> None:
     shutil.copy(ALERTS, tmp_path)
     shutil.copy(Path(__file__).parent / "alerts.test.yml", tmp_path)

@@ -15,6 +15,7 @@ from tests.tss.simulation import SimulatedSigner
 from vaults.services import enrol_node
 
 
+@pytest.mark.core
 @pytest.mark.django_db
 def test_every_run_prints_the_response_public_key(client, capsys):
     url = "https://quorate.example.com"
@@ -49,6 +50,7 @@ def test_the_nodes_of_holders_belong_to_members_who_can_log_in(client, capsys):
         assert (response.status_code, response.wsgi_request.user.username) == (302, name)
 
 
+@pytest.mark.core
 @pytest.mark.django_db
 def test_setup_output_and_add_member_stay_compatible_with_scripts_for_0_3_0(capsys):
     url = "https://quorate.example.com"

@@ -39,6 +39,7 @@ def setup(tmp_path, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("url", "words"),
     [
@@ -54,12 +55,14 @@ def test_an_unusable_public_url_is_refused_with_its_reason(setup, url, words):
     assert words in setup(url=url)
 
 
+@pytest.mark.core
 def test_all_missing_options_are_named_in_one_error(setup):
     assert "Specify --url, --organisation, --admin. Setup cannot prompt" in setup(
         url=None, organisation=None, admin=None
     )
 
 
+@pytest.mark.core
 def test_the_administrators_address_is_asked_for_only_with_the_username(setup, monkeypatch):
     assert "ann.example is not an e-mail address" in setup(**{"admin-email": "ann.example"})
     answers = ["ann", "typed.example"]
@@ -73,12 +76,14 @@ def test_the_administrators_address_is_asked_for_only_with_the_username(setup, m
         assert str(port) in setup(port=port)
 
 
+@pytest.mark.core
 def test_an_address_without_a_username_is_refused_on_a_later_run(setup, monkeypatch):
     monkeypatch.setenv("DATABASE_URL", os.environ["DATABASE_ADMIN_URL"])
     monkeypatch.setattr("quorate.setup.database.check_database", lambda url: True)
     assert "--admin-email needs --admin" in setup(admin=None, **{"admin-email": "ann@example.com"})
 
 
+@pytest.mark.core
 def test_an_unreachable_redis_is_reported_with_its_host_and_port(setup, monkeypatch):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))  # and does not listen
@@ -87,6 +92,7 @@ def test_an_unreachable_redis_is_reported_with_its_host_and_port(setup, monkeypa
     assert f"Redis (127.0.0.1, port {port}) is not responding" in said
 
 
+@pytest.mark.core
 def test_a_wrong_password_of_redis_is_not_shown(setup, monkeypatch):
     monkeypatch.setenv("REDIS_URL", os.environ["REDIS_URL"].replace("redis://:", "redis://:wrong"))
     said = setup()
@@ -98,6 +104,7 @@ def test_a_redis_password_on_the_command_line_is_refused(setup):
     assert "Set REDIS_URL in the environment" in setup(redis=os.environ["REDIS_URL"])
 
 
+@pytest.mark.core
 def test_an_unreachable_postgres_is_reported_without_its_password(setup, monkeypatch):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
@@ -108,6 +115,7 @@ def test_an_unreachable_postgres_is_reported_without_its_password(setup, monkeyp
     assert "secret" not in said
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("change", "words"),
     [
@@ -123,6 +131,7 @@ def test_a_wrong_address_of_postgres_is_not_shown(setup, monkeypatch, change, wo
     assert "wrong" not in said
 
 
+@pytest.mark.core
 def test_setup_refuses_a_role_or_database_name_that_already_exists(setup):
     role = urlsplit(os.environ["DATABASE_ADMIN_URL"]).username
     assert f"already has a role named {role}" in setup(**{"database-name": role})
@@ -136,6 +145,7 @@ def test_a_port_that_is_already_in_use_is_reported(setup):
         assert f"Cannot listen on 127.0.0.1:{port} (Address already in use" in setup(port=port)
 
 
+@pytest.mark.core
 def test_setup_refuses_a_caddyfile_that_configures_other_websites(setup, tmp_path_factory):
     read = tmp_path_factory.mktemp("caddy") / "Caddyfile"
     read.write_text("shop.example.com {\n\tfile_server\n}\n")
@@ -144,6 +154,7 @@ def test_setup_refuses_a_caddyfile_that_configures_other_websites(setup, tmp_pat
     assert "Install Caddy" in setup(caddy=read.parent / "missing" / "Caddyfile")
 
 
+@pytest.mark.core
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be somebody else")
 def test_an_unwritable_settings_folder_is_reported_with_the_advice_to_run_as_root(
     tmp_path, monkeypatch, capsys
@@ -156,6 +167,7 @@ def test_an_unwritable_settings_folder_is_reported_with_the_advice_to_run_as_roo
     assert "Cannot write to /etc/quorate-refused. Run this command as root" in capsys.readouterr().err
 
 
+@pytest.mark.core
 def test_an_install_path_that_the_services_cannot_access_is_refused(monkeypatch, capsys):
     monkeypatch.setattr("product.ROOT", Path("/root/quorate"))
     assert main(["--env", "/etc/quorate-refused/site.env"]) == 1

@@ -83,6 +83,7 @@ def machine(tmp_path, monkeypatch):
     return made
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("file", "expected"),
     [
@@ -105,6 +106,7 @@ def test_only_a_change_restarts_a_service(machine, tmp_path, file, expected):
     assert "'example.com'" in (tmp_path / "site.env").read_text()
 
 
+@pytest.mark.core
 def test_a_new_port_and_a_stopped_service_leave_the_other_service_running(machine):
     machine.setup()
     del machine.started[WORKER]
@@ -113,6 +115,7 @@ def test_a_new_port_and_a_stopped_service_leave_the_other_service_running(machin
     assert machine.setup(port=8001) == [WEB, WORKER]
 
 
+@pytest.mark.core
 def test_setup_shows_progress_while_the_services_take_ten_minutes(machine, capsys):
     machine.ready_at = 600
     machine.setup()
@@ -130,6 +133,7 @@ def test_the_wait_ends_if_a_service_exits_or_hangs(machine, crashing, error):
         machine.setup()
 
 
+@pytest.mark.core
 def test_setup_warns_about_a_version_that_is_not_locked(machine, monkeypatch, capsys):
     machine.setup()
     assert "warning" not in capsys.readouterr().err

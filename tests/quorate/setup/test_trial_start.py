@@ -9,7 +9,7 @@ import pytest
 
 from quickstart.processes import ROOT
 
-pytestmark = [pytest.mark.long_story, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(120)]
 
 _TRIAL = """
 import os, signal, sys

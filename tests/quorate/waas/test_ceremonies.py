@@ -40,6 +40,7 @@ def call_concurrently(world: WalletTestEnvironment, path: str, body: Any, times:
         return list(pool.map(call, range(times)))
 
 
+@pytest.mark.core
 def test_R24_concurrent_refresh_requests_create_one_pending_share_set(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -52,7 +53,6 @@ def test_R24_concurrent_refresh_requests_create_one_pending_share_set(
     assert share_set_states(wallet_id) == ["active", "pending"]
 
 
-@pytest.mark.variation
 def test_concurrent_activations_activate_a_share_set_once(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
@@ -64,7 +64,6 @@ def test_concurrent_activations_activate_a_share_set_once(wallet_env: WalletTest
     assert OutboxEvent.objects.filter(type="quorate.wallet.share_set_activated").count() == 2
 
 
-@pytest.mark.variation
 def test_an_activation_is_sent_to_the_signer_until_it_acknowledges_it(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -82,7 +81,6 @@ def test_an_activation_is_sent_to_the_signer_until_it_acknowledges_it(
     assert not ShareSet.objects.exclude(activation_token="").exists()
 
 
-@pytest.mark.variation
 def test_ceremonies_above_the_limit_per_wallet_or_environment_get_429(
     wallet_env: WalletTestEnvironment, settings: Any
 ) -> None:
@@ -101,6 +99,7 @@ def test_ceremonies_above_the_limit_per_wallet_or_environment_get_429(
     assert sign("carol") == waits
 
 
+@pytest.mark.core
 def test_a_finished_ceremony_shows_its_certificate(wallet_env: WalletTestEnvironment) -> None:
     """A device that was off for too long needs it."""
     room = wallet_env.opened(f"{wallet_env.wallet()}/refresh")
@@ -110,7 +109,7 @@ def test_a_finished_ceremony_shows_its_certificate(wallet_env: WalletTestEnviron
     assert Certificate.parse(b64decode(shown["certificate"])).hash().hex() == shown["certificateHash"]
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_reshare_is_refused_while_a_refresh_is_pending(wallet_env: WalletTestEnvironment) -> None:
     other, wallet_id = wallet_env.wallet(), wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
@@ -127,7 +126,6 @@ def test_a_reshare_is_refused_while_a_refresh_is_pending(wallet_env: WalletTestE
     )
 
 
-@pytest.mark.variation
 def test_unfinished_and_unactivated_share_sets_are_abandoned_when_they_expire(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -180,7 +178,7 @@ def test_an_idempotency_key_does_not_return_a_signature_of_another_format(
     assert status_and_code(reply) == (422, "idempotency_mismatch")
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_precreated_room_is_usable_once_and_only_if_it_fits_the_ceremony(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -210,7 +208,6 @@ def test_a_precreated_room_is_usable_once_and_only_if_it_fits_the_ceremony(
     assert status_and_code(wallet_env.call(path, body, X_Idempotency_Key="two")) == (422, "room_unusable")
 
 
-@pytest.mark.variation
 def test_a_signer_report_with_a_malformed_or_foreign_certificate_is_refused(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -246,6 +243,7 @@ def test_a_wallet_stays_marked_as_exported_even_if_the_export_fails(
     assert OutboxEvent.objects.filter(type="quorate.wallet.exported").exists()
 
 
+@pytest.mark.core
 def test_wallet_settings_are_stored_and_returned_with_the_wallet(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     path, denied = f"{wallet_id}/settings", {"hasDeniedDelegatedAccess": True}
@@ -297,6 +295,7 @@ def test_wallets_are_listed_in_the_format_that_the_dynamic_sdk_expects(
     )
 
 
+@pytest.mark.core
 def test_an_encrypted_backup_can_be_recovered_until_its_share_set_is_replaced(
     wallet_env: WalletTestEnvironment,
 ) -> None:

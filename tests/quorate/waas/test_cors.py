@@ -37,11 +37,13 @@ def test_a_preflight_allows_the_headers_of_the_dynamic_sdk_on_any_path(path: str
     assert "access-control-allow-credentials" not in reply.headers
 
 
+@pytest.mark.core
 def test_a_malformed_header_list_is_not_echoed_in_the_preflight_response() -> None:
     for names in ("a\tb", "x" * 5000, "a;b"):
         assert "access-control-allow-headers" not in preflight("sdk/x/waas/create", names=names).headers
 
 
+@pytest.mark.core
 def test_wallet_api_errors_allow_any_origin_but_v2_responses_do_not(
     wallet_env: WalletTestEnvironment,
 ) -> None:

@@ -156,7 +156,6 @@ def test_a_signer_sync_with_an_unknown_or_malformed_field_is_refused(
     ] == [0, 1, 1]
 
 
-@pytest.mark.variation
 def test_ceremonies_of_others_are_neither_shown_nor_cancelled(wallet_env: WalletTestEnvironment) -> None:
     room_id = wallet_env.opened(f"{wallet_env.wallet()}/refresh")["roomId"]
     path = f"ceremonies/{room_id}"
@@ -193,7 +192,6 @@ def test_an_oversized_body_returns_400(wallet_env: WalletTestEnvironment) -> Non
     assert status_and_code(wallet_env.call(f"{NOBODY}/refresh", b" " * (256 * 1024 + 1))) == (400, "")
 
 
-@pytest.mark.variation
 def test_an_unknown_share_set_returns_404_and_an_inactive_one_422(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     old = active_share_set(wallet_id)
@@ -285,7 +283,6 @@ def test_an_unsupported_chain_returns_422(wallet_env: WalletTestEnvironment) -> 
     assert status_and_code(wallet_env.call("create", body)) == (422, "unsupported_waas_chain")
 
 
-@pytest.mark.variation
 def test_a_failed_ceremony_leaves_the_active_share_set_unchanged(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     first = wallet_env.opened(f"{wallet_id}/refresh")

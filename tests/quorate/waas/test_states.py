@@ -79,6 +79,7 @@ def store(env, wallet_id, *files):
         assert env.call(f"{wallet_id}/keyShares/backup", body).status == 200
 
 
+@pytest.mark.core
 def test_only_a_newer_state_of_the_environments_signer_is_copied(wallet_env, monkeypatch):
     other, newest = WalletTestEnvironment.make(), state_report(wallet_env, 2, "second", exported=True)
     push(other, state_report(wallet_env, signer=other))
@@ -107,6 +108,7 @@ def test_only_a_newer_state_of_the_environments_signer_is_copied(wallet_env, mon
     ]
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_a_hello_refills_a_wallet_whose_sets_dynamics_requests_then_select(wallet_env):
     state = state_report(wallet_env).state
@@ -132,6 +134,7 @@ def test_a_hello_refills_a_wallet_whose_sets_dynamics_requests_then_select(walle
         )
 
 
+@pytest.mark.core
 def test_an_invalid_request_opens_no_room(wallet_env):
     for change in ({"operation": "import"}, {"nonce": "ab"}, {"shareSetId": NOBODY}, {"addressType": "x"}):
         assert wallet_env.call(f"{NOBODY}/rooms", ROOM | change).status == 400
@@ -202,6 +205,7 @@ def test_the_gauge_counts_environments_without_a_working_second_store(wallet_env
         assert next(metrics.collect()).samples[0].value == count
 
 
+@pytest.mark.core
 def test_a_lost_environment_can_be_created_again_under_its_id(wallet_env):
     command = ["wallets", "create-environment", "--organisation", str(wallet_env.organisation.pk)]
     command += ["--name", "Shop", "--signer", wallet_env.environment.signer_id, "--id"]

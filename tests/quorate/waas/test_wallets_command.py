@@ -11,6 +11,7 @@ from tests.quorate.waas.wallet_environment import WalletTestEnvironment
 pytestmark = pytest.mark.django_db(transaction=True)
 
 
+@pytest.mark.core
 def test_add_issuer_names_a_key_file_that_it_cannot_read(
     wallet_env: WalletTestEnvironment, tmp_path: Path
 ) -> None:

@@ -13,12 +13,6 @@ from tests.quorate.webhooks.receiver import Receiver
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant, make_tenant
 
 
-def pytest_itemcollected(item: pytest.Item) -> None:
-    # Real commits are undone by emptying every table, which is too slow for the fast lane.
-    if "tenant" in getattr(item, "fixturenames", ()):
-        item.add_marker("slow")
-
-
 @pytest.fixture
 def tenant(transactional_db: None) -> Tenant:
     throttle.reset()

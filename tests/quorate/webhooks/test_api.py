@@ -20,6 +20,7 @@ URL = "https://hooks.example.com/quorate"
 BODY = {"url": URL, "subscribed_events": [VAULT_CREATED]}
 
 
+@pytest.mark.core
 def test_a_new_endpoint_is_active_and_reads_back_with_its_default_fields(tenant: Tenant) -> None:
     made = tenant.client.post("/webhooks/endpoints", BODY)
     assert made.status == 201
@@ -29,6 +30,7 @@ def test_a_new_endpoint_is_active_and_reads_back_with_its_default_fields(tenant:
     assert (read.status, read.json) == (200, made.json)
 
 
+@pytest.mark.core
 def test_no_stored_response_or_endpoint_row_contains_the_secret(tenant: Tenant) -> None:
     """POST responses are stored for retries, so only GET returns secrets. No table contains them."""
     endpoint_id = tenant.endpoint()
@@ -73,6 +75,7 @@ BAD_CHANGES: list[tuple[str, dict[str, Any], str]] = [
 ]
 
 
+@pytest.mark.core
 def test_an_invalid_endpoint_is_refused_with_its_field_name(tenant: Tenant) -> None:
     for change, code, field in BAD_ENDPOINTS:
         reply = tenant.client.post("/webhooks/endpoints", BODY | change)
@@ -113,6 +116,7 @@ def test_creating_or_enabling_an_endpoint_above_the_active_limit_is_refused(
     assert tenant.client.put(path, {"status": "STATUS_ACTIVE"}).error == (400, 2029, "")
 
 
+@pytest.mark.core
 def test_endpoints_and_events_are_filtered_and_listed_newest_first(
     tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:

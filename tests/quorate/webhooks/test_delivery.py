@@ -56,6 +56,7 @@ def verify_v1a(request: ReceivedWebhook, key: str) -> None:
     raise BadSignatureError
 
 
+@pytest.mark.core
 def test_every_delivery_carries_all_signatures(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
@@ -120,6 +121,7 @@ def test_deliveries_are_signed_with_both_secrets_until_the_overlap_ends(
         verify_v1a(request, before["public_key"])
 
 
+@pytest.mark.core
 def test_deliveries_also_verify_with_secrets_derived_from_the_next_response_key(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint, settings: LazySettings
 ) -> None:
@@ -231,6 +233,7 @@ def test_retries_follow_the_backoff_schedule_and_then_the_delivery_fails(
     assert sum(retries.DELAYS_S) > 3 * 24 * 3600
 
 
+@pytest.mark.core
 def test_retry_after_is_honoured() -> None:
     """Where it asks for more than the schedule, up to a day."""
     now = timezone.now()
@@ -356,6 +359,7 @@ def test_a_lease_excludes_a_second_worker_and_a_worker_that_lost_it_writes_nothi
     assert not Attempt.objects.exists()
 
 
+@pytest.mark.core
 def test_the_sweeper_enqueues_a_delivery_whose_task_was_lost(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -369,6 +373,7 @@ def test_the_sweeper_enqueues_a_delivery_whose_task_was_lost(
     assert rung == [("webhooks.tasks.deliver", str(endpoint.pk))]
 
 
+@pytest.mark.core
 def test_a_resend_is_refused_if_it_has_too_many_events(tenant, endpoint, monkeypatch):
     monkeypatch.setattr(services, "MAX_RESENT", 2)
     first, _ = emit(tenant, 0), emit(tenant, 1)

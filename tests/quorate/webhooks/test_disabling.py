@@ -40,6 +40,7 @@ def assert_owners_notified(mails: list[Any], endpoint: WebhookEndpoint, reason: 
     assert OutboxEvent.objects.get(type=DISABLED).data["endpoint_id"] == str(endpoint.pk)
 
 
+@pytest.mark.core
 def test_410_response_disables_the_endpoint_immediately(
     tenant: Tenant, receiver: Receiver, admins: None, mailoutbox: list[Any]
 ) -> None:
@@ -114,6 +115,7 @@ def test_a_successful_delivery_clears_the_failing_state_of_the_endpoint(
     assert (endpoint.status, endpoint.failing_since) == ("STATUS_ACTIVE", None)
 
 
+@pytest.mark.core
 def test_a_refused_connection_is_logged_and_scheduled_for_retry(tenant: Tenant) -> None:
     gone = Receiver()
     gone.close()

@@ -75,7 +75,6 @@ def _endless(connection: socket.socket) -> None:
         connection.sendall(b"1000\r\n" + b"x" * 4096 + b"\r\n")
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("kind", ["silence", "header", "headers", "body", "endless", "length", "garbage"])
 def test_a_slow_oversized_or_invalid_response_fails_within_the_deadline(kind: str) -> None:
     """Dribbled headers and bodies, silence, a body without end: the whole exchange has one deadline."""
@@ -220,6 +219,7 @@ def test_nothing_is_sent_to_a_receiver_with_an_invalid_certificate(
         assert receiver.received == []
 
 
+@pytest.mark.core
 def test_an_https_url_never_falls_back_to_plain_http() -> None:
     receiver = Receiver()
     try:
@@ -231,6 +231,7 @@ def test_an_https_url_never_falls_back_to_plain_http() -> None:
         receiver.close()
 
 
+@pytest.mark.core
 def test_secrets_and_url_tokens_are_kept_out_of_the_logs(
     tenant: Tenant, receiver: Receiver, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -28,7 +28,7 @@ from tests.quorate.webhooks.receiver import ReceivedWebhook, Receiver, ReceiverR
 from tests.services import provide_redis
 from tests.vaults.conftest import Tenant
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 WORKERS = 3
 ENDPOINTS = 6
@@ -123,7 +123,7 @@ def redis_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         yield server.url
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 @pytest.mark.parametrize("kills", [50])
 def test_no_event_is_lost_or_invented_by_kills(
     tenant: Tenant, receiver: Receiver, redis_url: str, kills: int

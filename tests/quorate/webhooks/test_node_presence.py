@@ -38,6 +38,7 @@ def test_each_change_between_online_and_offline_emits_one_event(tenant: Tenant) 
         assert presence_events() == [(what, node_id) for what in seen]
 
 
+@pytest.mark.core
 def test_only_the_first_of_two_equal_presence_updates_reports_a_change(tenant: Tenant) -> None:
     node_id = tenant.node_ids[0]
     assert node_presence._update_presence(node_id, True)
@@ -47,6 +48,7 @@ def test_only_the_first_of_two_equal_presence_updates_reports_a_change(tenant: T
     assert not NodePresence.objects.get().online
 
 
+@pytest.mark.core
 def test_a_service_signer_presence_event_goes_to_the_organisation_that_uses_it(
     tenant: Tenant, service_node: Node
 ) -> None:

@@ -100,6 +100,7 @@ def test_url_validation_refuses_forbidden_and_malformed_urls(production: None, u
         ssrf.validate_url(url)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("url", "why"),
     [
@@ -133,6 +134,7 @@ def test_a_forbidden_address_is_refused_again_at_delivery(production: None, url:
         ssrf.resolve(ssrf.parse_target(url))
 
 
+@pytest.mark.core
 def test_plain_http_to_a_public_address_is_refused(production: None, monkeypatch: pytest.MonkeyPatch) -> None:
     """On any port, and wherever a name leads when it is sent."""
 
@@ -146,6 +148,7 @@ def test_plain_http_to_a_public_address_is_refused(production: None, monkeypatch
             ssrf.resolve(ssrf.parse_target(url))
 
 
+@pytest.mark.core
 def test_the_api_refuses_a_forbidden_url_and_names_the_field(production: None, tenant: Tenant) -> None:
     for url in (
         "https://169.254.169.254/",
@@ -158,6 +161,7 @@ def test_the_api_refuses_a_forbidden_url_and_names_the_field(production: None, t
     assert not WebhookEndpoint.objects.exists()
 
 
+@pytest.mark.core
 def test_allowlisted_networks_are_accepted_except_on_ports_such_as_redis_and_ssh(settings: Any) -> None:
     settings.QUORATE = django_settings.QUORATE | {"WEBHOOK_NETWORKS": ("10.1.0.0/16", "127.0.0.0/8")}
     ssrf.validate_url("https://10.1.2.3:9443/")
@@ -198,6 +202,7 @@ def test_a_host_that_now_resolves_to_a_private_address_gets_no_delivery(
     assert "not public" in Attempt.objects.get().failure_reason
 
 
+@pytest.mark.core
 def test_the_connection_goes_to_the_vetted_address(
     tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -71,6 +71,7 @@ def test_another_password_is_refused(tmp_path: Path, password: str, typed: str) 
         decrypt_offline(path, typed)
 
 
+@pytest.mark.released
 @pytest.mark.parametrize("password", [OLD_PASSWORD, PASSWORD.lower()])
 def test_backups_of_earlier_releases_still_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, password: str

@@ -30,8 +30,6 @@ from tests.signers.tampering import sync_until_ceremony_ends, sync_until_round
 from tests.signers.world import CHEAP as CHEAP_KEY
 from tests.signers.world import GROUP, SECRET, VAULT, World
 
-pytestmark = pytest.mark.slow
-
 
 def error_code(path: Path, secret: UnlockSecret = PASSWORD) -> str:
     with pytest.raises(NodeError) as caught:
@@ -40,6 +38,7 @@ def error_code(path: Path, secret: UnlockSecret = PASSWORD) -> str:
     return caught.value.code
 
 
+@pytest.mark.core
 def test_a_node_started_from_its_backup_is_the_same_node(keyed: World) -> None:
     before = keyed.nodes["a"]
     before.store.anchors.mark_exported(VAULT, 1)
@@ -111,6 +110,7 @@ def test_a_flipped_byte_anywhere_is_found_before_the_password_is_asked_for(keyed
     assert codes == {"not_a_backup", "backup_damaged"}
 
 
+@pytest.mark.core
 def test_each_fault_of_a_backup_has_its_own_code(keyed: World, tmp_path: Path) -> None:
     path = back_up(keyed)
     data = path.read_bytes()
@@ -192,6 +192,8 @@ def test_a_backup_fails_if_a_pin_was_edited_in_the_database(world: World) -> Non
     assert caught.value.code == "pin_tampered"
 
 
+@pytest.mark.core
+@pytest.mark.released
 def test_an_older_backup_is_restored_and_a_newer_one_is_refused(world: World) -> None:
     saved, store = backup_contents(back_up(world)), open_store(world.folder / "restored")
     newer = replace(saved, tables={**saved.tables, "invented_later": []})

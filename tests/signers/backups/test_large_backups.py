@@ -193,6 +193,7 @@ def test_a_write_during_a_snapshot_succeeds_and_is_not_in_the_snapshot(signer, m
         assert len(list(wallet_keys(node).usable())) == 8
 
 
+@pytest.mark.core
 def test_a_new_wallet_or_a_damaged_last_part_triggers_a_new_backup(signer, tmp_path, monkeypatch):
     folder, node, names = tmp_path / "backups", unlock_node(signer), iter(range(9))
     folder.mkdir()
@@ -216,6 +217,7 @@ def test_a_wallet_is_found_without_reading_the_others(signer):
             assert f"local_keys_by_{column}" in str(store.database.rows(sql))
 
 
+@pytest.mark.core
 def test_a_backup_of_a_newer_format_is_refused_with_an_upgrade_hint(signer):
     path = back_up(signer)
     path.write_bytes(path.read_bytes().replace(b"quorate-backup/2", b"quorate-backup/3"))
@@ -223,6 +225,7 @@ def test_a_backup_of_a_newer_format_is_refused_with_an_upgrade_hint(signer):
         file_format.read(path)
 
 
+@pytest.mark.released
 @pytest.mark.story
 def test_1025_wallets_need_format_2_and_release_0_2_0_can_read_1024(tmp_path, capsys):
     archive = subprocess.run(

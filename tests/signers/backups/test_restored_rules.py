@@ -22,7 +22,7 @@ from tests.signers.holder_actions import reject
 from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.world import DAY, now_ms
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 BY_PASSKEY = f'version = 2\n{RULE}to = ["*"]\nmost = {{ ETH = "2" }}\naction = "passkey"\n'
 
 

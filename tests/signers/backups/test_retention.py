@@ -26,8 +26,6 @@ from tests.signers.world import DAY, now_ms
 
 __all__ = ["world"]
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def epochs_on(world, monkeypatch):
@@ -59,7 +57,6 @@ def test_a_laptops_last_share_goes_after_seven_days(world, epochs_on):
     assert [epochs_on(day) for day in (0, 6.9, 7.1)] == [{1}, {1}, set()]
 
 
-@pytest.mark.variation
 def test_a_missing_share_stays_until_seven_days_after_its_replacement(world, epochs_on):
     old = back_up(world)
     world.run(world.ask.refresh())
@@ -72,7 +69,6 @@ def test_a_missing_share_stays_until_seven_days_after_its_replacement(world, epo
     assert [epochs_on(day) for day in (31, 37.9, 38.1)] == [{1, 2, 3}, {1, 2, 3}, {3}]
 
 
-@pytest.mark.variation
 def test_an_erased_share_stays_while_a_conflict_is_open(world, epochs_on):
     epochs_on(-1)
     (old,) = world.store("a").shares.active()
@@ -88,7 +84,6 @@ def test_an_erased_share_stays_while_a_conflict_is_open(world, epochs_on):
     assert [epochs_on(day) for day in (31, 39)][-1] == {2}
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("holders", "epochs"), [("ab", [1, 2]), ("bx", [1])])
 def test_a_backup_during_a_conflict_has_the_share_that_one_side_retired(world, holders, epochs):
     complete(world, change_policy(world, erase_grace=DAY), "ab")
@@ -107,7 +102,6 @@ def test_a_backup_during_a_conflict_has_the_share_that_one_side_retired(world, h
     assert [each.epoch for each in world.store("a").shares.final()] == epochs
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_overruled", [False, True])
 def test_an_erased_share_is_needed_again_if_a_settlement_overrules_the_erase(world, tmp_path, is_overruled):
     store, (share,) = world.store("s"), file_format.read(back_up(world, "s")).sets()

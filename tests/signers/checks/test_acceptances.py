@@ -9,7 +9,7 @@ from tests.signers.holder_actions import change_policy, freeze, record_old_accep
 from tests.signers.node_records import code_after_sync, stored_record
 from tests.signers.proved_vaults import NEW, announce, complete
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 
 def accept(world, request):
@@ -44,6 +44,7 @@ def test_a_refusal_that_arises_while_the_holder_reads_is_not_waived(keyed):
     assert code_after_sync(keyed, keyed.ask.share_to(NEW, "ab")) == "frozen"
 
 
+@pytest.mark.released
 def test_an_acceptance_of_an_older_release_keeps_its_meaning(keyed):
     freeze(keyed)
     store, request = keyed.store("a"), keyed.ask.share_to(NEW, "ab")

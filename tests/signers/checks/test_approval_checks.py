@@ -18,8 +18,6 @@ from tests.wire.builders import approval
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 from wire.votes.approval import APPROVE, WITHDRAW
 
-pytestmark = pytest.mark.slow
-
 
 def rules(action: str, version: int = 2, **settings: Any) -> LocalPolicy:
     rule = {"types": ["Refresh"], "vaults": ["*"], "action": action}

@@ -65,6 +65,7 @@ def test_r35_a_cancellation_spends_no_coin_that_only_another_payment_has(transfe
     assert transfers.verdict(transfers.offer(2, 1, 3, then="cancel")) == "auto"
 
 
+@pytest.mark.core
 @pytest.mark.paired
 def test_r35_a_signed_cancellation_fixes_the_anchor_and_does_not_outweigh_a_veto(transfers):
     assert transfers.sign_by("ab", transfers.offer(0, then="cancel"))

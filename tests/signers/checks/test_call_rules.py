@@ -68,6 +68,7 @@ def title(content):
 LISTED = {"to": ["WETH", "Savings", "payroll"], "most": MOST}
 
 
+@pytest.mark.core
 def test_wrapping_and_deposits_are_described():
     assert describe(WRAP)[0] == f"Wrap 1 ETH at contract WETH ({WETH}) on Ethereum."
     assert describe(UNWRAP)[0].startswith("Unwrap 5 ETH at contract WETH")
@@ -104,6 +105,7 @@ def test_r35_the_receiver_of_an_operation_is_the_vault_or_a_recipient_of_the_rul
     assert (decide(savings(function, 1001), LISTED) == "auto") == (function in ("withdraw", "redeem"))
 
 
+@pytest.mark.core
 def test_r35_an_operation_with_an_unknown_asset_amount_or_safe_matches_no_limit():
     no_asset = replace(BOOK, contracts=(replace(BOOK.contracts[1], asset=""),))
     assert "set the `asset` of contract" in decide(savings("deposit"), LISTED, no_asset)
@@ -117,6 +119,7 @@ def test_r35_an_operation_with_an_unknown_asset_amount_or_safe_matches_no_limit(
         type(BOOK).from_json(replace(BOOK, tokens=()).to_json())
 
 
+@pytest.mark.core
 def test_r35_a_known_call_may_have_a_suffix():
     identifier = bytes.fromhex("5afe00") + bytes(range(29))
     payment = partial(call, USDC_TEXT, TRANSFER, PAYEE_TEXT, 10**6)
@@ -151,6 +154,7 @@ def test_r35_a_call_fits_a_rule_and_a_lower_tier_only_if_it_is_listed():
         assert (decide(message, CALLS)[:7], tier(message, [SUPPLY_ENTRY])) == ("no_rule", 3)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("message", "reason"),
     [
@@ -270,6 +274,7 @@ def test_r35_conditions_apply_to_every_element_and_member(position, value):
         assert tier(message, entries) == approvals
 
 
+@pytest.mark.core
 def test_r35_the_token_of_an_amount_can_be_the_first_of_a_path():
     function = "sell(uint256 amount, address[] path, uint24 fee)"
     arguments = {"amount": "amount in argument path.0", "path": "any", "fee": "at most 500"}
@@ -279,6 +284,7 @@ def test_r35_the_token_of_an_amount_can_be_the_first_of_a_path():
         assert decide(call(POOL, function, *values), rule).startswith("no_rule")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("function", "arguments"),
     [
@@ -301,6 +307,7 @@ def test_r35_an_array_of_amounts_can_share_one_token():
     assert "paying 1,200 USDC" in decide(call(POOL, function, USDC_TEXT, [600 * 10**6] * 2), rule)
 
 
+@pytest.mark.core
 def test_r35_nested_calls_must_be_listed_too():
     entry = {"contract": "Pool", "function": "multicall(bytes[] data)", "arguments": {"data": "call"}}
     rule = {"calls": [entry, SUPPLY_ENTRY], "most": MOST}
@@ -342,6 +349,7 @@ def test_r35_approve_allows_limited_allowances_for_the_entrys_contract():
         assert decide(message, each).startswith("no_rule")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("rule", "error"),
     [
@@ -369,6 +377,7 @@ def test_a_mistake_in_calls_or_logins_is_an_error(rule, error):
     assert error in raised.value.message
 
 
+@pytest.mark.core
 def test_the_holder_is_warned_about_entries_that_check_too_little_or_cannot_match():
     entries = rules(with_entry({"onBehalfOf": "any", "amount": "amount in DAI"}, contract="Pol")).calls
     assert [each[:34] for each in list_call_warnings(entries, [BOOK])] == [
@@ -380,6 +389,7 @@ def test_the_holder_is_warned_about_entries_that_check_too_little_or_cannot_matc
     assert not [*list_call_warnings(rules(CALLS).calls, [BOOK])]
 
 
+@pytest.mark.core
 def test_the_holder_is_warned_about_the_open_receiver_and_amount_of_a_bridge():
     entry = {
         "contract": "Pool",
@@ -416,6 +426,7 @@ def test_a_rule_is_unreachable_only_if_an_earlier_rule_has_its_calls(first, seco
 PAYROLL = {"to": ["payroll"], "most": MOST}
 
 
+@pytest.mark.core
 def test_r35_a_user_operation_is_a_payment_of_a_listed_account():
     assert describe(user_operation()) == [
         f"Pay 1 ETH to payroll ({PAYEE_TEXT}) on Ethereum from operations ({ACCOUNT}).",
@@ -427,6 +438,7 @@ def test_r35_a_user_operation_is_a_payment_of_a_listed_account():
     assert decide(user_operation(execute(POOL, 0, encode(SUPPLY, USDC_TEXT, 1, ACCOUNT, 0))), CALLS) == "auto"
 
 
+@pytest.mark.core
 def test_r35_a_paymaster_must_be_listed_because_it_can_charge_tokens():
     operation = user_operation(**SPONSORED)
     assert describe(operation)[-1].startswith("Pay a fee of at most 0.005 ETH")
@@ -458,6 +470,7 @@ def erc7579(mode, execution):
 BATCH = "executeBatch((address,uint256,bytes)[])"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "data",
     [
@@ -496,6 +509,7 @@ def test_r34_a_user_operation_that_could_give_the_account_away_needs_blind_signi
     assert tier(operation) == 3
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("operation", "error"),
     [
@@ -516,6 +530,7 @@ def test_an_invalid_user_operation_is_refused(operation, error):
         batch_of(operation)
 
 
+@pytest.mark.core
 def test_r34_a_user_operation_as_typed_data_is_decoded_only_for_its_entry_point():
     batch = batch_of(user_operation(None, ENTRY_POINT_08))
     packed = UserOperation.parse(batch.payloads[0].data).packed
@@ -539,6 +554,7 @@ def test_r34_a_user_operation_as_typed_data_is_decoded_only_for_its_entry_point(
 LOGINS = {"logins": ["App.Example.com", "http://localhost:3000"]}
 
 
+@pytest.mark.core
 def test_r35_a_login_rule_signs_logins_to_its_domains():
     assert describe(login()) == [f"Sign in to app.example.com as {OWN}."]
     assert title(login()) == "Sign in to app.example.com"
@@ -600,6 +616,7 @@ action = "auto"
 """
 
 
+@pytest.mark.core
 def test_r35_a_file_with_a_swap_rule_and_a_login_rule_works_as_documented():
     local = parse_policy(tomllib.loads(SWAP_AND_LOGIN), "https://quorate.example")
     assert not local.find_unreachable_rules("")
@@ -618,6 +635,7 @@ def test_r35_a_file_with_a_swap_rule_and_a_login_rule_works_as_documented():
         find_rule(login())
 
 
+@pytest.mark.core
 def test_a_user_operation_shows_its_factory_or_its_delegate():
     created = user_operation(factory=STRANGER, factoryData="0x1234")
     delegated = user_operation(
@@ -635,6 +653,7 @@ ONE_EXECUTION = PAYEE + (1).to_bytes(32)
 LISTED_EXECUTIONS = encode("f((address,uint256,bytes)[])", [(PAYEE, 1, b"")])[4:]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("valid", "invalid"),
     [

@@ -95,6 +95,7 @@ def test_r10_documents_that_the_intent_does_not_name_are_not_shown(keyed: World)
     assert keyed.command("a", "show", change.digest).output.startswith("This request cannot be displayed")
 
 
+@pytest.mark.released
 def test_migrating_an_older_store_keeps_request_ids_and_final_states(tmp_path) -> None:
     with closing(open_database(tmp_path)) as database:
         migrate(database, STEPS[:10])

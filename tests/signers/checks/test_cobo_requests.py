@@ -74,6 +74,7 @@ def test_r35_only_a_rule_with_cobo_api_accepts_the_requester(cobo):
         assert "cobo_api = true" in no_rule_message(cobo.world, request)
 
 
+@pytest.mark.core
 def test_r35_every_field_of_cobos_transfer_is_compared(cobo):
     cobo.world.ask.policy = replace(cobo.world.ask.policy, book=BOOK)
     for changes, field in [
@@ -136,6 +137,7 @@ def test_r35_a_contract_call_is_compared(cobo):
     assert cobo.check(replace(PAYMENT, to=b""), call(f"0x{0:040}", "")) == "destination.calldata"
 
 
+@pytest.mark.core
 def test_r35_a_message_and_its_signer_are_compared(cobo):
     def check(*items, then=(), destination=TEXT):
         request = unsigned_request(cobo.world, SignBatch("ecdsa", "keccak256", items))
@@ -164,6 +166,7 @@ def test_r35_one_id_pays_once_across_both_apis(cobo):
         assert "different payments or nonces" in no_rule_message(cobo.world, cobo.present(NEXT_NONCE, *calls))
 
 
+@pytest.mark.core
 def test_cobo_api_needs_version_5_and_listed_keys_and_is_not_shadowed_by_a_native_rule():
     for text in (RULES.replace("= 5", "= 4"), RULES.replace(CLIENT.key.upper(), "*")):
         with pytest.raises(NodeError, match="cobo_api"):
@@ -214,6 +217,7 @@ def test_r35_the_keys_of_a_rule_with_cobo_api_share_their_ids(keyed, is_rejected
     assert cobo.verdict(retry(new, "inv-18", 2)) == cobo.verdict(retry(unrelated, amount=3)) == "auto"
 
 
+@pytest.mark.core
 def test_r35_a_native_fee_bump_of_a_drop_cannot_speed_up_the_payment(cobo):
     first, drop = cobo.transfer(), cobo.rbf("drop")
     unnamed, named = (

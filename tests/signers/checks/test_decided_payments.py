@@ -84,6 +84,7 @@ def test_a_rule_s_earlier_approval_is_not_used_after_the_holder_approved_the_sam
     assert request_status.waits_for_holder(world.store("a"), stored_record(world, by_rule))
 
 
+@pytest.mark.core
 def test_a_rule_for_any_requester_approves_a_double_payment_but_notifies_the_holder(keyed, monkeypatch):
     transfers = Transfers(keyed, AUTO.replace('requesters = ["', 'requesters = ["*", "'))
     phone = NotificationInbox(keyed, monkeypatch)
@@ -213,7 +214,6 @@ def test_signing_the_payment_after_its_cancellation_ends_the_veto(transfers):
     assert transfers.verdict(transfers.present(PAYMENT, transfers.create())) == "auto"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("with_id", "days", "verdict"), [(False, 14, "ask"), (False, 16, "auto"), (True, 400, "ask")]
 )
@@ -229,6 +229,7 @@ def test_a_veto_survives_compaction_and_a_restore(transfers, monkeypatch, with_i
     assert transfers.verdict(present_later(transfers, PAYMENT, days * DAY)) == verdict
 
 
+@pytest.mark.released
 @pytest.mark.parametrize("after_a_rollback", [False, True])
 def test_decisions_of_an_older_release_still_stop_automatic_approval_of_the_same_payment(
     transfers, monkeypatch, after_a_rollback
@@ -263,6 +264,7 @@ def test_a_veto_covers_other_amounts_recipients_and_request_forms_under_its_id(t
         assert "or others under this" in description_after_sync(transfers.world, again)
 
 
+@pytest.mark.released
 @pytest.mark.parametrize("from_backup", [False, True])
 def test_a_veto_that_0_4_0_stored_covers_its_whole_id(transfers, from_backup):
     world, store = transfers.world, transfers.world.store("a")

@@ -122,6 +122,7 @@ CASES = {
 }
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", CASES)
 @pytest.mark.security
 def test_r35_rules_tiers_and_the_verifier_count_as_their_release_does(name):
@@ -138,12 +139,14 @@ def test_r35_rules_tiers_and_the_verifier_count_as_their_release_does(name):
     check_verifier_agrees(asked)
 
 
+@pytest.mark.core
 def test_an_older_file_with_a_bitcoin_limit_is_told_what_it_does_not_count():
     for version, coin, is_told in ((5, "BTC", True), (5, "ETH", False), (6, "BTC", False)):
         file = rules({"requesters": ["*"], "per_day": {coin: "1"}}, version=version)
         assert any("receiving addresses" in each for each in list_file_warnings(file)) == is_told
 
 
+@pytest.mark.core
 def test_holders_see_the_solana_amounts_once():
     payloads = intent("Sign", sign=CASES["two signers"][0]).decoded_payloads
     assert list(map(is_repeated, payloads)) == [False, True]
@@ -200,6 +203,7 @@ def test_a_passkey_alone_approves_a_newly_decoded_form_only_from_version_6_on(ke
         assert node.check(stored_record(keyed, request)).verdict.action == action
 
 
+@pytest.mark.core
 def test_a_regtest_recipient_matches_from_version_6_on():
     batch = psbt_batch(ROOT, transfer_psbt(ROOT, account="m/84/1/0"))
     assert [verdict(batch, {"to": ["Shop"]}, ASK, book=BOOK, version=each) for each in (5, 6)] == [
@@ -227,6 +231,7 @@ def test_two_coins_from_the_largest_standard_transactions_fit_into_a_psbt():
         resolve(0, 1, 2)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("version", "lock", "sequence", "shown"),
     [

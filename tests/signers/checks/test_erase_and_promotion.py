@@ -9,7 +9,7 @@ from tests.signers.builders import now_ms
 from tests.signers.checks.governance_steps import approve_on_node, verify, withdraw
 from tests.signers.vault_history import MAIN, SIGNING, VaultHistory
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 
 def main_after(vault: VaultHistory, name: str, promotion) -> str:
@@ -66,6 +66,7 @@ def test_a_promotion_is_accepted_only_if_it_is_later_than_an_approved_erase_of_i
     assert vault.judge("a", vault.change_role("signing-2")).voter
 
 
+@pytest.mark.core
 @pytest.mark.unproved
 def test_an_approver_of_a_promotion_refuses_an_earlier_erase_even_after_withdrawing(
     vault: VaultHistory,

@@ -31,7 +31,7 @@ from wire.intents.intent import HistoryLink
 from wire.policy.required_approvals import required_votes
 
 __all__ = ["unproved", "world"]
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 
 def promote(world):
@@ -156,7 +156,6 @@ def test_an_old_share_still_waits_for_its_own_groups_backups_after_that_group_is
         assert held_epochs(world, "a") == left
 
 
-@pytest.mark.variation
 def test_after_a_recovery_the_holder_can_release_a_share_whose_successor_is_lost(world):
     world.names = list("abx")
     world.approve(world.ask.reshare("ax"))

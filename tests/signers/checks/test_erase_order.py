@@ -59,7 +59,6 @@ def test_an_approved_erase_stops_only_promotions_of_its_group_that_are_not_later
     assert not any(is_refused(erase_checks.check_not_erased, store, each) for each in others)
 
 
-@pytest.mark.slow
 def test_a_key_proof_counts_only_for_an_erase_and_until_it_expires(vault: VaultHistory) -> None:
     erase, refresh = vault.erase(SIGNING), vault.refresh()
     proof, until = key_proof(vault, erase), erase_proof.valid_until(erase.intent)
@@ -75,7 +74,6 @@ def test_a_key_proof_counts_only_for_an_erase_and_until_it_expires(vault: VaultH
     )
 
 
-@pytest.mark.slow
 def test_the_remaining_recovery_group_does_not_depend_on_erased_signing_groups(vault: VaultHistory) -> None:
     member, remaining = vault.members["a"], vault.sets[SPARE].certificate
     erase = vault.erase(SIGNING).intent

@@ -12,8 +12,6 @@ from signers.errors import NodeError, RefusalError
 from tests.refusals import refusal_code
 from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE
 
-pytestmark = pytest.mark.slow
-
 
 def test_r16_only_the_main_group_erases_and_never_itself(vault):
     assert vault.judge("a", vault.erase(SIGNING)).voter
@@ -46,6 +44,7 @@ def test_r16_an_erase_retires_the_certified_set_of_its_target_and_nothing_else(v
     )
 
 
+@pytest.mark.core
 def test_r16_an_erase_that_falsely_claims_a_remaining_recovery_group_is_refused(vault):
     older = vault.sets[SPARE].certificate.hash()
     vault.run(vault.refresh(SPARE), "fg")
@@ -63,6 +62,7 @@ def test_r16_an_erase_that_falsely_claims_a_remaining_recovery_group_is_refused(
     assert vault.judge("a", vault.erase("recovery-2")).voter
 
 
+@pytest.mark.core
 def test_r11_r33_an_erase_is_approved_on_the_node_only(vault):
     checked = vault.judge("a", vault.erase(SIGNING))
     assert (checked.automatic, checked.by_passkey, checked.by_code) == (False, False, False)

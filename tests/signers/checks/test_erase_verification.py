@@ -12,8 +12,6 @@ from tests.signers.checks.governance_steps import add_freeze, approve_on_node, k
 from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, VaultHistory
 from wire.votes.approval import WITHDRAW
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.usefixtures("both_kinds")
 def test_r16_an_erase_needs_the_approvals_of_the_main_group(vault: VaultHistory) -> None:

@@ -21,7 +21,7 @@ from wire.votes.approval import APPROVE, REJECT, WITHDRAW
 from wire.votes.passkey_approval import PasskeyApproval
 from wire.votes.vote_checks import holder_cards
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("both_kinds")]
+pytestmark = pytest.mark.usefixtures("both_kinds")
 
 
 def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> None:
@@ -94,6 +94,7 @@ def test_r12_a_policy_change_approved_after_its_expiry_is_refused(vault: VaultHi
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
+@pytest.mark.core
 def test_r12_a_new_policy_with_a_wrong_predecessor_vault_or_hash_is_refused(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     assert proposal.new_policy is not None
@@ -232,6 +233,7 @@ def test_a_pinned_anchor_may_be_newer_than_the_governance_changes(vault: VaultHi
     assert vault.anchor("y").main_group_id == SIGNING
 
 
+@pytest.mark.core
 def test_r16_a_governance_change_of_another_vault_is_refused(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab").but(vault_id="vault-2")
     record_governance_change(vault, proposal)
@@ -265,6 +267,7 @@ def test_r13_an_approval_withdrawn_by_passkey_does_not_count_for_a_governance_ch
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
+@pytest.mark.core
 def test_r9_an_approver_counts_only_with_every_signature_that_its_card_requires(
     vault: VaultHistory,
 ) -> None:

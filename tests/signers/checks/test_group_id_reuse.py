@@ -17,7 +17,7 @@ from tests.signers.world import GROUP, VAULT, World
 from wire.holders.manifest import Manifest
 from wire.intents.intent import CONVERTED
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 # The request builder creates new groups in VAULT, so that is the hostile vault.
 HONEST, HOSTILE, HOSTILE_MAIN = "honest-vault", VAULT, "hostile-main"

@@ -34,8 +34,6 @@ from wire.intents.intent import HistoryLink, NodeReplacement
 
 __all__ = ["world"]
 
-pytestmark = pytest.mark.slow
-
 
 def two_policy_changes(world, **stricter):
     with Withholding(world, "ab") as withheld:
@@ -70,7 +68,6 @@ def test_r39_all_nodes_report_the_same_conflict_and_a_settlement_ends_it(world):
     assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("reader", ["a", "f"], ids=["PolicyChange", "Recovery"])
 def test_r10_a_settlement_shows_how_its_policy_differs_from_the_overruled_one(world, reader):
     first, second = two_policy_changes(world)
@@ -97,7 +94,6 @@ def test_r10_a_settlement_shows_its_own_change_although_that_restores_the_overru
     assert "Compared with" not in shown
 
 
-@pytest.mark.variation
 def test_r39_a_settlement_must_end_the_known_conflict_and_satisfy_every_side(world):
     root = world.mailbox.tip
     first, second = two_policy_changes(world, export_approvals=3)
@@ -123,7 +119,6 @@ def test_r39_a_vault_without_a_conflict_has_nothing_to_settle(world):
     assert code_after_sync(world, settlement(world, world.mailbox.tip)) == "unknown_history"
 
 
-@pytest.mark.variation
 def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_its_shares(world):
     complete(world, change_policy(world, erase_grace=DAY), "ab")
     with Withholding(world, "ab") as withheld:
@@ -144,7 +139,6 @@ def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_
     assert world.run(world.ask.sign(TEXT)).state == SUCCEEDED
 
 
-@pytest.mark.variation
 def test_r39_a_change_by_holders_who_were_replaced_meanwhile_is_a_conflict(world):
     with Withholding(world, "cd") as withheld:
         stale = complete(world, change_policy(world, erase_grace=1), "cd")
@@ -157,7 +151,6 @@ def test_r39_a_change_by_holders_who_were_replaced_meanwhile_is_a_conflict(world
     assert policies(world, "s") == {settling.new_policy.hash()}
 
 
-@pytest.mark.variation
 def test_r39_a_rival_reshare_does_not_revoke_the_holders_who_must_settle(world):
     with Withholding(world, "abx") as withheld:
         replaces = (NodeReplacement(*ids(world, "cx")),)
@@ -173,7 +166,6 @@ def test_r39_a_rival_reshare_does_not_revoke_the_holders_who_must_settle(world):
     assert world.run(world.ask.sign(TEXT)).state == SUCCEEDED
 
 
-@pytest.mark.variation
 def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_everywhere(
     world, monkeypatch
 ):
@@ -188,7 +180,6 @@ def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_
     assert status(world, "t").conflict == status(world, "s").conflict
 
 
-@pytest.mark.variation
 def test_r39_a_recovery_group_settles_although_a_withheld_erase_of_it_has_lapsed(world, monkeypatch):
     with Withholding(world, "abcd") as withheld:
         erase = world.run(world.ask.erase(SPARE))
@@ -200,7 +191,6 @@ def test_r39_a_recovery_group_settles_although_a_withheld_erase_of_it_has_lapsed
 
 
 @pytest.mark.security
-@pytest.mark.variation
 def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups_still_sign(world):
     with Withholding(world, "abfg") as withheld:
         true = world.run(world.ask.share_to(TWIN, "fg", role="recovery", eligible=ids(world, "ab")))
@@ -227,7 +217,6 @@ def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups
     assert world.store("x").anchors.newest_certificate(TWIN).encode() == held.certificate
 
 
-@pytest.mark.variation
 def test_r39_a_receiver_overrules_nothing_that_it_does_not_know_to_be_disputed(world):
     """The source holders check a settlement's list, but a receiver has only the coordinator's word for it."""
     world.run(world.ask.share_to(TWIN, "xy"))
@@ -241,7 +230,6 @@ def test_r39_a_receiver_overrules_nothing_that_it_does_not_know_to_be_disputed(w
     assert world.store("x").anchors.is_out_of_use(VAULT, SIGNING)
 
 
-@pytest.mark.variation
 def test_r39_a_receiver_drops_no_set_that_it_does_not_know_to_be_disputed(world):
     world.run(world.ask.share_to(TWIN, "xy"))
     replaces = (NodeReplacement(*ids(world, "ty")),)

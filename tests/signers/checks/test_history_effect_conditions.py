@@ -62,6 +62,7 @@ def test_a_node_forgets_no_set_of_a_proved_group_and_nothing_at_later_entries(no
     assert all(map(node.is_filed, (SIGNING, REFRESHED, UNPROVED, SPARE)))
 
 
+@pytest.mark.core
 def test_a_dropped_set_is_out_of_use_only_while_the_settlement_is_undisputed(node):
     node.hold(REFRESHED)
     node.add(ROOT, SIGNING, REFRESHED, RESHARED)

@@ -34,7 +34,7 @@ from wire.intents.intent import RetiredSets
 
 __all__ = ["unproved", "world"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 OTHER_VAULT = "11111111-9f43-4c5b-8a6f-6a1f64a6a002"
 
@@ -55,7 +55,6 @@ def test_a_mere_settlement_needs_no_more_holders_than_a_reshare(world):
     assert status(world).conflict == ""
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("number", ["required_approvals", "export_approvals"])
 def test_a_settlement_below_the_number_of_another_side_needs_each_voters_acceptance(world, number):
     with Withholding(world, "cd") as withheld:
@@ -81,7 +80,6 @@ def test_a_settlement_below_the_number_of_another_side_needs_each_voters_accepta
     assert (status(world, "s").tip, status(world, "s").conflict) == (settling.digest, "")
 
 
-@pytest.mark.variation
 def test_a_recovery_group_that_has_shrunk_below_a_withheld_number_recovers_with_all_its_holders(world):
     world.run(world.ask.reshare("fgx", group_id=SPARE))
     with Withholding(world, "cd") as withheld:
@@ -97,7 +95,6 @@ def test_a_recovery_group_that_has_shrunk_below_a_withheld_number_recovers_with_
     assert main_group(world, "s") == NEW
 
 
-@pytest.mark.variation
 def test_the_people_of_a_recovery_group_never_need_its_service_signer(tmp_path):
     def recover(eligible):
         return world.ask.recovery_into(NEW, "abc", SPARE, eligible=ids(world, eligible))
@@ -118,7 +115,6 @@ def test_a_dealer_that_knows_another_set_of_the_lost_main_group_can_accept_the_r
     assert code_after_sync(world, recovery, "f") == ""
 
 
-@pytest.mark.variation
 def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
     world.run(world.ask.reshare("fgxy", group_id=SPARE))
     with Withholding(world, "xy") as withheld:
@@ -176,7 +172,6 @@ def test_r36_a_recovery_retires_a_main_group_whose_id_the_node_knows_from_anothe
     assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE), "f") == ""
 
 
-@pytest.mark.variation
 def test_r40_a_joining_node_forgets_the_revocations_that_it_was_shown_without_proofs(world):
     assert status(world, "x") is None
     world.store("x").anchors.revoke(VAULT, world.node_id("a"))

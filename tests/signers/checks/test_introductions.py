@@ -113,7 +113,7 @@ def deliver_introductions(vault: VaultHistory, name: str, proposal: Proposal, *b
             vault.members[name].store.introductions.add(word)
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_r5_a_node_accepts_introductions_in_place_of_pins_only_if_its_rules_allow_it(
     vault: VaultHistory,
 ) -> None:
@@ -152,7 +152,6 @@ def test_r5_a_node_accepts_introductions_in_place_of_pins_only_if_its_rules_allo
     assert vault.judge("c", proposal).voter
 
 
-@pytest.mark.slow
 def test_r5_a_node_introduces_only_the_nodes_that_it_has_pinned(vault: VaultHistory) -> None:
     proposal = vault.share_to("signing-2", "xy", 2)
     digest = proposal.intent.digest().hex()
@@ -175,7 +174,6 @@ def test_r5_a_node_introduces_only_the_nodes_that_it_has_pinned(vault: VaultHist
     ]
 
 
-@pytest.mark.slow
 def test_r6_an_introduction_by_the_node_being_replaced_does_not_count(vault: VaultHistory) -> None:
     kept = vault.reshare("abx", 2)
     lost = kept.but(replaces=vault.replaced({"c": "x"}))
@@ -186,7 +184,7 @@ def test_r6_an_introduction_by_the_node_being_replaced_does_not_count(vault: Vau
     assert refusal_code(RefusalError, lambda: vault.judge("b", lost, LETTING)) == "unpinned_node"
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_uncommenting_the_line_in_the_example_rules_enables_introductions(tmp_path: Path) -> None:
     run_ok(tmp_path / "n", "init")
     rules = Path(local_policy.__file__).parent.with_name("policy.example.toml").read_text()

@@ -219,7 +219,6 @@ action = "auto"
 """
 
 
-@pytest.mark.slow
 def test_a_rule_for_one_recipient_approves_payments_only_to_that_recipient(world: World) -> None:
     """Whom the vault's book calls so."""
     world.ask.policy = vault_policy(book=WITH_SAFE)

@@ -50,6 +50,7 @@ def verdict(world: World) -> tuple[str, str]:
     return record.verdict, record.code
 
 
+@pytest.mark.core
 def test_without_a_file_everything_is_refused(world: World) -> None:
     (world.state("a") / "policy.toml").unlink()
     assert verdict(world) == ("refused", "no_rule")
@@ -72,6 +73,7 @@ def test_without_a_rule_that_fits_a_request_is_refused(world: World, change: Cal
     assert verdict(world) == ("refused", "no_rule")
 
 
+@pytest.mark.core
 def test_a_rule_may_name_its_organisations(world: World) -> None:
     (world.state("a") / "policy.toml").write_text(
         ASK_POLICY + f'organisations = ["{OTHER}", "{ORGANISATION}"]\n'
@@ -79,6 +81,7 @@ def test_a_rule_may_name_its_organisations(world: World) -> None:
     assert verdict(world) == ("ask", "")
 
 
+@pytest.mark.core
 def test_the_first_matching_rule_decides(world: World) -> None:
     text = (
         ASK_POLICY.replace('["*"]', f'["{VAULT}"]')
@@ -119,6 +122,7 @@ def test_r11_demo_mode_allows_otherwise_forbidden_auto_rules_on_loopback(url: st
     assert rules.rules[0].action == "auto"
 
 
+@pytest.mark.core
 def test_r11_a_demo_policy_moved_to_a_remote_coordinator_allows_nothing(world: World) -> None:
     (world.state("a") / "policy.toml").write_text(DEMO_POLICY)
     world.store("a").set_setting("coordinator", REMOTE)
@@ -188,6 +192,7 @@ def test_r5_introductions_are_allowed_only_for_the_vaults_that_the_rules_list() 
         assert rules.allows_introductions(OTHER) is lets
 
 
+@pytest.mark.core
 def test_a_file_of_a_later_version_is_refused() -> None:
     """Its entries may mean something else there."""
     kinds: tuple[tuple[type[TomlTable], dict[str, Any]], ...] = (
@@ -216,6 +221,7 @@ def batch(
     return SignBatch(scheme, hash, tuple(BatchItem(message, path) for path in paths))
 
 
+@pytest.mark.core
 def test_r18_a_bare_digest_needs_a_rule_that_allows_it() -> None:
     digest = batch((0, 1), hash="none", message=bytes(32))
     assert signing_verdict(digest, {}) == "bare_digest"
@@ -282,6 +288,7 @@ def idle(*rules: dict[str, Any], organisation: str = "") -> dict[int, str]:
     )
 
 
+@pytest.mark.core
 def test_rules_that_can_never_match_are_reported() -> None:
     one = {"vaults": [OTHER]}
     assert idle(RULE | one, RULE) == {}
@@ -321,6 +328,7 @@ def test_rules_files_with_uppercase_ids_or_a_byte_order_mark_are_accepted(sample
     assert local_policy.load_policy(with_mark, REMOTE).rules[0].delay == 3600
 
 
+@pytest.mark.core
 def test_a_huge_file_is_not_read(tmp_path: Path) -> None:
     path = tmp_path / "policy.toml"
     path.write_text("#" * (MAX_FILE_BYTES + 1))
@@ -405,6 +413,7 @@ def test_r17_the_delay_counts_from_when_the_node_first_received_the_request(worl
     assert world.store("a").requests.all()[0].verdict == "ask"
 
 
+@pytest.mark.core
 def test_r17_the_delay_does_not_run_while_the_request_is_hidden_from_the_holder(world: World) -> None:
     """The coordinator asks the node to start a request that it keeps from the operator until the delay has
     passed."""

@@ -62,7 +62,6 @@ def test_the_description_lists_the_freezes_that_are_lifted(keyed: World) -> None
     assert all("Vault freeze: possibly frozen" in text for text in renderings(keyed, request, "b"))
 
 
-@pytest.mark.slow
 def test_a_lifted_freeze_cannot_be_replayed_to_a_node_that_missed_it_or_was_restored(keyed: World) -> None:
     lifted = frozen_by(keyed, "a")
     keyed.approve(lift(keyed, lifted), "a", "b")

@@ -70,6 +70,7 @@ def vault(keyed, monkeypatch):
     return Watched(keyed, monkeypatch)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("entry", "seconds"), [("", 300), ("not_frozen_within = 120", 120)])
 def test_r13_a_withheld_freeze_stops_the_rule_when_the_last_statement_expires(vault, entry, seconds):
     vault.name("c", entry)
@@ -110,6 +111,7 @@ def test_every_named_node_counts_except_the_own_node_and_only_for_signing(vault)
     assert vault.action(vault.world.ask.refresh()) == "auto"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("has_started", [False, True])
 def test_the_statement_is_checked_again_before_the_signature_share_leaves(vault, has_started):
     vault.renew()
@@ -120,6 +122,7 @@ def test_the_statement_is_checked_again_before_the_signature_share_leaves(vault,
     assert not vault.signs(request)
 
 
+@pytest.mark.core
 def test_a_delayed_or_replayed_statement_gains_no_time(vault):
     answers = vault.relay("c", vault.relay("a"))
     vault.now += 19_000

@@ -50,6 +50,7 @@ def start_code(world: World, request: Request, decisions: list[Any], name: str =
 # the card
 
 
+@pytest.mark.core
 def test_r7_a_card_change_is_a_new_version_and_reaches_the_coordinator(
     passkey_world: World, device: Authenticator
 ) -> None:
@@ -62,6 +63,7 @@ def test_r7_a_card_change_is_a_new_version_and_reaches_the_coordinator(
     assert logged_codes(passkey_world) == ["card_changed", "card_changed"]
 
 
+@pytest.mark.core
 def test_r7_invalid_card_changes_and_a_fifth_passkey_are_refused(
     passkey_world: World, device: Authenticator
 ) -> None:
@@ -87,6 +89,7 @@ def test_r7_invalid_card_changes_and_a_fifth_passkey_are_refused(
         node.add_passkey(Authenticator().credential())
 
 
+@pytest.mark.core
 def test_r7_a_card_may_not_be_rolled_back(passkey_world: World) -> None:
     """b has seen a's third card; a coordinator that lists the second gets nowhere, with a or with b."""
     old = passkey_world.card("a")
@@ -100,6 +103,7 @@ def test_r7_a_card_may_not_be_rolled_back(passkey_world: World) -> None:
     assert stored_record(passkey_world, stale, "a").code == "own_card_mismatch"
 
 
+@pytest.mark.core
 def test_r7_two_different_cards_with_the_same_version_are_refused(passkey_world: World) -> None:
     passkey_world.open_request()
     passkey_world.sync()
@@ -135,6 +139,7 @@ def test_r7_without_the_passkey_no_node_takes_part(passkey_world: World) -> None
         assert stored_record(passkey_world, request, name).code == "missing_approval"
 
 
+@pytest.mark.core
 def test_forged_votes_are_refused_by_every_node(passkey_world: World, device: Authenticator) -> None:
     request, other = passkey_world.open_request(), passkey_world.request()
     passkey_world.approve(request)
@@ -168,7 +173,6 @@ def test_a_reject_replayed_as_an_approve_is_refused(passkey_world: World, device
     assert start_code(passkey_world, request, decisions) == "wrong_challenge"
 
 
-@pytest.mark.slow
 def test_a_vote_by_a_removed_passkey_is_refused(passkey_world: World, device: Authenticator) -> None:
     """The set in use lists it still; b has seen a's newer card in a request for another group."""
     key_gen = passkey_world.open_request()
@@ -187,6 +191,7 @@ def test_a_vote_by_a_removed_passkey_is_refused(passkey_world: World, device: Au
         assert start_code(passkey_world, request, decisions, name) == "former_credential", name
 
 
+@pytest.mark.core
 def test_a_passkey_counts_as_removed_only_if_a_newer_card_lacks_it(
     passkey_world: World, device: Authenticator
 ) -> None:
@@ -228,6 +233,7 @@ def test_r10_a_passkey_alone_approves_if_the_node_rules_allow_it(
     assert request.state == "succeeded"
 
 
+@pytest.mark.core
 def test_r10_a_valid_pushed_passkey_vote_makes_the_node_approve_without_a_sync(passkey_world, device):
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request()
@@ -253,7 +259,6 @@ def test_r10_a_passkey_vote_takes_effect_without_a_sync_once_the_missing_pin_is_
     assert stored_decision(passkey_world, request) is not None
 
 
-@pytest.mark.slow
 def test_r30_a_passkey_alone_decides_nothing_on_a_quarantined_node(
     passkey_world: World, device: Authenticator
 ) -> None:
@@ -351,7 +356,6 @@ def test_a_passkey_vote_on_a_request_that_now_fails_the_checks_gets_a_refusal(
     assert request.refusals[passkey_world.node_id("a")][0] == "unpinned_node"
 
 
-@pytest.mark.slow
 def test_a_stored_vote_is_ignored_once_its_passkey_has_been_removed(
     passkey_world: World, device: Authenticator
 ) -> None:
@@ -453,6 +457,7 @@ def test_r13_a_passkey_rejection_blocks_the_start_even_if_an_approval_follows(
     assert start_code(passkey_world, request, [*request.shown_decisions(), approved.to_json()]) == "rejected"
 
 
+@pytest.mark.core
 def test_r13_a_rejection_by_an_unknown_passkey_is_ignored(
     passkey_world: World, device: Authenticator
 ) -> None:

@@ -112,7 +112,6 @@ def test_r12_a_change_ends_a_signature_that_the_coordinator_holds_back(keyed: Wo
 
 
 @pytest.mark.security
-@pytest.mark.slow
 @pytest.mark.parametrize(("original_main", "signs"), [("retired", ""), ("signing", ASK)])
 @pytest.mark.usefixtures("both_kinds")
 def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, original_main, signs) -> None:
@@ -126,8 +125,6 @@ def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, or
     assert stored_record(world, sharing).code == "pending_change"
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_r16_a_group_that_is_retired_during_a_signature_sends_no_share(make_world) -> None:
     world = make_world(*"abcde")
     world.keygen("abc")
@@ -156,6 +153,7 @@ def test_r12_a_pending_shorter_request_lifetime_applies_at_once(keyed: World, mo
         keyed.nodes["a"].check(stored_record(keyed, request))
 
 
+@pytest.mark.core
 def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(
     auto_paying_world: World, monkeypatch
 ) -> None:
@@ -207,7 +205,6 @@ def with_signing_group(make_world) -> World:
     return world
 
 
-@pytest.mark.slow
 def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signing_group: World) -> None:
     world = with_signing_group
 
@@ -233,8 +230,6 @@ def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signi
     assert "the change is in force" in world.command("a", "requests", "--all").output
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_r12_a_group_that_only_other_nodes_know_is_reported_as_an_enforcement_gap(make_world) -> None:
     world = make_world(*"abcde")
     world.keygen("abc")
@@ -247,8 +242,6 @@ def test_r12_a_group_that_only_other_nodes_know_is_reported_as_an_enforcement_ga
     assert "has not shown all holders of group signing" in world.command("a", "changes", "list").output
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_r16_a_role_change_is_in_force_when_the_old_main_group_has_stopped(with_signing_group: World) -> None:
     world = with_signing_group
     world.approve(world.ask.role_change("signing"), *"abde")
@@ -295,8 +288,6 @@ def run_without_last_round(world: World, request: Request, names: str) -> None:
     assert request.state == SUCCEEDED
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 @pytest.mark.usefixtures("both_kinds")
 def test_r12_a_change_is_not_in_force_until_a_group_hidden_from_its_dealers_confirms_it(make_world) -> None:
     world = make_world(*"abde")
@@ -311,8 +302,6 @@ def test_r12_a_change_is_not_in_force_until_a_group_hidden_from_its_dealers_conf
     assert "in force" in world.command("a", "changes", "list").output
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_r12_a_change_is_not_in_force_until_former_holders_know_that_they_were_replaced(make_world) -> None:
     world = make_world(*"abxy")
     world.keygen("ab")
@@ -331,8 +320,6 @@ def test_r12_a_change_is_not_in_force_until_former_holders_know_that_they_were_r
     assert "in force" in world.command("x", "changes", "list").output
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 @pytest.mark.parametrize(("abandoned_by", "is_open"), [("s", True), ("d", False)])
 def test_r1_a_service_signer_cannot_close_a_ceremony_for_its_dealers(
     make_world, abandoned_by, is_open

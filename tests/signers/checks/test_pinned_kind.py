@@ -28,7 +28,7 @@ from wire.intents.intent import LiftedFreeze
 from wire.votes.freeze import SignedFreeze
 
 __all__ = ["unproved", "world"]
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 
 def kind(world, name):
@@ -93,6 +93,7 @@ def test_an_upgraded_node_derives_that_its_vault_is_proved(world):
     assert kind(world, "f") == PROVED
 
 
+@pytest.mark.core
 def test_an_upgraded_node_derives_that_its_vault_is_unproved_or_has_switched(unproved):
     complete(unproved, switch(unproved), "ab")
     announce(unproved, "a")
@@ -153,7 +154,6 @@ def test_a_joining_node_forgets_unproved_lifts_when_it_learns_of_the_switch(unpr
     assert (show_freeze(unproved, "a", "x", time), show_freeze(unproved, "a", "s", time)) == (True, False)
 
 
-@pytest.mark.variation
 def test_r38_a_node_that_joins_forgets_the_groups_that_it_was_shown_before(unproved):
     world, box, first_policy = unproved, unproved.mailbox, unproved.ask.policy
     world.names = list("abcd")

@@ -12,7 +12,7 @@ from tests.signers.node_records import stored_record
 from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory
 from wire.intents.intent import POLICY_CHANGE, SIGN
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 LOCKS = "locks_vault"
 
 

@@ -34,12 +34,11 @@ from wire.intents.intent import HistoryLink, LiftedFreeze, RetiredSets
 
 __all__ = ["world"]
 
-pytestmark = pytest.mark.slow
-
 
 # Authority
 
 
+@pytest.mark.core
 def test_r38_every_holder_follows_a_change_that_the_main_group_has_proved(world):
     change = complete(world, change_policy(world, erase_grace=1), "ab")
     announce(world, "abcdstfg")
@@ -71,7 +70,6 @@ def test_r38_a_proof_counts_only_for_its_own_request(world):
 
 
 @pytest.mark.security
-@pytest.mark.variation
 @pytest.mark.parametrize("link", ["with a link", "without a link"])
 def test_r38_a_node_that_slept_is_not_deceived_by_former_holders(world, link):
     first, world.names = world.mailbox.groups[GROUP], list("abcdxy")
@@ -131,7 +129,6 @@ def test_r38_a_request_must_follow_the_latest_change(world):
     assert code_after_sync(world, unknown, "s") == "unknown_history"
 
 
-@pytest.mark.variation
 def test_r13_a_change_that_needs_a_withdrawn_approval_waits_for_the_holder_or_a_later_change(world):
     change = change_policy(world, erase_grace=1)
     with Withholding(world, "ab") as withheld:
@@ -170,7 +167,6 @@ def test_a_stored_entry_that_somebody_edited_does_not_count(world):
 
 
 @pytest.mark.security
-@pytest.mark.variation
 def test_r39_the_date_of_a_recovery_does_not_matter(world):
     dated = world.nodes["a"].anchor(VAULT).main_since - 1
     world.run(world.ask.recovery_into(NEW, "xy", SPARE, not_before=dated, expires=dated + DAY))
@@ -189,7 +185,6 @@ def test_r38_a_recovery_takes_no_holders_from_an_invented_set_of_the_main_group(
     assert code_after_sync(world, world.ask.recovery({"x": "y"}, SPARE), "f") == "target_not_certified"
 
 
-@pytest.mark.variation
 def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
     with Withholding(world, "st") as withheld:
         world.run(world.ask.refresh(SIGNING))
@@ -201,7 +196,7 @@ def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
     assert active_groups(world, "s") == [SIGNING]
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_r39_a_node_that_has_activated_a_set_refuses_another_attempt_of_the_request(make_world):
     world = make_world(*"abc")
     world.keygen("abc")
@@ -242,6 +237,7 @@ def test_r30_a_restored_node_keeps_its_old_share_when_it_learns_of_the_new_set(w
     assert world.epochs(SIGNING)["s"] == 1
 
 
+@pytest.mark.core
 def test_r16_an_erase_ends_a_group_on_every_node_and_erases_its_shares(world):
     erase = world.run(world.ask.erase(SIGNING))
     announce(world, "sf")

@@ -302,7 +302,6 @@ def test_a_description_has_only_the_context_of_its_own_request_type(store) -> No
         assert load_context(store, asked) == VaultContext()
 
 
-@pytest.mark.slow
 def test_a_change_of_the_main_group_is_compared_with_the_old_quorum(vault: VaultHistory) -> None:
     store = vault.members["a"].store
     store.cards.remember(vault.members["b"].card)
@@ -311,7 +310,6 @@ def test_a_change_of_the_main_group_is_compared_with_the_old_quorum(vault: Vault
     assert load_context(store, vault.refresh().intent).old_main is None
 
 
-@pytest.mark.slow
 def test_stored_documents_are_checked_against_the_hashes_in_the_intent(vault: VaultHistory) -> None:
     change, loader = vault.change_policy(erase_grace=1), vault.members["a"].store.attachments.loader
     assert parse_documents(vault.documents(change), VaultContext(), loader).new_policy == change.new_policy
@@ -330,7 +328,6 @@ def test_a_snapshot_knows_the_vault_and_reads_the_day_s_payments_only_for_a_dail
     assert not take_snapshot(store, lone.data_key, request("KeyGen"), rules()).source_retired
 
 
-@pytest.mark.slow
 def test_a_snapshot_has_the_main_group_if_another_group_replaces_one_of_its_holders(vault) -> None:
     def main(group: str, old: str):
         proposal, node = vault.reshare("xy", 2, group, {old: "x"}), vault.members["a"]

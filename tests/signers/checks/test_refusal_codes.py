@@ -90,11 +90,13 @@ def test_an_intent_that_is_not_canonical_json_is_refused(world: World, text: str
     assert tampered_text(world, world.request(), "intent", lambda _: text) == "bad_intent"
 
 
+@pytest.mark.core
 def test_a_request_with_a_newer_or_malformed_min_software_is_refused(world: World) -> None:
     assert reported_refusal(world, world.request(min_software="99.0.0")) == "software_too_old"
     assert reported_refusal(world, world.request(min_software="soon")) == "bad_intent"
 
 
+@pytest.mark.core
 def test_an_unknown_protocol_or_an_invalid_curve_list_is_refused(world: World) -> None:
     assert reported_refusal(world, world.request(protocol="keygen/2")) == "unknown_protocol"
     assert reported_refusal(world, world.request(curves=())) == "bad_curves"
@@ -174,6 +176,7 @@ def test_a_manifest_with_fewer_participants_than_the_intent_is_refused(world: Wo
     assert reported_refusal(world, request) == "participants_mismatch"
 
 
+@pytest.mark.core
 def test_a_keygen_is_refused_unless_it_is_for_a_main_group_at_epoch_1(world: World) -> None:
     assert reported_refusal(world, world.request(manifest=world.manifest(role="recovery"))) == "wrong_role"
     assert reported_refusal(world, world.request(manifest=world.manifest(epoch=2))) == "wrong_epoch"
@@ -199,6 +202,7 @@ def test_a_manifest_with_another_version_of_the_nodes_own_card_is_refused(world:
     assert reported_refusal(world, request) == "own_card_mismatch"
 
 
+@pytest.mark.core
 def test_r7_a_manifest_that_lists_one_identity_twice_is_refused(world: World) -> None:
     card = world.card("b")
     request = world.request(manifest=replace(world.manifest(), holders=(world.card("a"), card, card)))
@@ -283,7 +287,6 @@ def test_r1_service_members_must_be_fewer_than_the_threshold(make_world: Any) ->
     assert reported_refusal(world, world.request()) == "service_has_threshold"
 
 
-@pytest.mark.slow
 def test_r1_a_group_with_fewer_service_signers_than_the_threshold_is_accepted(make_world: Any) -> None:
     world = make_world("a", "b", "s", kinds={"s": "service"})
     request = world.open_request()
@@ -323,6 +326,7 @@ def test_r12_a_request_whose_vault_type_or_lifetime_violates_the_policy_is_refus
     assert reported_refusal(world, world.request(policy=short)) == "lifetime_above_policy"
 
 
+@pytest.mark.core
 def test_r12_a_malformed_vault_policy_is_refused(world: World) -> None:
     assert tampered_text(world, world.request(), "policy", lambda _: "{}") == "bad_vault_policy"
 
@@ -423,6 +427,7 @@ def test_r13_a_finally_closed_request_is_refused_if_it_is_presented_again(world:
     assert [each.code for each in requests.all()] == ["already_ended", ""]
 
 
+@pytest.mark.core
 def test_r17_a_node_that_is_only_notified_of_a_request_cannot_approve_it(keyed: World) -> None:
     leaves_c_out = keyed.ask.reshare(["a", "b"], eligible=(keyed.node_id("a"), keyed.node_id("b")))
     keyed.sync("c")
@@ -439,6 +444,7 @@ def test_r17_a_node_that_is_only_notified_of_a_request_cannot_approve_it(keyed: 
     assert caught.value.code == "no_vote"
 
 
+@pytest.mark.core
 def test_stored_open_requests_are_limited_in_number_and_size(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -98,6 +98,7 @@ def test_a_refusal_says_who_rejected_the_request() -> None:
             check_no_veto(vetoed(name, "reject"), card("dave").node_id)
 
 
+@pytest.mark.core
 def test_r15_a_request_and_its_approvals_are_valid_up_to_the_exact_limits() -> None:
     asked, cards = intent(expires=NOW + MAX_LIFETIME_MS), holder_cards(builders.main_group(), None)
     first = NOW - intent_checks.CLOCK_SKEW_MS
@@ -117,6 +118,7 @@ def test_r15_a_request_and_its_approvals_are_valid_up_to_the_exact_limits() -> N
         check_approval(approval("bob", asked.digest(), time=time), asked, asked.digest(), cards)
 
 
+@pytest.mark.core
 def test_r9_a_decision_is_signed_by_a_holder_for_this_request_and_only_an_approval_can_be_late() -> None:
     asked, cards = intent(), holder_cards(builders.main_group(), None)
     digest, late = asked.digest(), asked.expires + 1
@@ -130,6 +132,7 @@ def test_r9_a_decision_is_signed_by_a_holder_for_this_request_and_only_an_approv
         assert check_result(check_approval, decision, asked, digest, cards) == code
 
 
+@pytest.mark.core
 def test_r21_the_dealers_are_exactly_t_eligible_holders() -> None:
     approved = node_ids("alice", "bob", "carol", "judy")
     for names in (["alice"], ["alice", "bob", "carol"], ["alice", "judy"]):
@@ -160,6 +163,7 @@ def after(states, type: str = "Sign", **changes: Any) -> str:
     return check_result(restrictions.rules_after_changes, states, rules(), asked)
 
 
+@pytest.mark.core
 def test_r12_a_pending_policy_restricts_only_requests_that_use_the_key() -> None:
     states = pending(original_main="signing") + pending(builders.policy())
     assert (after(states), after(states, "Export"), after(states, "Refresh")) == ("pending_change",) * 2 + (
@@ -192,6 +196,7 @@ def attach(store, **changes: Any) -> str:
     return policy.encode().decode()
 
 
+@pytest.mark.core
 def test_r12_a_request_needs_only_the_attachments_that_it_uses_or_adopts(store) -> None:
     def check(type: str, *policies: str) -> str:
         return check_result(intent_checks.check_attachments, store.attachments, intent(type), policies)
@@ -280,7 +285,7 @@ def test_a_freeze_shows_its_reason_and_blocks_signing_but_not_a_refresh() -> Non
     assert codes == ["frozen", ""]
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(
     both_kinds, vault: VaultHistory, monkeypatch
 ) -> None:
@@ -319,6 +324,7 @@ def test_an_upgraded_node_records_older_decisions_before_its_first_check(lone, s
     assert decided(store, pay(2))
 
 
+@pytest.mark.core
 def test_r35_a_signature_records_its_amounts_by_the_matching_rule_its_id_and_its_nonce(lone, store) -> None:
     pin_anchor(lone, anchor())
     batch, now = batch_of(supply(5)), now_ms()
@@ -335,7 +341,6 @@ def test_r35_a_signature_records_its_amounts_by_the_matching_rule_its_id_and_its
     ] == [digest]
 
 
-@pytest.mark.slow
 def test_the_checks_that_need_no_share_set_come_first(vault: VaultHistory) -> None:
     sign, store = vault.sign(), vault.members["a"].store
     assert (
@@ -350,7 +355,6 @@ def test_the_checks_that_need_no_share_set_come_first(vault: VaultHistory) -> No
     assert refusal_code(RefusalError, lambda: vault.judge("a", sign, manifest="{}")) == "already_ended"
 
 
-@pytest.mark.slow
 def test_a_refused_request_is_due_for_a_recheck_unless_its_delay_is_running(vault: VaultHistory) -> None:
     refresh, node = vault.refresh(), vault.members["a"]
     approve_on_node(vault, "a", refresh)
@@ -359,14 +363,12 @@ def test_a_refused_request_is_due_for_a_recheck_unless_its_delay_is_running(vaul
     assert due == [False, True, True]
 
 
-@pytest.mark.slow
 def test_r20_the_last_attempt_starts_and_only_a_stored_request_resumes(vault: VaultHistory) -> None:
     sign = vault.decide(vault.sign().but(eligible=vault.ids("ab")), *"ab")
     assert vault.start("a", sign, "ab", attempt=MAX_ATTEMPTS).voter
     assert check_result(vault.members["a"].checks.load_started, "00" * 32, ()) == "request_missing"
 
 
-@pytest.mark.slow
 def test_r16_an_erase_is_verified_under_the_newest_policy(vault: VaultHistory) -> None:
     outdated = vault.erase(SIGNING)
     record_governance_change(vault, vault.decide(vault.change_policy(erase_grace=1), *"ab"))
@@ -374,18 +376,18 @@ def test_r16_an_erase_is_verified_under_the_newest_policy(vault: VaultHistory) -
     assert refusal_code(RefusalError, lambda: verify(vault, outdated)) == "unknown_policy"
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_r16_an_approver_of_a_promotion_approves_no_erase_of_that_group(vault: VaultHistory) -> None:
     approve_on_node(vault, "a", vault.change_role(SIGNING, old_main="signing"))
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.erase(SIGNING))) == "may_be_main"
 
 
-@pytest.mark.slow
 def test_an_accepted_overlap_needs_no_new_acceptance_for_a_refresh(vault: VaultHistory) -> None:
     vault.run(vault.share_to("recovery-2", "ab", 2, "recovery").but(overlap_accepted=True), "ab")
     assert vault.judge("a", vault.refresh("recovery-2")).voter
 
 
+@pytest.mark.core
 def test_r34_a_psbt_that_mixes_networks_is_refused_before_any_other_document_is_read(lone) -> None:
     root = builders.EXPECTED[0].extended()
     psbt = payment(root, [Coin(10**8), Coin(600, path="m/84/1/0/0/0")], [Coin(10**8, path="m/84/1/0/1/0")])
@@ -423,6 +425,7 @@ def test_r35_the_first_valid_signed_request_stays_and_backs_only_one_intent(stor
     assert "already used for another intent" in shown(valid, copy)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("age", "verified"), [(DAY, True), (DAY + 1, False)])
 def test_r35_a_fee_bump_of_an_expired_request_counts_only_if_the_node_signed_that(store, age, verified):
     first = request_samples.CLIENT.call(request_samples.PATH, evm_body(request_samples.PAYMENT), NOW - age)
@@ -489,6 +492,7 @@ def record_signature(store, asked: Intent, origin: str = OPERATOR) -> str:
     return digest
 
 
+@pytest.mark.core
 def test_r35_a_cancellation_of_an_unsigned_transfer_cannot_take_another_payment_s_nonce(store) -> None:
     record_signature(store, pay(1))
 

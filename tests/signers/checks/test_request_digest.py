@@ -87,7 +87,6 @@ def test_omitting_any_intent_field_invalidates_all_approvals(vault: VaultHistory
                 parse_intent(less.decode())
 
 
-@pytest.mark.slow
 @settings(max_examples=60)
 @given(data=st.data())
 def test_a_random_value_in_an_intent_field_invalidates_all_approvals(
@@ -103,7 +102,6 @@ def test_a_random_value_in_an_intent_field_invalidates_all_approvals(
     assert count_valid_approvals(vault, proposal, changed) == 0
 
 
-@pytest.mark.slow
 @settings(max_examples=60)
 @given(data=st.data())
 def test_a_decision_with_a_changed_field_does_not_verify(vault: VaultHistory, data: st.DataObject) -> None:

@@ -45,6 +45,7 @@ def vault(keyed):
     return keyed
 
 
+@pytest.mark.core
 def test_r35_a_rule_with_requesters_approves_only_what_they_signed(vault):
     assert "no API client signed the request" in no_rule_message(
         vault, unsigned_request(vault, evm_batch(FIRST))
@@ -69,6 +70,7 @@ def test_r35_a_rule_with_requesters_approves_only_what_they_signed(vault):
     assert stored_record(vault, elsewhere).verdict == "refused"
 
 
+@pytest.mark.core
 def test_r35_a_rejected_request_does_not_return_as_a_copy(vault):
     first = client_signed_request(vault, FIRST)
     vault.sync("a")
@@ -152,6 +154,7 @@ def test_made_up_signed_requests_do_not_fill_the_store(vault):
     assert vault.store("a").database.rows("SELECT COUNT(*) FROM signed_requests") == [(1,)]
 
 
+@pytest.mark.core
 def test_a_request_without_a_verified_requester_matches_only_rules_for_any_requester():
     named = {"requesters": [CLIENT.key]}
     assert verdict(evm_batch(usdc_transfer()), named).startswith("no_rule")
@@ -180,6 +183,7 @@ def test_version_3_refuses_rules_with_missing_safeguards_that_version_2_accepts(
         rules(entries, version=3)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("entries", "named"),
     [
@@ -197,6 +201,7 @@ def test_invalid_requesters_and_texts_only_entries_are_refused(entries, named):
         rules(entries, version=3)
 
 
+@pytest.mark.core
 def test_version_3_accepts_rules_that_ask_and_rules_that_pay_nothing():
     texts = {"requesters": ["*"], "texts_only": True}
     passkey = {"action": "passkey", "to": ["payroll"], "most": {"ETH": "1"}}
@@ -222,6 +227,7 @@ def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
     assert (read.version, read.rules[1].action) == (6, "auto")
 
 
+@pytest.mark.core
 def test_the_policy_command_warns_of_missing_safeguards(vault):
     def shown(text):
         (vault.state("a") / "policy.toml").write_text(text)

@@ -199,11 +199,13 @@ def test_a_refusal_explains_the_condition_that_fails(asked, entries, ending) -> 
     assert outcome(asked, *entries)[-len(ending) :] == ending
 
 
+@pytest.mark.core
 def test_a_refusal_suggests_fill_gaps_only_if_no_rule_accepts_the_filler_s_requester() -> None:
     assert "set `fill_gaps = true`" in outcome(facts(FILLER), PAYROLL)
     assert outcome(facts(FILLER), DAYTIME).startswith("not_now")
 
 
+@pytest.mark.core
 def test_a_refusal_by_an_older_decoding_is_temporary_only_if_a_rule_will_match() -> None:
     asked = facts(PAY)
     codes = [explain_older_version(each, asked, 2) for each in ([], [rule(SMALL)], [rule(DAYTIME)])]
@@ -326,6 +328,7 @@ def test_release_0_2_0_limited_only_the_fees_that_a_rule_named() -> None:
     assert not rule(MOST, {"fee": {}}).allows_all_fees(costly.as_of(2))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("entries", "description"),
     [
@@ -468,6 +471,7 @@ def test_a_rules_file_is_refused_for_the_entry_at_fault(entries, top, field) -> 
     assert problem_of(entries, **top) == field
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("version", "allowed", "signs"), [(3, None, True), (4, None, False), (4, True, True)]
 )
@@ -496,6 +500,7 @@ def test_a_refusal_takes_the_amounts_from_a_rule_that_allows_the_recipients() ->
     assert "onBehalfOf does not meet" in outcome(facts(supply(), supply(receiver=STRANGER)), CALLS)
 
 
+@pytest.mark.core
 def test_a_refusal_names_a_gap_filler_only_if_one_was_signed() -> None:
     for nonces, named in ((AFTER_FILLER, True), (NonceHistory(), False)):
         assert ("gap filler" in explain_refusal([rule(DAILY)], facts(PAY, nonces=nonces)).message) == named
@@ -516,6 +521,7 @@ def test_an_unknown_amount_counts_as_unlimited_and_an_unknown_asset_is_not_count
     assert counted(*facts(TEXT, savings("deposit")).effects) == [4 * 10**15]
 
 
+@pytest.mark.core
 def test_a_listed_function_that_counts_no_amount_still_counts_as_its_operation() -> None:
     arguments = {"assets": "any", "receiver": "vault"}
     deposit = {"contract": "Savings", "function": "deposit(uint256 assets, address receiver)"}
@@ -599,6 +605,7 @@ def test_r35_only_listed_calls_are_exempt_from_the_decoding_of_version_2() -> No
     assert "rules of version 2" in outcome(facts(WRAP), {"to": ["WETH"]}, ASK | SMALL, version=2)
 
 
+@pytest.mark.core
 def test_r35_a_listed_call_pays_its_fee_in_a_new_coin_from_version_4_on() -> None:
     book = AddressBook(contracts=(NamedContract("Pool", "chain 59144", POOL),))
     asked = facts(call(POOL, "claim()", chain=59144), book=book)

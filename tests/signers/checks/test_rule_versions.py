@@ -286,8 +286,7 @@ FILES_OF_VERSION_3 = [
 ]
 
 
-@pytest.mark.variation
-@pytest.mark.slow
+@pytest.mark.released
 @pytest.mark.parametrize(
     ("release", "files", "book"),
     [("0.2.0", OLD_FILES, OLD_BOOK), ("0.3.0", OLD_FILES + FILES_OF_VERSION_3, BOOK)],

@@ -17,8 +17,6 @@ from tests.refusals import refusal_code
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 
-pytestmark = pytest.mark.slow
-
 
 def approved_recovery(vault: VaultHistory) -> Proposal:
     """A Recovery of c's place for x, approved by two Recovery holders and everybody who will receive."""
@@ -233,6 +231,7 @@ def test_r21_a_holder_that_is_not_eligible_does_not_deal(vault: VaultHistory) ->
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "gh")) == "bad_dealers"
 
 
+@pytest.mark.core
 def test_r6_a_replaced_node_is_refused_as_a_dealer(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "h")
     vault.members["a"].store.anchors.revoke("vault-1", vault.id("f"))
@@ -240,6 +239,7 @@ def test_r6_a_replaced_node_is_refused_as_a_dealer(vault: VaultHistory) -> None:
     assert vault.start("a", proposal, "gh").voter
 
 
+@pytest.mark.core
 def test_a_start_order_with_invalid_dealers_or_signers_is_refused(vault: VaultHistory) -> None:
     """Who deals or signs is the coordinator's word."""
     checks = vault.members["a"].checks

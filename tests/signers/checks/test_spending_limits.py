@@ -44,6 +44,7 @@ from wire.votes.approval import APPROVE, NodeApproval
 TO_PAYROLL = {"to": ["payroll"], "most": {"USDC": "12500", "ETH": "0.01"}}
 
 
+@pytest.mark.core
 def test_r35_a_rule_approves_only_its_listed_recipients_up_to_its_limits() -> None:
     assert verdict(evm_batch(usdc_transfer()), TO_PAYROLL) == "auto"
     above = verdict(evm_batch(usdc_transfer(12_500_000_001)), TO_PAYROLL)
@@ -78,6 +79,7 @@ def test_r35_a_solana_token_payment_matches_only_the_recipients_own_token_accoun
         assert verdict(batch, limits, book=book).startswith(verdict_of_it)
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_r35_rent_goes_only_to_the_recipients_of_a_rule() -> None:
     book = AddressBook((NamedRecipient("payroll", "Solana", TWO),), (NamedToken("Solana", FOUR, "USDC", 6),))
@@ -158,6 +160,7 @@ def test_r35_a_request_outside_a_rules_hours_is_deferred_with_the_time_of_the_ne
         assert position or f"will check it again automatically at {again}" in said
 
 
+@pytest.mark.core
 def test_a_rule_with_only_hours_also_applies_to_text_messages() -> None:
     hello = evm_batch(b"\x19Ethereum Signed Message:\n5hello")
     assert verdict(hello, {"hours": "08:00-18:00"}, at=9 * HOUR) == "auto"
@@ -200,6 +203,7 @@ def test_r35_the_daily_limit_applies_to_the_preceding_24_hours() -> None:
     assert "the highest limit is 10 ETH" in verdict(evm_batch(transaction(PAYEE, value=11 * ETH)), rule)
 
 
+@pytest.mark.core
 def test_r35_only_the_largest_of_payments_that_replace_each_other_is_counted() -> None:
     rule = {"per_day": {"ETH": "10.01"}}
     pay = evm_batch(transaction(PAYEE, value=5 * ETH))
@@ -214,6 +218,7 @@ def test_r35_only_the_largest_of_payments_that_replace_each_other_is_counted() -
     assert verdict(pay, rule, day=[*chain[:2], payment(4 * ETH, -HOUR, "b", "e")]) == "auto"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("entry", "named"),
     [
@@ -235,12 +240,14 @@ def test_a_malformed_limit_is_refused_with_the_name_of_its_entry(entry: dict[str
     assert named in caught.value.message
 
 
+@pytest.mark.core
 def test_limits_need_version_2() -> None:
     with pytest.raises(NodeError, match=r"rule\[1\].most: requires version = 2"):
         rules({}, {"most": {"ETH": "5"}}, version=1)
     assert rules({"most": {"ETH": "5.00"}}).rules == rules({"most": {"ETH": "5"}}).rules
 
 
+@pytest.mark.core
 def test_a_rule_after_one_with_wider_limits_is_reported_as_unreachable() -> None:
     ask = {"action": "ask"}
 
@@ -260,6 +267,7 @@ def test_a_rule_after_one_with_wider_limits_is_reported_as_unreachable() -> None
     assert idle({"to": ["*"]} | ask, ask) == set()
 
 
+@pytest.mark.core
 def test_a_rule_with_unknown_recipients_or_no_fee_coin_is_reported_as_never_matching() -> None:
     def unknown(**entries: Any) -> str:
         return rules(entries).rules[0].explain_never_matches([AddressBook(), BOOK])

@@ -8,7 +8,7 @@ from tests.signers.node_records import renderings, stored_record
 from tests.signers.world import DAY, VAULT
 from wire.policy.vault_policy import SpendingTier
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 
 def alarm(world, **changes) -> str:

@@ -145,6 +145,7 @@ def test_r35_a_veto_stops_a_sweep_that_has_begun(vault):
     assert "a holder rejected" in vault.refusal(vault.ask(vault.order(), vault.tokens(101, amount=6)))
 
 
+@pytest.mark.core
 def test_r35_gas_that_the_holder_approved_unsigned_is_not_sent_again_by_a_rule(vault):
     vault.use(SWEEPS + ASK)
     vault.sign_by_hand(vault.fund(None, 100))
@@ -153,6 +154,7 @@ def test_r35_gas_that_the_holder_approved_unsigned_is_not_sent_again_by_a_rule(v
     assert double_payments.find_double_payments(vault.world.store("a"), again.intent, unintended_only=True)
 
 
+@pytest.mark.core
 def test_r35_every_signed_term_of_a_sweep_is_compared(vault):
     def mismatch(request):
         try:
@@ -228,6 +230,7 @@ def test_r35_a_node_derives_each_recipient_that_it_shows_as_the_vaults_own(vault
             Intent.parse(replace(request.intent, gas_for=indexes).encode())
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
@@ -244,6 +247,7 @@ def test_an_invalid_rule_for_sweeps_is_refused(text, problem):
         LocalPolicy.from_toml(text, "policy.toml")
 
 
+@pytest.mark.core
 def test_a_rule_for_sweeps_is_described_and_is_shadowed_only_by_a_rule_for_everything():
     limited = f'{ASK}most = {{ ETH = "1" }}\n'
     for first, second, unreachable in (

@@ -18,14 +18,13 @@ from wire.codec.fields import WireError
 from wire.intents.intent import ExpectedKey
 from wire.trust_anchor import TrustAnchor
 
-pytestmark = pytest.mark.slow
-
 
 def clear_tables(vault: VaultHistory, name: str, *tables: str) -> None:
     for table in tables:
         vault.members[name].store.database.execute(f"DELETE FROM {table}")  # noqa: S608
 
 
+@pytest.mark.core
 def test_r6_all_keygen_participants_store_the_same_trust_anchor(vault: VaultHistory) -> None:
     anchor = vault.anchor("a")
     statement = vault.sets[MAIN].certificate.statement
@@ -55,6 +54,7 @@ def proposals(vault: VaultHistory) -> dict[str, Proposal]:
     }
 
 
+@pytest.mark.core
 def test_r6_the_refusal_for_a_missing_anchor_names_the_anchor_join_command(vault: VaultHistory) -> None:
     clear_tables(vault, "x", "anchors")
     with pytest.raises(NodeError, match=r"anchor join vault-1.*fingerprint"):
@@ -67,6 +67,7 @@ def test_r6_a_pinned_anchor_lets_a_node_join(vault: VaultHistory) -> None:
     assert checked.source.hash() == vault.sets[SPARE].certificate.hash()
 
 
+@pytest.mark.core
 def test_r6_an_anchor_is_never_pinned_over_another(vault: VaultHistory) -> None:
     with pytest.raises(NodeError) as caught:
         vault.give_anchor("a", "x")
@@ -85,6 +86,7 @@ def test_r6_an_anchor_edited_in_the_database_is_refused_as_tampered(vault: Vault
     )
 
 
+@pytest.mark.core
 def test_r6_a_certificate_written_by_somebody_else_is_not_trusted(vault: VaultHistory) -> None:
     vault.members["a"].store.database.execute("UPDATE certificates SET group_id = 'main-2'")
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "anchor_tampered"
@@ -116,6 +118,7 @@ def test_r8_a_noncanonical_anchor_or_an_unknown_version_is_refused(
 # keys
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("field", ["root_key", "chain_code"])
 def test_r3_a_request_whose_keys_differ_from_the_anchor_is_refused(vault: VaultHistory, field: str) -> None:
     proposal = vault.refresh()
@@ -126,6 +129,7 @@ def test_r3_a_request_whose_keys_differ_from_the_anchor_is_refused(vault: VaultH
     assert refusal_code(RefusalError, lambda: vault.judge("a", foreign)) == "key_mismatch"
 
 
+@pytest.mark.core
 def test_r6_a_request_whose_organisation_differs_from_the_anchor_is_refused(vault: VaultHistory) -> None:
     proposal = vault.refresh()
     manifest = replace(proposal.manifest, organisation_id="org-2")
@@ -251,6 +255,7 @@ def test_a_source_that_differs_from_its_certificate_is_refused(vault: VaultHisto
     assert refusal_code(RefusalError, lambda: vault.judge("a", lie)) == "source_mismatch"
 
 
+@pytest.mark.core
 def test_a_source_roster_other_than_the_certified_one_is_refused(vault: VaultHistory) -> None:
     """A coordinator that shows its own node as a source holder could vote and deal for it."""
     proposal = vault.share_to("signing-2", "xy", 2)
@@ -341,6 +346,7 @@ def test_a_node_that_was_left_out_cannot_rejoin_silently(vault: VaultHistory) ->
     assert vault.judge("c", vault.reshare("abc", 2)).voter
 
 
+@pytest.mark.core
 def test_r17_a_replaced_main_holder_accepts_a_recovery_as_a_notice_without_a_vote(
     vault: VaultHistory,
 ) -> None:

@@ -28,8 +28,6 @@ from tests.wire import builders
 from wire.intents.intent import REQUEST_TYPES, NodeReplacement, RetiredSets
 from wire.policy.vault_policy import CREATORS
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("kind", EVERY)
 @pytest.mark.usefixtures("both_kinds")
@@ -53,6 +51,7 @@ def test_r16_only_main_gives_shares_to_other_groups(vault: VaultHistory) -> None
     assert proposal_refusal(vault, "x", other) == "source_not_main"
 
 
+@pytest.mark.core
 def test_r16_creating_a_second_main_group_from_the_main_group_is_refused(vault: VaultHistory) -> None:
     proposal = vault.share_to("main-2", "xy", 2, "main")
     assert proposal_refusal(vault, "x", proposal) == "wrong_role"
@@ -99,6 +98,7 @@ def test_creating_a_group_from_itself_is_refused(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "a", proposal) == "same_group"
 
 
+@pytest.mark.core
 def test_r16_a_role_change_with_an_invalid_source_or_target_is_refused(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "d", vault.change_role(SIGNING, source=SIGNING)) == "source_not_main"
     assert proposal_refusal(vault, "a", vault.change_role(MAIN)) == "same_group"
@@ -111,6 +111,7 @@ def test_r16_a_role_change_with_an_invalid_source_or_target_is_refused(vault: Va
     assert proposal_refusal(vault, "a", other) == "target_mismatch"
 
 
+@pytest.mark.core
 def test_r12_a_policy_change_must_have_the_main_group_as_source_and_target(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     held = vault.sets[SIGNING]
@@ -130,6 +131,7 @@ def test_r6_one_node_cannot_replace_two_nodes(vault: VaultHistory) -> None:
     )
 
 
+@pytest.mark.core
 def test_r27_a_sign_or_export_request_whose_target_is_not_its_source_is_refused(vault: VaultHistory) -> None:
     other = vault.sets[SIGNING]
     for proposal in (vault.sign(), vault.export("x")):
@@ -170,6 +172,7 @@ def test_a_new_group_begins_with_epoch_one(vault: VaultHistory, kind: str) -> No
 # members and threshold
 
 
+@pytest.mark.core
 def test_a_refresh_keeps_the_threshold(vault: VaultHistory) -> None:
     proposal = vault.refresh()
     for threshold in (3, 1):
@@ -202,6 +205,7 @@ def test_a_recovery_only_fills_the_places_of_replaced_nodes(vault: VaultHistory,
     )
 
 
+@pytest.mark.core
 def test_a_recovery_that_replaces_no_node_is_refused(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"}).but(replaces=())
     same = proposal.with_manifest(replace(vault.sets[MAIN].manifest, epoch=2))
@@ -263,6 +267,7 @@ def test_r5_certified_source_holders_need_no_pins(vault: VaultHistory) -> None:
     assert vault.judge("a", vault.recover({"c": "x"})).voter
 
 
+@pytest.mark.core
 def test_a_swapped_key_of_a_pinned_source_holder_is_refused(vault: VaultHistory) -> None:
     """A pin is compared wherever its node appears, also where none is needed."""
     proposal = vault.recover({"c": "x"})
@@ -277,6 +282,7 @@ def test_a_swapped_key_of_a_pinned_source_holder_is_refused(vault: VaultHistory)
     assert proposal_refusal(vault, "a", proposal, source_manifest=shown) == "pin_mismatch"
 
 
+@pytest.mark.core
 def test_r1_a_group_in_which_service_signers_reach_the_threshold_is_refused(tmp_path: Path) -> None:
     vault = VaultHistory(tmp_path / "v", "abcst", {"s": "service", "t": "service"})
     try:
@@ -301,6 +307,7 @@ def test_r1_a_group_in_which_service_signers_reach_the_threshold_is_refused(tmp_
 # what is retired
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("kind", [kind for kind in EVERY if not kind.startswith(("Role", "Policy"))])
 def test_r26_a_request_retires_what_it_replaces_and_nothing_else(vault: VaultHistory, kind: str) -> None:
     name, (_, proposal) = "a", proposal_of_kind(vault, kind)
@@ -390,6 +397,7 @@ def test_r29_a_refresh_needs_no_new_acceptance_of_an_accepted_overlap(vault: Vau
     assert vault.judge("a", vault.refresh("recovery-2")).voter
 
 
+@pytest.mark.core
 def test_r29_resharing_a_recovery_group_to_main_holders_needs_overlap_accepted(vault: VaultHistory) -> None:
     proposal = vault.reshare("abf", 2, SPARE)
     assert proposal_refusal(vault, "a", proposal) == "overlap_not_accepted"
@@ -467,6 +475,7 @@ def test_r12_a_request_type_that_the_policy_does_not_allow_is_refused(vault: Vau
     assert proposal_refusal(vault, "a", vault.refresh()) == "type_not_in_policy"
 
 
+@pytest.mark.core
 def test_r12_a_service_account_is_refused_if_the_policy_requires_a_member(vault: VaultHistory) -> None:
     changed = vault.decide(vault.change_policy(creators=dict.fromkeys(REQUEST_TYPES, ("admin",))), *"ab")
     vault.decrees.append(vault.decree(changed))
@@ -498,6 +507,7 @@ def test_a_node_without_a_vote_refuses_the_request_as_not_a_member(vault: VaultH
     assert proposal_refusal(vault, "c", two) == "not_a_member"
 
 
+@pytest.mark.core
 def test_a_document_that_the_request_type_does_not_use_is_refused(
     vault: VaultHistory, tmp_path: Path
 ) -> None:
@@ -549,6 +559,7 @@ def test_r26_a_keygen_for_a_vault_that_has_a_key_is_refused(vault: VaultHistory)
     assert other.intent.vault_id == VAULT
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("kind", "reason"),
     [("Refresh", "must start from"), ("Reshare", "must start from"), ("Recovery", "does not name")],

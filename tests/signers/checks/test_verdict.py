@@ -80,7 +80,6 @@ def with_service(tmp_path_factory):
 
 
 @pytest.mark.security
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("propose", "approvals", "people"),
     [
@@ -107,7 +106,6 @@ def test_r1_reducing_the_people_needed_to_use_the_key_raises_an_alarm(
         assert with_service.judge("a", proposal).by_code == (people is None)
 
 
-@pytest.mark.slow
 def test_r1_a_recovery_that_keeps_a_known_service_signer_raises_no_alarm(with_service: VaultHistory) -> None:
     proposal, context = with_service.recover({"c": "s"}), VaultContext(old_main=GroupQuorum(2, 3, services=1))
     documents = ParsedDocuments(
@@ -116,7 +114,6 @@ def test_r1_a_recovery_that_keeps_a_known_service_signer_raises_no_alarm(with_se
     assert not any(row.alarm for row in list_changes(documents))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("holders", "alarm"), [("abs", True), ("abcs", False), ("abc", False)])
 def test_r1_making_a_service_signer_indispensable_raises_an_alarm(
     with_service: VaultHistory, holders, alarm
@@ -144,7 +141,6 @@ EVENTS = {
 
 
 @pytest.mark.security
-@pytest.mark.slow
 @pytest.mark.parametrize("code", EVENTS)
 @pytest.mark.parametrize("share", ["signature share", "key share"])
 def test_a_node_sends_no_share_if_a_check_fails_after_the_session_started(keyed: World, share, code) -> None:
@@ -160,7 +156,6 @@ def test_a_node_sends_no_share_if_a_check_fails_after_the_session_started(keyed:
     assert code in logged_codes(keyed)
 
 
-@pytest.mark.slow
 def test_a_completed_request_stays_in_the_history_and_an_ended_attempt_does_not(keyed: World) -> None:
     completed = keyed.run(keyed.ask.refresh(request_id="0"))
     for request_id in ("98", "99"):

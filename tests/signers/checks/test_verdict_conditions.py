@@ -92,6 +92,7 @@ def started(asked: CheckedRequest, approvers=("dave", "erin"), dealers=("dave", 
     return replace(asked, attempt=Attempt(frozenset(node_ids(*approvers)), node_ids(*dealers)))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("known", "expected"),
     [
@@ -121,6 +122,7 @@ def test_a_node_without_a_vote_needs_no_rule_and_never_takes_part() -> None:
     assert outcome(started(notice)) == "not_approved_here"
 
 
+@pytest.mark.core
 def test_r30_a_quarantined_node_only_receives_a_share_after_an_approval_on_the_node() -> None:
     known = {"quarantine": QUARANTINE, "card": card("alice"), "rules": rules("auto")}
     refresh, everybody = request("Refresh"), ("alice", "bob", "carol")
@@ -226,6 +228,7 @@ def test_an_attempt_needs_an_own_approval_that_satisfies_the_verdict(action) -> 
     assert outcomes == ["not_approved_here", *["not_automatic"] * too_weak, *[action] * (4 - too_weak)]
 
 
+@pytest.mark.core
 def test_an_attempt_needs_its_votes_under_every_pending_policy_and_dealers_who_approved() -> None:
     attempt = started(request())
     assert outcome(started(request(), ["dave"])) == "missing_approval"
@@ -273,6 +276,7 @@ def test_r12_replaced_nodes_do_not_count_as_holders_of_the_main_group() -> None:
     assert outcome(request("Reshare"), main=main) == "locks_vault"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("settles", "changes", "locks"), [(True, {}, False), (True, {"erase_grace": 1}, True), (False, {}, True)]
 )
@@ -288,6 +292,7 @@ def test_r12_only_a_mere_settlement_may_keep_a_number_that_the_group_cannot_meet
     assert outcome(change, is_waived=lambda _: True, **known) == ("locks_vault" if locks else "node")
 
 
+@pytest.mark.core
 def test_r12_a_new_policy_must_allow_a_policy_change() -> None:
     final = replace(POLICY, creators={"Sign": ("robot",)}, export_approvals=0)
     assert outcome(replace(request("PolicyChange"), new_policy=final)) == "locks_vault"

@@ -100,7 +100,6 @@ def test_r33_a_change_that_weakens_protection_can_be_approved_only_on_the_node(
     assert (stored_decision(keyed, request) is None) == needs_node
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("both_kinds")
 def test_r33_a_recovery_to_a_lower_threshold_raises_an_alarm(make_world) -> None:
     world = make_world(*"abcfgx")

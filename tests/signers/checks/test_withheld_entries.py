@@ -27,8 +27,6 @@ from wire.votes.freeze import SignedFreeze
 
 __all__ = ["world"]
 
-pytestmark = pytest.mark.slow
-
 
 def test_r38_a_node_joins_a_group_only_with_all_entries_that_lead_to_its_share(world):
     first, _ = (world.run(world.ask.refresh(SIGNING)) for _ in range(2))
@@ -48,7 +46,6 @@ def test_r38_a_dealer_refuses_to_start_a_new_line_from_a_set_that_has_an_entry(w
     assert code_after_sync(world, request, "s") == "unknown_history"
 
 
-@pytest.mark.variation
 def test_r39_a_losing_set_decides_nothing_although_the_kept_set_is_withheld_from_its_holders(world):
     mailbox = world.mailbox
     world.run(world.ask.share_to(TWIN, "fgst", role="recovery"))
@@ -77,7 +74,6 @@ def withhold_replacement_of_a(world):
     return withheld
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("holders", ["ab", "abc"])
 def test_r6_a_replaced_node_keeps_its_vote_for_as_long_as_the_main_group_needs_it(world, holders):
     withheld = withhold_replacement_of_a(world)
@@ -89,7 +85,6 @@ def test_r6_a_replaced_node_keeps_its_vote_for_as_long_as_the_main_group_needs_i
     assert world.store("b").anchors.revoked(VAULT) == {world.node_id("a")}
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("role", "revoked"), [("recovery", ""), ("signing", "a")])
 def test_r6_a_replacement_disables_no_recovery_group(world, role, revoked):
     withheld = withhold_replacement_of_a(world)
@@ -98,7 +93,6 @@ def test_r6_a_replacement_disables_no_recovery_group(world, role, revoked):
     assert world.store("f").anchors.revoked(VAULT) == set(ids(world, revoked))
 
 
-@pytest.mark.variation
 def test_r6_holders_can_settle_and_repair_despite_a_revocation_that_no_entry_records(world):
     world.run(world.ask.reshare("ab"))
     world.names = list("abx")

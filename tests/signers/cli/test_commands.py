@@ -32,8 +32,6 @@ from wire.address_list import AddressQuery, list_addresses
 from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import HolderCard, identity_hash
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
@@ -64,11 +62,13 @@ def test_a_folder_that_others_can_enter_is_refused(folder: Path, mode: int) -> N
     folder.chmod(0o700)
 
 
+@pytest.mark.core
 def test_a_database_that_others_can_read_is_refused(folder: Path) -> None:
     set_mode(folder / "node.sqlite3", 0o644)
     assert "state_not_private" in run(folder, "info").output
 
 
+@pytest.mark.core
 def test_info_shows_id_fingerprint_and_qr_without_a_password(folder: Path) -> None:
     result = CliRunner().invoke(main, ["--state", str(folder), "info", "--qr"])
     assert result.exit_code == 0
@@ -94,6 +94,7 @@ def test_a_card_given_to_another_node_becomes_a_pin(folder: Path, tmp_path: Path
     assert "n2" in listed
 
 
+@pytest.mark.core
 def test_a_full_node_id_can_be_pinned_and_a_malformed_one_is_refused(folder: Path, tmp_path: Path) -> None:
     run_ok(tmp_path / "n2", "init")
     node_id = HolderCard.from_json(json.loads(run_ok(tmp_path / "n2", "info", "--json"))).node_id
@@ -152,6 +153,7 @@ def test_a_node_does_not_pin_itself(folder: Path) -> None:
     )
 
 
+@pytest.mark.core
 def test_the_error_for_an_uninitialised_folder_suggests_init(tmp_path: Path) -> None:
     result = run(tmp_path / "none", "info")
     assert result.exit_code == 1
@@ -186,6 +188,7 @@ def test_after_change_password_only_the_new_password_unlocks_the_node(folder: Pa
     assert "wrong_password" in CliRunner().invoke(main, [*by_password, "keys"]).output
 
 
+@pytest.mark.core
 def test_r15_clock_reset_unblocks_a_node_whose_clock_was_a_year_ahead(folder: Path, tmp_path: Path) -> None:
     """Backups are made and proved meanwhile; an open store, as a running node has, needs no restart."""
     real, year = int(time.time() * 1000), 365 * 24 * 3600 * 1000
@@ -288,6 +291,7 @@ def test_show_and_approve_print_the_intent_in_words(world: World) -> None:
     assert "your decision: approve" in run_ok(folder, "requests")
 
 
+@pytest.mark.core
 def test_approve_fetches_a_request_that_the_node_has_not_received_yet(world: World) -> None:
     """Whoever copies the id from a page may be faster than the node."""
     request = world.open_request()
@@ -311,6 +315,7 @@ def test_reject_is_delivered_at_once_and_ends_the_request(world: World) -> None:
     assert "rejected" in run(folder, "approve", request.digest, "--yes").output
 
 
+@pytest.mark.core
 def test_a_decision_is_delivered_later_if_the_coordinator_is_unreachable(world: World) -> None:
     request = world.open_request()
     world.sync("a")
@@ -324,6 +329,7 @@ def test_a_decision_is_delivered_later_if_the_coordinator_is_unreachable(world: 
     assert request.decisions[world.node_id("a")].decision == "approve"
 
 
+@pytest.mark.core
 def test_a_refused_request_cannot_be_approved(world: World) -> None:
     (world.state("a") / "policy.toml").unlink()
     request = world.open_request()
@@ -340,6 +346,7 @@ def test_a_refused_request_cannot_be_approved(world: World) -> None:
     assert line.startswith("20")
 
 
+@pytest.mark.core
 def test_keys_come_from_the_nodes_own_store(world: World) -> None:
     world.keygen()
     held = world.nodes["a"].keys()[0]
@@ -360,6 +367,7 @@ def test_keys_come_from_the_nodes_own_store(world: World) -> None:
     assert [root["xpub"] for root in listed[0]["root_keys"]] == [root.xpub for root in held.root_keys]
 
 
+@pytest.mark.core
 def test_addresses_come_from_the_nodes_own_store(world: World) -> None:
     world.keygen()
     roots = [ExtendedPublicKey.parse(root.xpub, root.curve) for root in world.nodes["a"].keys()[0].root_keys]
@@ -423,7 +431,6 @@ def test_run_serves_until_stopped_and_only_once_per_folder(folder: Path, number:
         assert body.decode() not in log
 
 
-@pytest.mark.variation
 def test_run_without_enrolment_fails_with_not_enrolled(folder: Path) -> None:
     process = subprocess.run(
         command(folder, "run"), cwd=ROOT, capture_output=True, text=True, timeout=30, check=False
@@ -444,6 +451,7 @@ def test_default_cost_is_used_by_init(tmp_path: Path) -> None:
     assert keyring.cost == encryption.DEFAULT_KDF_COST
 
 
+@pytest.mark.core
 def test_r7_a_passkey_goes_onto_the_card_and_off_again(folder: Path, tmp_path: Path) -> None:
     credential = Authenticator().credential("blue key")
     file = tmp_path / "passkey.json"

@@ -49,6 +49,7 @@ def test_a_transfer_needs_no_descriptor(decode, form):
     ]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("type", "chain_id"), [(0, None), (0, 137), (1, 1), (2, 1)])
 def test_a_signed_transaction_shows_its_sender(decode, type, chain_id):
     key, unsigned = PrivateKey(b"\x07" * 32), EvmTransaction(type, 3, 1, 21_000, PAYEE, 1, b"", chain_id)
@@ -58,6 +59,7 @@ def test_a_signed_transaction_shows_its_sender(decode, type, chain_id):
     assert "signed by another account" in decode(signed, f"--from={PAYEE_TEXT}").output
 
 
+@pytest.mark.core
 def test_typed_data_is_decoded(decode):
     result = decode(json.dumps(permit()), TOKEN, "--json")
     *shown, sentence = fields(result)
@@ -91,6 +93,7 @@ def test_a_relabelled_transfer_is_shown_as_a_transfer_first(decode, tmp_path):
     assert sorted(parts, key=output.index) == list(parts)
 
 
+@pytest.mark.core
 def test_a_nested_call_has_the_sender_the_value_and_the_chain_that_it_runs_with(decode, tmp_path):
     def nested(**params):
         return [{"path": "data", "format": "calldata", "params": {"calleePath": "@.to", **params}}]
@@ -120,6 +123,7 @@ def test_a_nested_call_has_the_sender_the_value_and_the_chain_that_it_runs_with(
     assert "with data that cannot be decoded" in run("other").output
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("content", "options", "status", "message"),
     [
@@ -147,6 +151,7 @@ def test_bad_input_is_refused_with_the_reason(decode, tmp_path, content, options
     assert (result.exit_code, message in result.output) == (status, True), result.output
 
 
+@pytest.mark.core
 def test_the_fields_name_the_payer_and_say_that_the_amount_may_be_an_nft(decode):
     call = "23b872dd" + "".join(each.zfill(64) for each in ("33" * 20, "22" * 20, "1000"))
     unsigned = f"0x02f88e0180843b9aca008502540be400830186a094{'11' * 20}80b864{call}c0"

@@ -26,7 +26,6 @@ def world_with_outsider(make_world: Any) -> World:
 # anchors
 
 
-@pytest.mark.slow
 def test_r6_a_joining_node_can_pin_the_anchor_that_a_holder_exports(
     world_with_outsider: World, tmp_path: Path
 ) -> None:
@@ -48,7 +47,6 @@ def test_r6_a_joining_node_can_pin_the_anchor_that_a_holder_exports(
     assert "anchor_known" in again.output
 
 
-@pytest.mark.slow
 def test_r6_anchor_commands_refuse_a_malformed_or_missing_anchor(
     world_with_outsider: World, tmp_path: Path
 ) -> None:
@@ -63,7 +61,6 @@ def test_r6_anchor_commands_refuse_a_malformed_or_missing_anchor(
     assert run_ok(joining, "anchor", "list") == ""
 
 
-@pytest.mark.slow
 def test_r6_pinning_an_anchor_lets_a_refused_request_through(world_with_outsider: World) -> None:
     request = world_with_outsider.mailbox.add(world_with_outsider.ask.reshare(["a", "b", "d"]))
     world_with_outsider.sync("d")
@@ -113,7 +110,6 @@ def test_withdraw_fails_if_the_holder_has_not_approved(world: World) -> None:
 # share sets
 
 
-@pytest.mark.slow
 def test_the_shares_command_lists_every_set_and_the_keys_command_only_the_active_one(
     world_with_outsider: World,
 ) -> None:
@@ -130,7 +126,6 @@ def test_the_shares_command_lists_every_set_and_the_keys_command_only_the_active
     assert [(key["epoch"], key["certificate_hash"]) for key in held] == [(2, rows[1]["certificate_hash"])]
 
 
-@pytest.mark.slow
 def test_r30_a_quarantine_is_shown_and_lifted_by_the_operator_alone(world_with_outsider: World) -> None:
     folder, shares = as_key_file(world_with_outsider, "a"), world_with_outsider.store("a").shares
     assert run_ok(folder, "quarantine", "list") == ""
@@ -142,7 +137,6 @@ def test_r30_a_quarantine_is_shown_and_lifted_by_the_operator_alone(world_with_o
     assert "quarantine_lifted" in run_ok(folder, "log")
 
 
-@pytest.mark.slow
 def test_r30_a_quarantined_node_approves_nothing_by_rule(world_with_outsider: World) -> None:
     world_with_outsider.store("a").shares.set_quarantine(
         Quarantine(VAULT, "main", 2, "rolled_back", "ask for a Refresh", now_ms())
@@ -162,7 +156,6 @@ def test_r30_a_quarantined_node_approves_nothing_by_rule(world_with_outsider: Wo
 # notices
 
 
-@pytest.mark.slow
 def test_r17_a_replaced_main_holder_sees_a_recovery_as_a_notice_and_cannot_approve_it(
     make_world: Any,
 ) -> None:

@@ -20,8 +20,6 @@ from tests.signers.http_server import ENROLLED, enrolment_handler, peers, reply,
 from tests.signers.platforms.helpers import has_mode
 from wire.holders.holder_card import HolderCard
 
-pytestmark = pytest.mark.slow
-
 CODE = "one-time-code"
 
 
@@ -51,6 +49,7 @@ def card(folder: Path) -> HolderCard:
         store.close()
 
 
+@pytest.mark.core
 def test_join_enrols_the_node_and_creates_its_key_card_and_rules(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, seen):
         output = run_ok("join", url, CODE)
@@ -88,6 +87,7 @@ def test_an_invitation_link_gives_the_address_and_the_code(home: Path, rest: str
     assert "account-secret" not in str(seen)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "rest",
     [
@@ -129,6 +129,7 @@ def test_a_refusal_leaves_nothing_behind(home: Path, status: int, answer: Any) -
     assert list(home.iterdir()) == []
 
 
+@pytest.mark.core
 def test_join_leaves_no_files_if_the_coordinator_is_unreachable(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, _):
         pass
@@ -161,6 +162,7 @@ def test_a_refused_join_keeps_existing_files(home: Path) -> None:
     assert [path.name for path in (home / "nodes").iterdir()] == ["bob"]
 
 
+@pytest.mark.core
 def test_join_can_be_repeated_after_a_lost_response(home: Path) -> None:
     """The coordinator has already enrolled this node, so no other node can use the code."""
     codes: dict[str, str] = {}
@@ -251,6 +253,7 @@ def test_command_line_options_override_environment_variables(
 # pin without a target: the coordinator lists the nodes, and people compare fingerprints
 
 
+@pytest.mark.core
 def test_r5_pin_stores_only_the_nodes_whose_fingerprints_were_confirmed(home: Path) -> None:
     bob, mallory = NodeIdentity.generate(), NodeIdentity.generate()
     with server(peers(("bob", bob), ("carol", mallory))) as (url, _):
@@ -281,6 +284,7 @@ def test_r4_a_card_that_the_coordinator_changed_is_refused(home: Path) -> None:
     assert run_ok("pins") == ""
 
 
+@pytest.mark.core
 def test_pin_suggests_exchanging_cards_if_the_coordinator_is_too_old(home: Path) -> None:
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
         older = request.path.endswith("/peers")

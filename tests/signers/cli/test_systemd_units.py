@@ -28,8 +28,6 @@ from tests.signers.http_server import EMPTY, reply, server
 from tests.signers.world import World
 from tests.waiting import wait_for
 
-pytestmark = pytest.mark.slow
-
 UNITS = ["quorate-node-backup.service", "quorate-node-backup.timer", "quorate-node.service"]
 
 
@@ -101,6 +99,7 @@ def test_the_commands_in_the_units_run_and_back_up_a_node(folder: Path) -> None:
         store.close()
 
 
+@pytest.mark.core
 def test_rerunning_unit_keeps_the_backup_password_and_edited_unit_files(folder: Path) -> None:
     to = write(folder)
     password = Path(f"{folder}.backup-password").read_text()
@@ -125,6 +124,7 @@ def test_unit_refuses_to_overwrite_the_units_of_another_node(tmp_path: Path, fol
     assert not Path(f"{other}.backups").exists()
 
 
+@pytest.mark.core
 def test_unit_refuses_a_setup_that_cannot_run_as_a_service(tmp_path: Path, folder: Path) -> None:
     to = ("--to", str(tmp_path / "units"))
     assert "not_initialised" in run(tmp_path / "none", "unit", *to).output
@@ -144,6 +144,7 @@ def test_unit_warns_that_the_service_does_not_inherit_a_proxy(tmp_path, folder, 
     assert "proxy-secret" not in output
 
 
+@pytest.mark.core
 def test_unit_start_reports_not_started_without_systemctl(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -167,7 +168,6 @@ def rename_backup(backup: Path) -> Path:
     return backup.rename(backup.with_name("T0".join(backup.name.rsplit("T", 1))))
 
 
-@pytest.mark.variation
 def test_a_backup_is_made_when_the_shares_have_changed(world: World, tmp_path: Path, password: Path) -> None:
     state, kept = as_key_file(world, "a"), tmp_path / "kept"
 

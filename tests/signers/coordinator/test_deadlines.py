@@ -35,6 +35,7 @@ def test_a_trickling_response_ends_at_the_deadline(start, monkeypatch):
     assert not caught.value.certainly_not_done
 
 
+@pytest.mark.core
 def test_only_transferred_bytes_extend_a_deadline_and_a_finished_call_has_none(monkeypatch):
     monkeypatch.setattr(deadlines, "_running", set())
     with server(reply({})) as (url, _):
@@ -75,6 +76,7 @@ def test_a_notification_ends_at_its_deadline_and_leaves_no_connection(endless_he
     left.result()
 
 
+@pytest.mark.core
 def test_a_notification_through_apprise_ends_at_its_deadline(monkeypatch, request):
     request.addfinalizer((over := Event()).set)
     monkeypatch.setitem(sys.modules, "apprise", Mock(Apprise=lambda: Mock(notify=lambda **_: over.wait())))
@@ -83,6 +85,7 @@ def test_a_notification_through_apprise_ends_at_its_deadline(monkeypatch, reques
         notification_transport.make_sender("mailto://127.0.0.1")("text")
 
 
+@pytest.mark.core
 def test_the_wait_for_a_proxys_tunnel_ends_at_its_deadline(endless_header, monkeypatch):
     url, _ = endless_header
     monkeypatch.setattr(connection_pool, "find_proxy", lambda _: outbound_http._parse_proxy(url))
@@ -92,6 +95,7 @@ def test_the_wait_for_a_proxys_tunnel_ends_at_its_deadline(endless_header, monke
     assert caught.value.certainly_not_done
 
 
+@pytest.mark.core
 def test_the_self_test_of_the_connection_ends_at_its_deadline(endless_header, monkeypatch, tmp_path):
     monkeypatch.setattr(self_test, "_CONNECTION_S", 0, raising=False)
     with pytest.raises(TimeoutError):

@@ -68,7 +68,6 @@ def proxy(tinyproxy, monkeypatch, tmp_path):
     return tinyproxy
 
 
-@pytest.mark.slow
 def test_requests_and_the_stream_use_the_proxy_and_the_server_never_sees_its_password(proxy):
     def handle(request, body):
         (stream_handler(["{}\n"], ENDED) if "stream" in request.path else reply({}))(request, body)
@@ -83,7 +82,6 @@ def test_requests_and_the_stream_use_the_proxy_and_the_server_never_sees_its_pas
         assert "authorization" not in str(headers).lower()
 
 
-@pytest.mark.slow
 def test_notifications_and_rule_servers_use_the_proxy(proxy):
     with server(reply(b"token"), CERTIFICATE) as (url, seen):
         make_sender(url.replace("//", "//bob:p%40ss%2F%C3%BC@") + "/topic")("hello")

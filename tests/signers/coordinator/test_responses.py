@@ -73,7 +73,6 @@ def test_an_oversized_or_malformed_certificate_is_parsed_as_empty(vault: VaultHi
     assert received_documents(vault, certificates=[huge, "no base64!", None]).certificates == (b"", b"", b"")
 
 
-@pytest.mark.slow
 def test_r17_only_a_bounded_number_of_closed_notices_is_kept(vault: VaultHistory) -> None:
     """An old holder needs the request to know which shares its outcome retires; a liar could send many."""
     requests = vault.members["c"].store.requests

@@ -57,6 +57,7 @@ def test_a_flood_of_requests_is_limited_and_does_not_hide_a_freeze(keyed, shown,
     assert (shown[-1][0].endswith("(and 1 more)"), shown[-1][1]) == (True, "/overview")
 
 
+@pytest.mark.core
 def test_the_text_is_never_an_option_a_script_or_markup(monkeypatch):
     monkeypatch.setattr(subprocess, "check_output", run := Mock(side_effect=[b"default\n", b"Later\n", b""]))
     monkeypatch.setenv("SYSTEMROOT", "C:\\Windows")
@@ -81,7 +82,6 @@ def test_a_notification_with_a_code_has_the_warnings_of_the_page(keyed, monkeypa
     assert "LOOK-ALIKE" in inbox.news()[0]
 
 
-@pytest.mark.slow
 def test_r17_a_recovery_that_only_this_node_refuses_is_announced(make_world, shown):
     world = make_world(*"abfgx")
     world.keygen("ab")
@@ -97,6 +97,7 @@ def test_r17_a_recovery_that_only_this_node_refuses_is_announced(make_world, sho
     assert "reject it now" not in visitor.get(path).text
 
 
+@pytest.mark.core
 def test_a_request_that_the_coordinator_closes_and_presents_again_is_announced_once(keyed, shown):
     request, desktop = text_to_sign(keyed), announcer.Announcer(keyed.store("a"), "")
     for _ in range(2):

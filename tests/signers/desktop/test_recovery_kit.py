@@ -27,8 +27,6 @@ from tests.signers.world import VAULT
 from verifier import quorate_recover
 from wire.address_list import AddressQuery, list_addresses
 
-pytestmark = pytest.mark.slow
-
 
 def start_app(world, name="a"):
     visitor = Visitor(start_page(world.nodes[name]))
@@ -59,6 +57,7 @@ def spendable(text):
     }
 
 
+@pytest.mark.core
 def test_the_command_of_a_kits_own_guide_prints_the_keys_of_the_funds(keyed, tmp_path):
     (first, password), (second, other) = (download_kit(keyed, name) for name in "ab")
     ZipFile(io.BytesIO(first)).extractall(folder := tmp_path / "offline")
@@ -75,6 +74,7 @@ def test_the_command_of_a_kits_own_guide_prints_the_keys_of_the_funds(keyed, tmp
     assert {evm_address(keyed, 0), evm_address(keyed, 100)} <= spendable(output)
 
 
+@pytest.mark.core
 def test_no_file_of_a_laptop_counts_until_its_holder_says_where_the_copy_is(keyed, tmp_path):
     visitor, password = start_app(keyed)
     automatic = rotation.rotate_backups(keyed.nodes["a"], tmp_path, PASSWORD, 7).newest
@@ -93,6 +93,7 @@ def test_no_file_of_a_laptop_counts_until_its_holder_says_where_the_copy_is(keye
     assert reported(keyed) == before
 
 
+@pytest.mark.released
 def test_a_download_with_release_0_4_0_ends_the_wizard_but_is_not_a_confirmed_copy(keyed):
     visitor, _ = start_app(keyed)
     keyed.store("a").set_setting("downloaded_backup", SavedCopy(keyed.store("a")).hash_shares())
@@ -114,6 +115,7 @@ def test_the_running_app_tests_only_its_own_current_kit(keyed, monkeypatch):
     assert visitor.upload("/recover", foreign, password=other, offline="on").status == 404
 
 
+@pytest.mark.core
 def test_a_removed_holder_is_asked_to_destroy_the_kits(keyed):
     visitor, password = start_app(keyed)
     visitor.save_kit(password)
@@ -150,6 +152,7 @@ def test_the_offline_mode_combines_kits_and_then_never_becomes_a_node(keyed):
     assert not visitor.page.has_node
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("read", [file_format.read, lambda path: quorate_recover.BackupFile(path, "kit")])
 def test_a_kit_may_be_packed_again_but_must_have_one_whole_backup(keyed, tmp_path, read):
     backup, path = back_up(keyed).read_bytes(), tmp_path / "kit.zip"

@@ -27,7 +27,7 @@ def let_time_pass(monkeypatch, seconds):
     monkeypatch.setattr(time, "time", lambda: later)
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_the_wizard_resumes_at_each_step_after_a_restart(world, tmp_path):
     visitor = Visitor(start_page(world.nodes["a"]))
 
@@ -68,6 +68,7 @@ def test_the_wizard_resumes_at_each_step_after_a_restart(world, tmp_path):
     assert "Save a new recovery kit" in visitor.get("/").text
 
 
+@pytest.mark.core
 def test_a_node_accepts_no_share_before_the_password_is_written_down(world):
     node = world.nodes["a"]
     visitor = Visitor(start_page(node))
@@ -105,6 +106,7 @@ def test_an_old_session_can_neither_see_nor_replace_the_backup_password_once_sha
     assert fresh.destination() == "/setup/backup"
 
 
+@pytest.mark.core
 def test_a_password_file_is_kept_and_can_be_neither_seen_nor_guessed(world):
     backups = AutomaticBackups(world.nodes["a"])
     encryption.write_private_text(backups.password_file, "quorate-backup-of-the-timer")
@@ -118,6 +120,7 @@ def test_a_password_file_is_kept_and_can_be_neither_seen_nor_guessed(world):
     assert "try again after" in visitor.post("/setup/password", password="quorate-backup-of-the-timer").text
 
 
+@pytest.mark.core
 def test_all_sessions_are_revoked_after_another_program_has_used_the_port(world):
     node = world.nodes["a"]
     before = Visitor(start_page(node))
@@ -136,6 +139,7 @@ def test_disabling_start_at_login_survives_a_restart(world):
     assert calls == [True, False, True]
 
 
+@pytest.mark.core
 def test_broken_rules_and_a_failed_start_at_login_are_shown(world):
     def fail(enabled):
         raise NodeError("login_item_failed", "cannot change the start at login")
@@ -146,6 +150,7 @@ def test_broken_rules_and_a_failed_start_at_login_are_shown(world):
     assert "until its rules are fixed" in text
 
 
+@pytest.mark.core
 def test_joining_and_restoring_need_the_session_its_token_and_a_retired_node():
     links = []
     visitor = Visitor(WelcomePage(links.append, None, None))
@@ -166,6 +171,7 @@ def test_the_browser_opens_only_an_invitation_to_an_account_and_only_on_request(
     assert visitor.post("/join", link=f"{ORIGIN}/#node=b", open="on").status == 303
 
 
+@pytest.mark.core
 def test_a_ticket_works_once_and_for_five_minutes(tmp_path, monkeypatch):
     monkeypatch.setattr("pathlib.Path.home", lambda: tmp_path)
     launcher, tickets = Launcher(tmp_path), []
@@ -182,6 +188,7 @@ def test_a_ticket_works_once_and_for_five_minutes(tmp_path, monkeypatch):
     assert not launcher.redeem(tickets[1])
 
 
+@pytest.mark.core
 def test_a_session_alone_cannot_replace_the_password_before_the_first_share(world, monkeypatch):
     visitor = Visitor(start_page(world.nodes["a"]))
     password = visitor.confirm_password()
@@ -190,6 +197,7 @@ def test_a_session_alone_cannot_replace_the_password_before_the_first_share(worl
     assert AutomaticBackups(world.nodes["a"]).password().value == password.encode()
 
 
+@pytest.mark.core
 def test_an_unreadable_request_does_not_block_a_freeze_during_the_wizard(keyed):
     change_policy(keyed)
     keyed.sync("a")
@@ -198,6 +206,7 @@ def test_an_unreadable_request_does_not_block_a_freeze_during_the_wizard(keyed):
     assert {visitor.get(path).status for path in ("/overview", "/vaults", f"/freeze/{VAULT}")} == {200}
 
 
+@pytest.mark.core
 def test_the_app_leaves_a_node_alone_that_another_process_runs(world, tmp_path, monkeypatch):
     monkeypatch.setattr("pathlib.Path.home", lambda: tmp_path)
     monkeypatch.setattr("signers.desktop.launcher.Launcher.open_browser", opened := Mock())

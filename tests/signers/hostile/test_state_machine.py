@@ -1,7 +1,7 @@
 """Tests of a generated hostile coordinator: it must obtain nothing that the model forbids.
 
-`bin/test` runs a short search with a fixed seed. `bin/campaign hostile-coordinator` runs the long search, and
-shows that the search finds each of several faults when its fix is removed.
+`bin/test --all` runs a short search with a fixed seed. `bin/campaign hostile-coordinator` runs the long
+search, and shows that the search finds each of several faults when its fix is removed.
 """
 
 import ast
@@ -25,7 +25,7 @@ from tests.signers.hostile.steps.choices import BITCOIN_FILES, RULES_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import BITCOIN_FORGERIES, StandingVault, standing_vault
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 
 @pytest.fixture
@@ -91,7 +91,6 @@ def test_a_short_search_of_an_unproved_vault_finds_no_violation(standing: Standi
     assert [what for what in expected if not search.counts[what]] == [], str(search)
 
 
-@pytest.mark.variation
 def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: StandingVault) -> None:
     for rules, expected in (("cobo", 2), ("client", 0)):
         with closing(Scene(standing, RULES_FILES[rules], Counter(), "")) as scene:
@@ -99,7 +98,6 @@ def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: 
             assert scene.counts["Cobo shares by rule"] == expected
 
 
-@pytest.mark.variation
 def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
     standing: StandingVault, monkeypatch
 ) -> None:
@@ -136,7 +134,6 @@ def test_a_claimed_restore_gets_only_what_was_signed(standing: StandingVault) ->
         assert sum(len(scene.world.nodes[name].transport.reported) for name in "abcde") == 2
 
 
-@pytest.mark.variation
 def test_each_limit_of_version_6_is_what_stops_its_step(standing: StandingVault, monkeypatch) -> None:
     def run(step, argument):
         with closing(Scene(standing, RULES_FILES["version 6"], Counter(), "")) as scene:
@@ -155,7 +152,6 @@ def test_each_limit_of_version_6_is_what_stops_its_step(standing: StandingVault,
                 run(*step)
 
 
-@pytest.mark.variation
 def test_a_whole_recovery_group_below_the_required_approvals_recovers_only_a_proved_vault(
     standing: StandingVault, both_kinds
 ) -> None:
@@ -176,7 +172,6 @@ def _abandon_falsely(scene: Scene) -> None:
     invariants.check_in_force(scene)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     ("name", "steps"),
     [

@@ -100,6 +100,5 @@ def test_the_error_of_a_system_tool_does_not_include_its_secret_input():
         run_tool(sys.executable, "-c", "raise SystemExit(input())", secret_input=b"secret\n")
 
 
-@pytest.mark.slow
 def test_the_program_can_start_itself_from_any_folder(tmp_path):
     assert b"version" in subprocess.check_output([*own_command(), "--version"], cwd=tmp_path)

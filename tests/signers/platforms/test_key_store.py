@@ -38,6 +38,7 @@ def test_a_node_whose_key_is_not_read_back_does_not_enrol(key_store, tmp_path, m
     assert (seen, list(tmp_path.iterdir())) == ([], [])
 
 
+@pytest.mark.core
 def test_a_locked_keychain_does_not_lead_to_a_key_file(keychain, tmp_path):
     keychain.is_locked = True
     result, seen = join(tmp_path / "node")
@@ -51,6 +52,7 @@ def test_the_key_is_on_no_command_line(keychain, tmp_path):
     assert stored not in " ".join(keychain.command_lines)
 
 
+@pytest.mark.core
 def test_a_missing_key_file_is_not_generated_anew(node):
     node.with_suffix(".key").unlink()
     assert "key_needed" in join(node)[0].output
@@ -86,6 +88,7 @@ def test_an_existing_node_keeps_its_key_file_until_its_holder_changes_that(key_s
     assert "wrong_key_file" in signer(node, "--key-file", old, "keys").output
 
 
+@pytest.mark.core
 def test_change_password_moves_a_node_from_the_key_store_to_a_key_file(node, tmp_path, monkeypatch):
     change = ("change-password", "--new-key-file")
     assert "other_key_file" in signer(node, *change, tmp_path / "node.key").output
@@ -96,6 +99,7 @@ def test_change_password_moves_a_node_from_the_key_store_to_a_key_file(node, tmp
     assert "needs Windows or macOS" in signer(node, "change-password", "--new-key-store").output
 
 
+@pytest.mark.core
 def test_a_backup_needs_only_the_password_on_paper(node, tmp_path, monkeypatch):
     paper, backup = tmp_path / "paper", tmp_path / "backup"
     encryption.write_private_text(paper, PASSWORD)

@@ -44,12 +44,14 @@ def home(tmp_path, monkeypatch):
     return tmp_path
 
 
+@pytest.mark.core
 def test_a_mac_flushes_the_drive_for_a_file_its_folder_and_the_bans(mac, tmp_path):
     write_new_private_file(tmp_path / "file", b"")
     BanFile(tmp_path).prepare()
     assert [call.args[1:] for call in mac.mock_calls] == [(F_FULLFSYNC,)] * 3
 
 
+@pytest.mark.core
 def test_a_mac_falls_back_to_fsync_only_where_the_flush_is_unsupported(mac, tmp_path):
     mac.fcntl.side_effect = OSError(errno.ENOTSUP, "Not supported")
     write_new_private_file(tmp_path / "on a share", b"")
@@ -59,6 +61,7 @@ def test_a_mac_falls_back_to_fsync_only_where_the_flush_is_unsupported(mac, tmp_
         write_new_private_file(tmp_path / "on a bad disk", b"")
 
 
+@pytest.mark.core
 def test_start_at_login_installs_a_launch_agent_on_macos(home, monkeypatch):
     monkeypatch.setattr(program, "desktop", macos_desktop)
     program.set_start_at_login(home, ["replaced"])
@@ -93,6 +96,7 @@ def test_start_at_login_installs_one_user_unit_per_node_on_linux(home, monkeypat
     assert [each != unit for each in folder.iterdir()] == [True]
 
 
+@pytest.mark.core
 def test_start_at_login_fails_with_an_explanation_on_linux_without_systemd(home, monkeypatch):
     monkeypatch.setenv("PATH", str(home))
     with pytest.raises(NodeError, match="start at login: systemctl cannot be started"):
@@ -109,6 +113,7 @@ def test_a_second_connection_keeps_the_locks_of_the_first(tmp_path):
             assert (tmp_path / "node.sqlite3-wal").exists()
 
 
+@pytest.mark.core
 def test_a_translocated_app_is_not_started_at_login(home, monkeypatch):
     monkeypatch.setattr(program, "desktop", macos_desktop)
     monkeypatch.setattr(sys, "executable", "/private/var/folders/x/T/AppTranslocation/1/d/signer")
@@ -117,6 +122,7 @@ def test_a_translocated_app_is_not_started_at_login(home, monkeypatch):
     assert not list(home.rglob("*.plist"))
 
 
+@pytest.mark.core
 def test_the_launcher_of_a_mac_starts_the_app_through_launchd(monkeypatch):
     jobs = []
 
@@ -131,6 +137,7 @@ def test_the_launcher_of_a_mac_starts_the_app_through_launchd(monkeypatch):
     assert (jobs[0]["ProgramArguments"], jobs[0]["AbandonProcessGroup"]) == (ARGUMENTS, True)
 
 
+@pytest.mark.core
 def test_only_a_new_node_in_the_default_folder_is_excluded_from_time_machine(home, monkeypatch):
     monkeypatch.setattr("signers.cli.context.desktop", macos_desktop)
     monkeypatch.setattr(macos_desktop, "run_tool", tmutil := Mock())
@@ -143,11 +150,13 @@ def test_only_a_new_node_in_the_default_folder_is_excluded_from_time_machine(hom
     )
 
 
+@pytest.mark.core
 def test_a_mac_is_identified_by_its_hardware(monkeypatch):
     monkeypatch.setattr(macos_desktop, "run_tool", lambda *_: plistlib.dumps([{"IOPlatformUUID": "A-1"}]))
     assert macos_desktop.read_machine_id() == "A-1"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("desktop", [linux_desktop, macos_desktop])
 def test_the_page_opens_in_the_program_for_http_links(home, monkeypatch, desktop):
     handlers = [
@@ -168,6 +177,7 @@ def test_the_page_opens_in_the_program_for_http_links(home, monkeypatch, desktop
     fallback.assert_called_once_with((home / "quorate-signer-start.html").as_uri())
 
 
+@pytest.mark.core
 def test_repeated_automatic_starts_show_an_error_once(home, monkeypatch):
     monkeypatch.setattr(Launcher, "open_browser", opened := Mock())
     monkeypatch.setattr("signers.desktop.launcher.time", Mock(strftime=lambda _: "today"))

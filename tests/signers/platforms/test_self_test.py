@@ -13,7 +13,7 @@ from tests.signers.platforms.helpers import signer
 SIGN = self_test._sign_with_new_key
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_all_checks_pass_and_leave_nothing_behind(keychain, tmp_path):
     result = signer(tmp_path / "no" / "node", "self-test")
     assert (result.exit_code, len(re.findall("^ok ", result.output, re.MULTILINE))) == (0, 5), result.output

@@ -57,7 +57,6 @@ def group(tmp_path: Path) -> list[NodeHolder]:
     return [NodeHolder(tmp_path / name) for name in ("a", "b")]
 
 
-@pytest.mark.slow
 def test_a_restored_node_signs_for_its_users_under_the_same_key_id(
     group: list[NodeHolder], relay: HttpRelay, tmp_path: Path
 ) -> None:
@@ -94,7 +93,6 @@ def test_a_restored_nodes_policies_still_bind_its_users(group: list[NodeHolder],
     assert restored.rows("SELECT * FROM api_key_policies") == [("a party", "a policy")]
 
 
-@pytest.mark.slow
 def test_the_restore_test_fails_if_the_backup_lacks_a_newer_key(
     group: list[NodeHolder], relay: HttpRelay, tmp_path: Path
 ) -> None:

@@ -28,9 +28,8 @@ from tests.signers.rooms.holders import (
 )
 from wire.codec.signed_record import verify_signature
 
-pytestmark = pytest.mark.slow
 
-
+@pytest.mark.core
 def test_any_two_of_three_holders_can_sign_after_a_keygen(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay, role="ed25519", curves=ED25519)
@@ -181,6 +180,7 @@ def test_an_imported_key_signs_and_is_exported_only_to_the_recipient(
     assert marks == [0, 1, 1]
 
 
+@pytest.mark.core
 def test_an_import_without_exactly_one_dealer_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
     keys, room = [holder.ceremonies.create("bip340") for holder in group], open_room(relay, 2)
@@ -197,6 +197,7 @@ def test_an_import_without_exactly_one_dealer_is_refused(tmp_path: Path, relay: 
         room = open_room(relay, 2)
 
 
+@pytest.mark.core
 def test_an_import_of_an_invalid_private_key_fails_and_creates_no_key(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -215,7 +216,6 @@ def test_an_import_of_an_invalid_private_key_fails_and_creates_no_key(
     assert key_states(group, keys) == {"new"}
 
 
-@pytest.mark.variation
 def test_parties_on_ecdsa_versions_1_and_2_can_sign_together(tmp_path: Path, relay: HttpRelay) -> None:
     """Software 0.1 begins the first version of the protocol at once, and knows no other."""
     group, item = holders(tmp_path, 3), SigningItem(bytes(range(32)))
@@ -231,7 +231,6 @@ def test_parties_on_ecdsa_versions_1_and_2_can_sign_together(tmp_path: Path, rel
     assert len(first) == 1
 
 
-@pytest.mark.variation
 def test_r31_a_party_that_fails_an_ecdsa_check_is_banned_until_a_refresh(
     tmp_path: Path, relay: HttpRelay
 ) -> None:

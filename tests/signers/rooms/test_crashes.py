@@ -30,7 +30,6 @@ from wire.ceremonies.envelope import Envelope
 from wire.wallets.room import RoomRequest
 from wire.wallets.wallet_order import DOMAIN
 
-pytestmark = pytest.mark.slow
 PREPARED, ACTIVATED = 2, 3
 
 

@@ -31,8 +31,6 @@ from tests.signers.rooms.relays import LyingRelay, slow_response_server
 from wire.ceremonies.envelope import Envelope
 from wire.wallets.room import RoomRequest, RoomResponse
 
-pytestmark = pytest.mark.slow
-
 
 def attacked_key_gen(
     group: list[Holder], relay: HttpRelay, liar: LyingRelay

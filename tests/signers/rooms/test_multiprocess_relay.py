@@ -11,7 +11,6 @@ from tests.signers.rooms.holders import ED25519, holders, key_gen, sign
 from tests.signers.rooms.relays import running_relay
 
 
-@pytest.mark.slow
 @pytest.mark.story
 def test_keygen_and_signing_work_through_a_relay_with_two_worker_processes(tmp_path: Path) -> None:
     with temporary_database() as url, provide_redis() as redis:

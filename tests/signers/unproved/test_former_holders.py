@@ -14,7 +14,7 @@ from tests.signers.node_records import code_after_sync, description_of, logged_c
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT, World
 
-pytestmark = [pytest.mark.slow, pytest.mark.unproved, pytest.mark.security]
+pytestmark = [pytest.mark.unproved, pytest.mark.security]
 
 OTHER_VAULT = "6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a003"
 
@@ -86,6 +86,7 @@ def test_r40_an_invented_recovery_group_promotes_no_group(world):
     assert main_groups(world, "a") == {"signing"}
 
 
+@pytest.mark.core
 def test_r40_certificates_of_a_vault_that_claims_the_same_keys_prove_nothing(world):
     origin = world.request(world.manifest("xy", vault_id=OTHER_VAULT, group_id="other"))
     certificate = invent_set(world, origin, first_certificate(world))
@@ -97,7 +98,6 @@ def test_r40_certificates_of_a_vault_that_claims_the_same_keys_prove_nothing(wor
     assert code_after_sync(world, world.ask.recovery_into("new", "xy", "recovery")) == "source_not_certified"
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("way", ["certificate", "governance change", "download"])
 def test_r40_an_invented_recovery_erases_no_share(world, way):
     invent_group(world, "recovery")
@@ -152,7 +152,6 @@ def test_r40_the_node_ids_of_current_holders_do_not_vouch_without_their_keys(wor
     assert active_groups(world, "a") == [GROUP]
 
 
-@pytest.mark.variation
 def test_r40_a_group_that_a_node_was_shown_before_it_joined_has_no_authority(make_world):
     world = make_world(*"abcdexy")
     world.keygen("abc")
@@ -166,7 +165,6 @@ def test_r40_a_group_that_a_node_was_shown_before_it_joined_has_no_authority(mak
     assert late.store.anchors.group_of(invented.hash()) == ""
 
 
-@pytest.mark.variation
 def test_r40_a_true_recovery_from_a_group_that_a_former_holder_dealt_still_works(world):
     recovery = world.ask.recovery_into("new", "dx", "spare")
     world.sync("a", "e")
@@ -182,7 +180,6 @@ def test_r40_a_true_recovery_from_a_group_that_a_former_holder_dealt_still_works
     assert code_after_sync(world, world.ask.sign(TEXT, "new"), "d") == ""
 
 
-@pytest.mark.variation
 def test_r40_a_node_that_learned_of_a_recovery_group_in_time_follows_it_without_its_holder(make_world):
     world = make_world(*"abcdfgx")
     world.keygen("abc")
@@ -208,7 +205,6 @@ def test_r40_the_holders_of_an_erased_recovery_group_are_former_holders(world):
     assert main_groups(world, "a") == {GROUP}
 
 
-@pytest.mark.variation
 def test_r16_a_signing_group_cannot_stand_in_for_a_recovery_group(world):
     world.run(world.ask.share_to("signing", "xy"))
     recovery = world.ask.recovery_into("new", "xy", "signing")

@@ -15,7 +15,7 @@ from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote
 from tests.signers.checks.verdict_inputs import pin_anchor
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT
 
-pytestmark = [pytest.mark.slow, pytest.mark.unproved]
+pytestmark = pytest.mark.unproved
 
 
 @pytest.mark.security
@@ -38,6 +38,7 @@ def test_r16_a_kept_main_group_signs(vault):
     assert vault.judge("a", vault.sign(MAIN), decrees=()).voter
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("source", [MAIN, SPARE])
 def test_r16_an_upgraded_node_finds_the_retirement_in_its_history(vault, source):
     promote(vault, "retired", source)
@@ -47,6 +48,7 @@ def test_r16_an_upgraded_node_finds_the_retirement_in_its_history(vault, source)
     )
 
 
+@pytest.mark.core
 def test_r16_an_upgraded_node_finds_in_its_history_that_the_group_was_kept(vault):
     promote(vault, "signing")
     as_left_by_0_2_0(vault, "a", history=True)
@@ -70,6 +72,7 @@ def test_r16_without_history_a_former_main_group_signs_only_with_proof(vault, so
     assert vault.judge("a", vault.sign(MAIN), decrees=()).voter
 
 
+@pytest.mark.core
 def test_r16_without_history_a_retired_main_group_does_not_sign(vault):
     promote(vault, "retired")
     as_left_by_0_2_0(vault, "a", history=False)

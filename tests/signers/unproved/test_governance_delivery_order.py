@@ -18,7 +18,7 @@ from tests.signers.node_records import stored_record
 from tests.signers.proved_vaults import announce
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, VaultHistory
 
-pytestmark = [pytest.mark.slow, pytest.mark.unproved, pytest.mark.security]
+pytestmark = [pytest.mark.unproved, pytest.mark.security]
 
 
 def change_policy(vault: VaultHistory, approvers: str = "ab", **changes):
@@ -146,6 +146,7 @@ def test_a_holder_who_withdrew_accepts_a_policy_change_once_a_later_change_build
     assert vault.anchor("a").policy_hash == vault.policy.hash()
 
 
+@pytest.mark.core
 def test_r6_a_replaced_node_has_no_vote_on_a_change(vault: VaultHistory) -> None:
     vault.members["d"].store.anchors.revoke(VAULT, vault.id("b"))
     promotion = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
@@ -153,6 +154,7 @@ def test_r6_a_replaced_node_has_no_vote_on_a_change(vault: VaultHistory) -> None
         assert refusal_code(RefusalError, lambda change=change: deliver(vault, change)) == "bad_decree"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("type", ["PolicyChange", "RoleChange"])
 def test_a_second_change_of_the_same_state_has_a_warning(vault: VaultHistory, type: str) -> None:
     def propose(other: bool):
@@ -194,6 +196,7 @@ def test_a_holder_can_accept_a_valid_change_that_the_node_would_ignore(
     assert vault.anchor("a").main_group_id == SIGNING
 
 
+@pytest.mark.core
 def test_an_approver_of_an_erase_of_the_new_main_group_can_accept_the_recovery(vault: VaultHistory) -> None:
     recovery = run(vault, vault.recover_into("new-main", "xy", 2), "fg")
     approve_on_node(vault, "a", vault.erase("new-main"))
@@ -210,6 +213,7 @@ def test_an_approver_of_an_erase_of_the_new_main_group_can_accept_the_recovery(v
     assert vault.anchor("a").main_group_id == "new-main"
 
 
+@pytest.mark.core
 def test_changes_accept_takes_only_a_governance_change_that_is_not_yet_applied(keyed) -> None:
     change, refresh = withdrawable_change(keyed, required_approvals=3), keyed.ask.refresh()
     keyed.approve(change, "a", "b")
@@ -258,6 +262,7 @@ def test_a_recovery_into_a_new_group_confirms_a_change_and_replaces_the_old_sets
     assert anchors.is_retired(VAULT, MAIN, 2)
 
 
+@pytest.mark.core
 def test_a_confirmed_change_needs_its_approvals_and_unrelated_requests_are_ignored(
     vault: VaultHistory,
 ) -> None:
@@ -331,6 +336,7 @@ def test_a_role_that_a_group_already_had_confirms_no_promotion(vault: VaultHisto
     assert refusal_code(RefusalError, lambda: deliver(vault, back)) == "bad_decree"
 
 
+@pytest.mark.core
 def test_a_request_of_another_vault_hides_no_past_promotion(vault: VaultHistory) -> None:
     promotion = vault.decide(vault.change_role(SIGNING), *"abde")
     shown = [vault.decree(promotion.but(vault_id="other")), vault.decree(promotion)]

@@ -34,7 +34,7 @@ from wire.intents.intent import HistoryLink, NamedSet, RetiredSets
 
 __all__ = ["unproved"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.unproved]
+pytestmark = pytest.mark.unproved
 
 
 def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(unproved):
@@ -82,7 +82,6 @@ def test_r39_a_withheld_switch_does_not_undo_later_changes(unproved):
     assert status(world, "s").tip == switching.digest
 
 
-@pytest.mark.variation
 def test_r39_a_withheld_switch_does_not_bring_back_former_main_holders(unproved):
     world = unproved
     with Withholding(world, "ab") as withheld:
@@ -94,7 +93,6 @@ def test_r39_a_withheld_switch_does_not_bring_back_former_main_holders(unproved)
     assert (world.store("f").anchors.newest(GROUP).epoch, status(world, "f")) == (2, None)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("last_round", [0, 2], ids=["running", "activated"])
 def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share(unproved, last_round):
     world = unproved
@@ -111,7 +109,6 @@ def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share
     assert policies(world, "x") == {later.new_policy.hash()}
 
 
-@pytest.mark.variation
 def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_holders(unproved):
     world, first = unproved, unproved.mailbox.groups[SPARE].certificate
     with Withholding(world, "fgxy"):
@@ -130,7 +127,6 @@ def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_hol
     assert world.store("x").anchors.newest(SPARE).epoch == 2
 
 
-@pytest.mark.variation
 def test_r40_an_invented_set_gives_way_to_a_share_that_becomes_final_after_the_switch(unproved):
     world, first = unproved, unproved.mailbox.groups[SPARE].certificate
     with Withholding(world, "fgxy"):
@@ -152,7 +148,6 @@ def test_r40_an_invented_set_gives_way_to_a_share_that_becomes_final_after_the_s
     assert world.store("x").anchors.newest(SPARE).epoch == 2
 
 
-@pytest.mark.variation
 def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_share(unproved):
     world = unproved
     world.names = list("abcdstxy")
@@ -169,7 +164,6 @@ def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_s
     assert active_groups(world, "t") == []
 
 
-@pytest.mark.variation
 def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
     world = unproved
     with Withholding(world, "stxy"):
@@ -184,7 +178,6 @@ def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
     assert active_groups(world, "x") == [SIGNING]
 
 
-@pytest.mark.variation
 def test_r26_a_ceremony_from_before_the_switch_keeps_its_shares_usable(unproved):
     world = unproved
     with Withholding(world, "st"):
@@ -199,7 +192,6 @@ def test_r26_a_ceremony_from_before_the_switch_keeps_its_shares_usable(unproved)
     assert world.store("a").anchors.newest(SIGNING).epoch == 3
 
 
-@pytest.mark.variation
 def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holders_consent(unproved):
     world = unproved
     world.run(world.ask.erase(SPARE))
@@ -222,7 +214,6 @@ def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holder
     assert active_groups(world, "a") == []
 
 
-@pytest.mark.variation
 def test_r39_a_rival_of_the_switched_main_set_neither_deals_nor_votes(unproved):
     world, mailbox = unproved, unproved.mailbox
     with Withholding(world, "cd"):
@@ -239,7 +230,6 @@ def test_r39_a_rival_of_the_switched_main_set_neither_deals_nor_votes(unproved):
     assert world.command("c", "changes", "accept", refresh.digest, "--yes").exit_code == 0
 
 
-@pytest.mark.variation
 def test_r39_holders_whose_removal_before_the_switch_is_withheld_need_to_accept_a_recovery(unproved):
     world, mailbox = unproved, unproved.mailbox
     world.run(world.ask.reshare("fgst", group_id=SPARE))
@@ -259,7 +249,6 @@ def test_r39_holders_whose_removal_before_the_switch_is_withheld_need_to_accept_
     assert code_after_sync(world, recovery, "f") == ""
 
 
-@pytest.mark.variation
 def test_r40_a_set_that_descends_through_another_group_erases_no_recovery_share(unproved):
     world, mailbox = unproved, unproved.mailbox
     world.run(world.ask.recovery({"a": "s"}, SPARE))
@@ -282,7 +271,6 @@ def test_r40_a_set_that_descends_through_another_group_erases_no_recovery_share(
     assert active_groups(world, "f") == [SPARE]
 
 
-@pytest.mark.variation
 def test_r38_a_group_is_promoted_only_after_an_entry_has_proved_its_shares(unproved):
     world = unproved
     complete(world, switch(world), "ab")
@@ -329,7 +317,6 @@ def test_r40_an_invented_set_of_a_switch_does_not_keep_new_nodes_from_the_true_g
     assert code_after_sync(world, world.ask.reshare("sy", group_id=SPARE, history=link), "y") == ""
 
 
-@pytest.mark.variation
 def test_r40_only_an_entry_confirms_that_a_recovery_group_remains_after_an_erase(unproved):
     def is_unconfirmed():
         erase = world.ask.erase(SPARE)
@@ -383,7 +370,6 @@ def test_r36_an_unproved_request_cannot_reuse_a_derived_id(unproved):
     assert code_after_sync(unproved, unproved.ask.share_to("group-9", "st")) == ""
 
 
-@pytest.mark.variation
 def test_r36_a_recovery_holder_does_not_join_another_group_with_the_same_id(unproved):
     world = unproved
     reuse_id_of_recovery_group(world)
@@ -393,7 +379,6 @@ def test_r36_a_recovery_holder_does_not_join_another_group_with_the_same_id(unpr
     assert [code_after_sync(world, joining, name) for name in "xf"] == ["target_mismatch", ""]
 
 
-@pytest.mark.variation
 def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved):
     world, true = unproved, reuse_id_of_recovery_group(unproved)
     world.run(world.ask.reshare("sc", group_id=OTHER))
@@ -410,7 +395,6 @@ def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved
     assert code_after_sync(world, recovery, "x") == ""
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_erased", [False, True], ids=["reused", "reused and erased"])
 def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_accept(unproved, is_erased):
     world, true = unproved, reuse_id_of_recovery_group(unproved)
@@ -429,7 +413,6 @@ def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_acce
     assert NEW in active_groups(world, "f")
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("ending", "code"), [("erase", "source_retired"), ("refresh", "source_superseded")])
 def test_r40_no_acceptance_revives_a_set_that_an_entry_has_ended(unproved, ending, code):
     world, old = unproved, unproved.mailbox.groups[SPARE]
@@ -442,7 +425,6 @@ def test_r40_no_acceptance_revives_a_set_that_an_entry_has_ended(unproved, endin
     assert [code_after_sync(world, recovery, name) for name in "fs"] == [code, code]
 
 
-@pytest.mark.variation
 def test_r40_no_acceptance_revives_a_share_that_was_replaced_before_the_switch(unproved):
     world, old = unproved, unproved.mailbox.groups[SPARE]
     complete(world, change_policy(world, erase_grace=3_600_000), "ab")

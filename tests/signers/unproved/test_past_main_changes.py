@@ -10,7 +10,7 @@ from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote, verified
 from tests.signers.vault_history import MAIN, SIGNING, VaultHistory
 
-pytestmark = [pytest.mark.slow, pytest.mark.unproved]
+pytestmark = pytest.mark.unproved
 
 
 def role_change(vault: VaultHistory, approvers: str = "abde") -> HistoryDocuments:

@@ -104,6 +104,7 @@ def service(tmp_path: Path) -> Any:
     made.database.close()
 
 
+@pytest.mark.core
 def test_the_authorization_test_tables_cover_every_non_admin_endpoint(service: VertexService) -> None:
     paths = {endpoint.path for endpoint in VertexApp(service).endpoints}
     known = {f"/{scheme.name}/{path}" for scheme in SCHEMES for path in RIGHT_FOR} | set(OPENED_BY)
@@ -112,6 +113,7 @@ def test_the_authorization_test_tables_cover_every_non_admin_endpoint(service: V
     assert {path for path in paths if not path.startswith("/admin/")} == known
 
 
+@pytest.mark.core
 def test_each_endpoint_accepts_only_its_permitted_kinds_of_api_key(service: VertexService) -> None:
     bob = service.users.create("bob", 0)
     keys = {"none": "", "admin": service.users.rotate_admin_key()}
@@ -130,6 +132,7 @@ def test_each_endpoint_accepts_only_its_permitted_kinds_of_api_key(service: Vert
             assert opened == (kind in OPENED_BY.get(endpoint.path, usual)), (endpoint.path, kind)
 
 
+@pytest.mark.core
 def test_each_endpoint_refuses_an_api_key_without_the_required_right(service: VertexService) -> None:
     """Of a key with a share, so that nothing else is missing."""
     run = run_keygen(2, 2)
@@ -149,6 +152,7 @@ def test_each_endpoint_refuses_an_api_key_without_the_required_right(service: Ve
         assert not right or refused.endswith(f"`{right}` right."), (endpoint.path, refused)
 
 
+@pytest.mark.core
 def test_an_operations_result_is_readable_only_with_the_right_to_start_it(service: VertexService) -> None:
     """The answer to an export is the private key."""
     bob = service.users.create("bob", 0)

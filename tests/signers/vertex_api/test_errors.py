@@ -16,8 +16,6 @@ from tests.services.server import free_port
 from tests.signers.vertex_api.nodes import ApiNode, ApiRefusal, Client, Party, key_gen, room, running_nodes
 from tests.signers.vertex_api.rule_servers import RuleServer, approve, rule_server
 
-pytestmark = pytest.mark.slow
-
 Scene = Callable[[ApiNode], object]
 _RULE_PORT = free_port()
 
@@ -308,7 +306,6 @@ def _under(node: ApiNode, party: Party, server: RuleServer) -> None:
     node.admin.post("/admin/policies/attach-policy-to-key", key_id=party.key_id, policy_id=made)
 
 
-@pytest.mark.variation
 def test_an_import_validates_the_private_key_and_reports_duplicates(node: ApiNode) -> None:
     client = node.new_user(rights=["import"])
 

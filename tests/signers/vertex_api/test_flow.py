@@ -20,7 +20,7 @@ from tests.signers.vertex_api.nodes import (
 )
 from wire.codec.signed_record import verify_signature
 
-pytestmark = [pytest.mark.slow, pytest.mark.story]
+pytestmark = pytest.mark.story
 PATH = [44, 60, 7]
 SCHEMES = ["ecdsa", "ed25519", "bip340"]
 
@@ -101,7 +101,6 @@ def test_both_the_old_and_the_refreshed_key_sign_until_the_old_one_is_deleted(
     ]
 
 
-@pytest.mark.long_story
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_a_batch_returns_a_signature_or_an_error_for_each_request(nodes: list[ApiNode], scheme: str) -> None:
     """One room for three messages, another for a fourth, and one request that is none."""
@@ -222,7 +221,6 @@ def test_an_asynchronous_request_returns_an_operation_that_its_caller_can_poll(n
         parties[1].client.get(path)
 
 
-@pytest.mark.long_story
 def test_a_kill_during_a_refresh_keeps_the_old_key_and_gives_all_or_none_the_new_key(
     nodes: list[ApiNode],
 ) -> None:

@@ -42,6 +42,7 @@ def upload(api: VertexApp, path: str, key: str = "") -> tuple[int, int]:
     return statuses[0], taken
 
 
+@pytest.mark.core
 def test_unauthenticated_uploads_are_cut_off_before_the_normal_body_limit(tmp_path: Path) -> None:
     service = make_service(tmp_path)
     api, user = VertexApp(service), service.users.create_api_key(service.users.create("eve", 0), RIGHTS)
@@ -76,6 +77,7 @@ def test_concurrent_requests_are_limited_per_user(tmp_path: Path, monkeypatch: p
     assert api._dispatch(quick, {}, eve, wait=True) == "quick"
 
 
+@pytest.mark.core
 def test_a_new_operation_evicts_only_the_same_users_oldest_result(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(async_operations, "_MAX_PER_USER", 2)
     found, gate = AsyncOperations(), Event()
@@ -95,6 +97,7 @@ def test_a_new_operation_evicts_only_the_same_users_oldest_result(monkeypatch: p
     assert found.poll(eve, running, 30)["state"] == "done"
 
 
+@pytest.mark.core
 def test_a_rule_server_that_never_finishes_its_response_times_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

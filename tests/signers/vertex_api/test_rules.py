@@ -72,6 +72,7 @@ def allows(
     return not rule_objection(database, rule, sign, time, key)
 
 
+@pytest.mark.core
 def test_a_hash_rule_allows_only_its_listed_algorithms_except_for_ed25519(database: NodeDatabase) -> None:
     rule = {"type": "HashAlgo", "hash_algos": ["keccak256"]}
     assert allows(database, rule, make_batch(hash="keccak256"))
@@ -89,6 +90,7 @@ def test_a_path_rule_allows_only_untweaked_keys_under_its_paths(database: NodeDa
     assert not allows(database, rule, make_batch())
 
 
+@pytest.mark.core
 def test_a_rate_rule_limits_each_key_and_does_not_count_refused_attempts(database: NodeDatabase) -> None:
     """Two an hour, for each key by itself; refused tries do not count."""
     rule = {"type": "Rate", "limit": 2, "seconds": 3600}
@@ -100,8 +102,6 @@ def test_a_rate_rule_limits_each_key_and_does_not_count_refused_attempts(databas
     assert allowed == [True, False, True, False]
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("begin", "end", "hours"),
     [
@@ -121,6 +121,7 @@ def test_a_time_rule_allows_signing_only_in_its_hours_and_days(
     assert said[47].endswith(f"until 2026-12-24 {min(hours):02}:00:00 UTC.")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("rule", "field"),
     [
@@ -140,6 +141,7 @@ def test_an_invalid_rule_is_refused_with_the_name_of_the_field(rule: dict[str, A
         normalize_rule(rule)
 
 
+@pytest.mark.core
 def test_only_configured_relays_and_rule_servers_are_allowed() -> None:
     settings = VertexSettings(
         relay="https://relay.example.com",
@@ -189,6 +191,7 @@ def test_a_valid_api_toml_loads_and_invalid_settings_are_refused(
     assert refused.value.code == code
 
 
+@pytest.mark.core
 def test_the_api_is_disabled_without_api_toml(tmp_path: Path) -> None:
     with pytest.raises(NodeError) as refused:
         load_settings(tmp_path)
@@ -244,6 +247,7 @@ def test_a_policy_that_is_replaced_and_deleted_during_a_request_still_applies(
         policies.enforce("nobody", KeyUse("sign", "ecdsa", "party", 0, make_batch(2)))
 
 
+@pytest.mark.core
 def test_stored_policies_are_enforced_and_cannot_be_deleted_while_in_use(
     database: NodeDatabase, tmp_path: Path
 ) -> None:
@@ -292,7 +296,7 @@ HOSTILE: tuple[Any, ...] = (
 USUAL = {"string": "00000000-0000-4000-8000-000000000000", "integer": 2, "array": [], "object": {}}
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_no_bad_parameter_value_crashes_an_endpoint(tmp_path: Path) -> None:
     """Every parameter of every endpoint, one bad value at a time: never a crash."""
     service = make_service(tmp_path)
@@ -346,6 +350,7 @@ def test_a_misspelt_parameter_is_refused(
     service.database.close()
 
 
+@pytest.mark.core
 def test_a_sign_only_api_key_cannot_export_import_or_delete_a_share(tmp_path: Path) -> None:
     service = make_service(tmp_path)
     service.settings = replace(service.settings, share_backup="plaintext")

@@ -86,6 +86,7 @@ def signer(tmp_path: Path) -> Signer:
     return Signer(tmp_path)
 
 
+@pytest.mark.core
 def test_R32_forged_expired_and_foreign_tokens_are_refused(signer: Signer) -> None:
     """The coordinator cannot forge a token: it has no issuer's key, and the signer has its own issuers."""
     assert signer.refusal(order(), token(STRANGER)) == "token_bad_signature"
@@ -109,6 +110,7 @@ def test_R32_a_token_starts_only_a_limited_number_of_ceremonies(signer: Signer) 
     signer.ask(order(), token())
 
 
+@pytest.mark.core
 def test_R32_a_used_token_cannot_authorize_another_message_in_the_same_room(signer: Signer) -> None:
     """A coordinator that is taken over names the room again, and another message."""
     signer.rules_path.write_text(rules_text("sign", ceremonies=1))
@@ -125,6 +127,7 @@ def test_R32_an_existing_wallet_cannot_be_created_again_by_any_user(signer: Sign
     assert signer.refusal(order(WalletOperation.CREATE), token()) == "wallet_exists"
 
 
+@pytest.mark.core
 def test_R18_a_sign_order_needs_the_users_message_and_an_allowed_operation(signer: Signer) -> None:
     signer.ask(sign_order("hello"), token(), "hello")
     assert signer.refusal(sign_order("hello"), token(), "all my money") == "message_differs"
@@ -150,6 +153,7 @@ def test_R32_a_wallet_belongs_to_the_subject_of_one_issuer(signer: Signer, tmp_p
     signer.ask(order(), token())
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_version_2_treats_a_threshold_of_client_shares_as_an_export(
     signer: Signer, caplog: pytest.LogCaptureFixture
@@ -177,6 +181,7 @@ def test_without_rules_everything_is_refused(signer: Signer) -> None:
     assert signer.refusal(order(), token()) == "environment_unknown"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("before", "after"),
     [
@@ -239,6 +244,7 @@ def join_refusal(
     return refusal_code(NodeError, device.join, room, wish)
 
 
+@pytest.mark.core
 def test_the_device_refuses_an_order_that_does_not_match_its_own_message(
     phone: tuple[LyingCoordinator, WalletDevice],
 ) -> None:
@@ -252,6 +258,7 @@ def test_the_device_refuses_an_order_that_does_not_match_its_own_message(
     assert join_refusal(phone, "{}", DeviceParams()) == "bad_invitation"
 
 
+@pytest.mark.core
 def test_R32_the_device_refuses_a_roster_in_which_other_parties_reach_the_threshold(
     phone: tuple[LyingCoordinator, WalletDevice],
 ) -> None:
@@ -271,6 +278,7 @@ def test_R32_the_device_refuses_a_roster_in_which_other_parties_reach_the_thresh
     )
 
 
+@pytest.mark.core
 def test_the_device_shows_the_address_of_a_key_before_importing_it(
     phone: tuple[LyingCoordinator, WalletDevice], messages_shown: list[str]
 ) -> None:
@@ -283,6 +291,7 @@ def test_the_device_shows_the_address_of_a_key_before_importing_it(
     assert "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf" in messages_shown[0]
 
 
+@pytest.mark.core
 def test_a_device_without_a_share_refuses_an_export(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
     wanted = order(WalletOperation.EXPORT, recipient="site")
     assert join_refusal(phone, wanted, DeviceParams(export=True)) == "no_share"

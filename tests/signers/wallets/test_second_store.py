@@ -85,6 +85,7 @@ def test_R26_a_wallet_from_before_the_second_store_survives_one_fault(rig, fault
     assert len(rig.in_file(wallet).keys) == 1
 
 
+@pytest.mark.core
 def test_while_the_store_is_down_wallets_sign_and_a_revocation_stops_the_device(rig, wallet):
     stolen = wallet.add_device()
     state, early = wallet.hello.state, wallet.open("refresh")
@@ -123,6 +124,7 @@ def test_R26_under_rules_1_only_a_copied_set_can_replace_the_active_set(rig):
     assert rig.in_file(wallet).hashes == {hash_of(device.held(second))}
 
 
+@pytest.mark.core
 def test_R26_an_uncopied_set_is_refused_even_without_a_rival(rig):
     device = OldDevice(rig, UserWallet(rig))
     first = device.run("create")
@@ -144,6 +146,7 @@ def test_R26_no_set_is_activated_on_the_disk_alone_beside_a_copied_rival(rig):
     assert device.run("sign", rivals[0])
 
 
+@pytest.mark.core
 def test_R26_a_failed_activation_is_not_acknowledged(rig):
     wallet = UserWallet(rig)
     device = OldDevice(rig, wallet)
@@ -228,6 +231,7 @@ def test_an_old_disk_creates_no_second_wallet(rig):
     assert refusal(UserWallet(rig).create) == "wallet_exists"
 
 
+@pytest.mark.core
 def test_each_store_repairs_the_other_unless_it_may_be_older(rig, wallet):
     old_disk = rig.copy_disk()
     rig.database.execute("DELETE FROM local_keys")
@@ -293,6 +297,7 @@ def test_another_node_can_neither_initialise_nor_use_the_store(rig, wallet):
     assert b"alice" not in rig.files_of(wallet)[0].read_bytes()
 
 
+@pytest.mark.core
 def test_the_unit_runs_the_wallet_signer_with_its_store_and_backups(rig, monkeypatch):
     monkeypatch.setattr("os.geteuid", lambda: 0)
     command = ("unit", "--wallet-signer", "--to", rig.folder)

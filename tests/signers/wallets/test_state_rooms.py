@@ -26,6 +26,7 @@ def forged(held, other):
     return held._replace(share=replace(held.share, secret_shares=other.share.secret_shares))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("chain", ["SVM", "BTC", "EVM"])
 def test_each_device_and_the_backup_has_its_own_set(rig, chain):
     wallet = UserWallet(rig, chain).create(label="Laptop")
@@ -49,6 +50,7 @@ def test_each_device_and_the_backup_has_its_own_set(rig, chain):
     assert (wallet.state.exported, wallet.state.counter) == (True, 5)
 
 
+@pytest.mark.core
 def test_R32_a_token_without_a_share_gets_no_message_and_stores_nothing(rig, wallet):
     proofs = {}
     wallet.run("revoke", wallet.device, tamper=proofs.setdefault)
@@ -209,6 +211,7 @@ def test_a_user_gets_no_second_wallet_for_a_chain(rig):
     UserWallet(rig, "BTC").create(known=(old.id,))
 
 
+@pytest.mark.core
 def test_R32_a_moved_wallet_never_runs_under_rules_1_again(rig):
     wallet = UserWallet(rig)
     old = OldDevice(rig, wallet)

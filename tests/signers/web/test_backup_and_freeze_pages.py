@@ -29,7 +29,6 @@ def recorded_events(world):
     return [event for event, value in backup_records.load_backup_status(world.store("a")).items() if value]
 
 
-@pytest.mark.slow
 def test_r30_a_backup_with_a_new_password_is_tested_and_stays_on_the_nodes_disk(keyed, browser):
     token, folder = browser.open(), keyed.folder / "a.backups"
     for password, again, reason in ((PASSWORD, PASSWORD + "x", "differ"), ("short", "short", "at least 12")):
@@ -52,7 +51,6 @@ def test_r30_a_backup_with_a_new_password_is_tested_and_stays_on_the_nodes_disk(
     assert keyed.mailbox.calls[-1][1]["backups"]["drill"]
 
 
-@pytest.mark.slow
 def test_r30_a_download_needs_the_password_of_the_automatic_backups(keyed, browser, tmp_path):
     token, password = browser.open(), generate_password()
     password_file = keyed.folder / "a.backup-password"

@@ -30,6 +30,7 @@ def request_(world: World) -> Request:
     return request
 
 
+@pytest.mark.core
 def test_a_request_is_shown_and_approved(world: World, browser: Browser, request_: Request) -> None:
     browser.open()
     _, listed = browser.get("/")
@@ -51,6 +52,7 @@ def test_a_request_is_shown_and_approved(world: World, browser: Browser, request
     )
 
 
+@pytest.mark.core
 def test_a_request_is_rejected_with_a_reason(world: World, browser: Browser, request_: Request) -> None:
     token = browser.open()
     browser.post(f"/request/{request_.digest}/reject", token=token, reason="not mine")
@@ -140,7 +142,6 @@ def test_response_headers_forbid_foreign_scripts_framing_and_caching(browser: Br
         assert response.headers["Cache-Control"] == "no-store"
 
 
-@pytest.mark.slow
 def test_the_confirm_page_command_prints_a_working_url_and_access_code(tmp_path: Path) -> None:
     folder = tmp_path / "n1"
     run_ok(folder, "init")

@@ -16,8 +16,6 @@ from tests.signers.node_records import own_decision
 from tests.signers.sign_requests import evm_batch, request_payment
 from tests.signers.world import VAULT, World
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:

@@ -126,6 +126,7 @@ def test_the_largest_group_pairs_after_an_outage_and_a_mistyped_name(world, brow
     assert len(world.store("a").pins.all()) == 2 + 99
 
 
+@pytest.mark.core
 def test_a_vault_from_before_pairing_can_be_named_and_keeps_its_name_in_a_backup(keyed, holder):
     assert "no_anchor" in holder.post("/name/other", token=holder.token, name="Savings")[1]
     holder.post(f"/name/{VAULT}", token=holder.token, name="Savings")
@@ -195,7 +196,7 @@ def test_the_wait_for_the_list_outlasts_an_outage(browser, monkeypatch):
     assert response.headers["Refresh"]
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_the_page_of_an_export_to_an_unpinned_node_shows_the_refusal(vault, monkeypatch):
     node, documents = vault.node("a"), vault.documents(vault.export("x"))
     monkeypatch.setattr(node, "policy", lambda: RULES)

@@ -118,7 +118,7 @@ def visit_pairing_pages(world, browser, name):
     return [*pages, browser.post("/pairing/confirm", **form)[1]]
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypatch):
     rendered, render = [], PageRenderer.render
 
@@ -152,6 +152,7 @@ def test_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypatch)
     assert title.texts.count(HOSTILE) == 2
 
 
+@pytest.mark.core
 def test_hostile_names_are_displayed_as_they_are_without_invisible_characters(keyed):
     with closing(Browser(keyed)) as browser:
         pages = visit_every_page(keyed, browser, HOSTILE + RIGHT_TO_LEFT)
@@ -176,7 +177,6 @@ def test_a_missing_value_is_an_error_instead_of_an_empty_text():
         PageRenderer().render("message.html", title="Title")
 
 
-@pytest.mark.slow
 def test_commands_that_do_not_serve_the_page_do_not_import_jinja2():
     command = python_command("-X", "importtime", "-m", "signers", "--help")
     imported = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stderr

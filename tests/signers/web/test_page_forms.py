@@ -47,7 +47,6 @@ def swap_and_confirm(world: World, browser: Browser, path: str, read: object, sw
 
 
 @pytest.mark.security
-@pytest.mark.slow
 def test_r6_the_form_pins_only_the_anchor_whose_fingerprint_was_shown(
     world: World, browser: Browser, make_world
 ) -> None:

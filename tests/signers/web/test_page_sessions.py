@@ -46,6 +46,7 @@ def test_cookies_of_other_programs_do_not_break_the_session(browsers, other: str
     assert is_open(browser, Cookie=f"{other}; {browser.cookie}; {other}")
 
 
+@pytest.mark.core
 def test_a_session_ends_by_logging_out_or_by_its_age(browsers, monkeypatch) -> None:
     (first, token), (second, _) = browsers
     first.post("/log-out", token=token)
@@ -57,6 +58,7 @@ def test_a_session_ends_by_logging_out_or_by_its_age(browsers, monkeypatch) -> N
     assert not is_open(first)
 
 
+@pytest.mark.core
 def test_the_revoke_option_ends_all_sessions_and_replaces_the_access_code(world: World, browsers) -> None:
     (browser, _), _ = browsers
     old = browser.app.access_code
@@ -72,6 +74,7 @@ def test_a_session_of_a_temporary_page_ends_with_its_process(world: World) -> No
         assert (is_open(first), is_open(restarted)) == (True, False)
 
 
+@pytest.mark.core
 def test_an_error_in_one_page_does_not_end_the_server(world: World, browsers, monkeypatch) -> None:
     (browser, _), _ = browsers
     world.open_request()
@@ -82,7 +85,6 @@ def test_an_error_in_one_page_does_not_end_the_server(world: World, browsers, mo
 
 
 @pytest.mark.security
-@pytest.mark.slow
 @pytest.mark.story
 def test_a_browser_sends_nothing_to_another_port_and_follows_links_to_the_page(world: World) -> None:
     request, heard = world.open_request(), []

@@ -79,6 +79,7 @@ def test_every_advised_command_is_in_the_table():
     assert advised - TERMINAL_ONLY == CONTROLS.keys()
 
 
+@pytest.mark.core
 def test_every_control_in_the_table_can_be_reached_by_links(troubled, holder):
     paths, names = ["/"], {"Join", "Restore a backup"}  # These come before there is a node.
     for path in paths:
@@ -88,6 +89,7 @@ def test_every_control_in_the_table_can_be_reached_by_links(troubled, holder):
     assert {name for each in CONTROLS.values() for name in each} - names == set()
 
 
+@pytest.mark.core
 def test_each_repair_needs_its_tick_and_ends_its_state(keyed, troubled, holder):
     assert holder.post("/repairs", token=holder.token, vault=VAULT)[0].status == 409
     for name, text in (("clock", "clock went back"), ("quarantine", "in quarantine"), ("rules", "suspended")):

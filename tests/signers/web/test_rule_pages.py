@@ -129,6 +129,7 @@ def test_a_new_rule_keeps_the_restrictions_of_hand_written_rules(keyed, holder, 
     assert not rule.bare_digests
 
 
+@pytest.mark.core
 def test_a_rule_with_a_comment_from_an_editor_is_no_longer_changed(holder, file):
     save(holder, review(holder))
     form = holder.hidden("/rules", "review")
@@ -170,6 +171,7 @@ def test_neither_a_link_nor_another_site_can_fill_in_or_save_a_rule(holder, file
     assert holder.post("/rules/save", **form)[0].status == 400
 
 
+@pytest.mark.core
 def test_a_name_stays_text_and_a_file_of_another_layout_is_refused(file):
     name = 'Zoë "Z", \U00020bb7'
     book = AddressBook((NamedRecipient(name, "chain 1", PAYEE_TEXT),))
@@ -191,6 +193,7 @@ def test_a_rule_that_protects_one_key_still_decides_first(keyed, holder, file):
     assert [each.action for each in keyed.nodes["a"].policy().rules] == ["node", "auto", "ask"]
 
 
+@pytest.mark.core
 def test_no_rule_is_added_below_hand_written_limits(holder, file):
     file.write_text(f'version = 4\n{SIGN}hours = "08:00-18:00"\naction = "ask"')
     assert "which a new rule would undo" in review(holder)
@@ -221,6 +224,7 @@ def test_a_rule_without_vaults_is_described_as_turned_off(holder):
     assert "Import, Export: Turned off" in holder.get("/rules")[1]
 
 
+@pytest.mark.core
 def test_a_missing_address_book_is_named_as_a_possible_cause(holder, monkeypatch):
     assert "not received" not in review(holder, any_recipient="", to="Acme")
     monkeypatch.setattr("signers.web.rule_pages.find_address_book", lambda *_: None)
@@ -237,6 +241,7 @@ def test_the_form_keeps_the_files_version_and_says_what_gap_fillers_can_cost(key
         assert ("can spend all of" in page, "at most 0.3 ETH of fees" in page) == (version == 4, version == 6)
 
 
+@pytest.mark.core
 def test_the_form_offers_the_approved_assets_and_saves_only_a_rule_that_can_pay(keyed, holder, file):
     chain = "chain 11155111"
     book = AddressBook(
@@ -325,6 +330,7 @@ def test_an_edited_rule_can_be_removed_and_is_changed_only_if_the_form_shows_all
     assert {("asset_0", "GONE"), ("most_0", "7")} <= open_change(holder).items()
 
 
+@pytest.mark.core
 def test_a_holder_of_two_vaults_chooses_the_vault_before_its_assets(keyed, holder, monkeypatch):
     (own,) = keyed.store("a").anchors.all()
     other = replace(own, anchor=replace(own.anchor, vault_id="0"))

@@ -32,6 +32,7 @@ __all__ = ["holder"]
 YEAR_MS = 365 * 86_400_000
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_every_way_to_say_no_works_while_no_call_to_the_coordinator_returns(keyed):
     rejected, withdrawn, frozen = requests = [text_to_sign(keyed, text) for text in "123"]
@@ -82,6 +83,7 @@ def test_the_answer_of_a_long_call_is_used_unless_it_has_waited_too_long(monkeyp
     assert elapsed.count(1000) == runs
 
 
+@pytest.mark.core
 def test_a_page_that_starts_after_a_crash_delivers_the_freeze_once(keyed):
     freeze(keyed)
     with server(reply({})) as (url, calls):
@@ -122,6 +124,7 @@ def test_the_page_does_not_pretend_to_stop_a_finished_signature(keyed, holder):
     assert (response.status, "too late" in page, buttons(page)) == (409, True, [])
 
 
+@pytest.mark.core
 def test_a_flood_of_requests_hides_neither_a_delayed_request_nor_the_last_one(keyed, holder, monkeypatch):
     monkeypatch.setattr("signers.web.request_pages._PER_PAGE", 2)
     flood = [text_to_sign(keyed, text) for text in "123"]
@@ -147,6 +150,7 @@ def test_r5_a_node_that_is_unpinned_after_the_start_gets_no_share(keyed, holder)
     assert "has unpinned" in holder.get("/log")[1]
 
 
+@pytest.mark.core
 def test_nothing_leaves_the_process_after_quit(keyed, monkeypatch, request):
     monkeypatch.setattr(process, "Timer", Mock())
     request.addfinalizer(connection_pool.QUITTING.clear)
@@ -192,6 +196,7 @@ def test_a_ceremony_can_be_stopped_although_the_coordinator_calls_it_cancelled(k
     assert not store.sessions.active()
 
 
+@pytest.mark.core
 def test_a_rejection_binds_although_the_coordinator_has_just_closed_the_request(keyed, holder):
     request = text_to_sign(keyed)
     keyed.sync("a")

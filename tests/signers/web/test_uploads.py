@@ -33,6 +33,7 @@ def test_the_same_file_is_the_same_upload():
     assert len({uploads.uploaded_file(read(encode_upload(each))) for each in (b"a", b"a", b"b")}) == 2
 
 
+@pytest.mark.core
 def test_a_cut_file_and_large_fields_are_refused():
     for body in (encode_upload(b"a" * 99)[:-30], encode_upload(b"", password="p" * 9000), b"a" * 9000):
         with pytest.raises(ValueError, match=r"no end|too large"):
@@ -57,6 +58,7 @@ def test_the_server_takes_a_large_file_in_little_memory_and_only_on_the_upload_p
     assert "not a backup that this page can read" in text
 
 
+@pytest.mark.core
 def test_every_page_reads_a_kit_that_does_not_stay_in_memory(keyed, monkeypatch, tmp_path):
     monkeypatch.setattr(uploads, "_MEMORY_BYTES", 1 << 16)
     monkeypatch.setattr(contents, "PART_BYTES", 1)

@@ -45,6 +45,7 @@ def approve_by_rule(world, batch=TEXT):
     return request
 
 
+@pytest.mark.core
 def test_only_a_node_with_an_event_stream_prepares_early_sessions(keyed):
     digest = approve_by_rule(keyed).digest
     # Node a may sign with b or with c.
@@ -88,6 +89,7 @@ def test_r20_a_ceremony_does_not_start_if_its_attempt_was_entered_after_the_chec
     assert world.store("a").sessions.not_closed() == []
 
 
+@pytest.mark.core
 def test_r26_a_keygen_does_not_start_if_its_group_got_a_key_after_the_checks(world):
     start = check_start(world, request := approved_keygen(world))
     world.store("a").shares.add(ShareRecord.for_ceremony(request.ceremony.context, VAULT, GROUP, FINAL))
@@ -103,6 +105,7 @@ def test_a_node_that_is_full_during_a_sync_asks_again_when_it_has_room(keyed, mo
     assert node.admission.needs_sync
 
 
+@pytest.mark.core
 def test_a_pushed_start_order_that_is_stale_causes_a_sync_and_no_refusal(world):
     node, request = world.nodes["a"], approved_keygen(world)
     assert node.store.requests.enter_attempt(request.digest, 1)

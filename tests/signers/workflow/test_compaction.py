@@ -87,11 +87,10 @@ def used_bytes(store):
     return (pages - free) * size
 
 
-@pytest.mark.slow
 @pytest.mark.paired
 @pytest.mark.parametrize(
     ("store", "count", "limit"),
-    [("sqlite", 200, 800), pytest.param("postgres", 500, 1000, marks=pytest.mark.long_story)],
+    [("sqlite", 200, 800), pytest.param("postgres", 500, 1000, marks=pytest.mark.story)],
     indirect=["store"],
 )
 def test_a_transfer_leaves_less_than_1_kb(keyed, store, count, limit):
@@ -152,6 +151,7 @@ def test_only_closed_sign_requests_are_compacted_and_only_after_the_retention_pe
     assert (response.status, notice in page, "web console" in page) == (410, True, True)
 
 
+@pytest.mark.core
 def test_r20_a_compacted_request_never_runs_again_even_if_it_has_not_expired(keyed):
     request = approved_then_closed(keyed, "Failed")
     for name in "ab":
@@ -226,6 +226,7 @@ def test_a_passkey_approval_does_not_outlive_its_request(keyed, confirmed):
     assert not keyed.store("a").passkeys.accepted(request.digest)
 
 
+@pytest.mark.core
 @pytest.mark.paired
 def test_r35_nonces_and_external_ids_outlive_compaction(keyed):
     transfers = Transfers(keyed, FILLING)
@@ -311,6 +312,7 @@ def test_the_first_batch_follows_the_first_accepted_time_without_a_pause(keyed):
     assert stored_record(keyed, request).is_compacted
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("has_backlog", "times"), [(False, [0, 60]), (True, [0, 1, 59, 60])])
 def test_the_node_pauses_between_batches_and_only_briefly_while_work_is_left(monkeypatch, has_backlog, times):
     schedule, clock, batches = compaction.CompactionSchedule(None), [], []

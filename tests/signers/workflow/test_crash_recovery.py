@@ -21,8 +21,6 @@ from tests.signers.interruptions import Killed
 from tests.signers.world import SECRET, World
 from wire.ceremonies.envelope import ABORT, Envelope
 
-pytestmark = pytest.mark.slow
-
 
 class CrashingDatabase:
     """A node's real database that crashes right after, or right before, selected outermost commits."""
@@ -121,7 +119,8 @@ def finish_over_a_kill_at_each_commit(world: World, name: str, *, before: bool) 
     raise AssertionError("not over")
 
 
-# bin/test lets a node die again and again in one world; bin/campaign kill-matrix has a world for each commit.
+# bin/test --all lets a node die again and again in one world; bin/campaign kill-matrix has a world for each
+# commit.
 moments = pytest.mark.parametrize("before", [False, True], ids=["after_commit", "before_commit"])
 
 
@@ -175,8 +174,6 @@ victims = pytest.mark.parametrize(
 )
 
 
-@pytest.mark.variation
-@pytest.mark.many
 @moments
 @victims
 def test_a_reshare_completes_if_a_node_is_killed_at_every_commit(

@@ -47,7 +47,6 @@ def _no_space(descriptor: int, data: bytes) -> int:
     raise OSError(errno.ENOSPC, "No space left on device")
 
 
-@pytest.mark.slow
 def test_r30_pairwise_secrets_are_sealed_for_their_set_and_erased_with_its_share(world: World) -> None:
     world.keygen()
     world.sync()
@@ -80,8 +79,6 @@ def is_pending(world: World, name: str) -> bool:
     return pending
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_r25_pending_pair_setup_is_finished_once_after_a_restart_when_the_node_is_idle(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -96,8 +93,6 @@ def test_r25_pending_pair_setup_is_finished_once_after_a_restart_when_the_node_i
     assert not node.sync_once(0)
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_an_open_refused_request_does_not_delay_pair_setup(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -109,8 +104,6 @@ def test_an_open_refused_request_does_not_delay_pair_setup(
     assert not is_pending(world_with_pending_setup, "a")
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_signing_finishes_the_pending_pair_setup_of_its_signers_on_demand(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -123,8 +116,6 @@ def test_signing_finishes_the_pending_pair_setup_of_its_signers_on_demand(
     ] == ["b"]
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_pairwise_secrets_are_opened_only_for_ecdsa(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -137,7 +128,6 @@ def test_pairwise_secrets_are_opened_only_for_ecdsa(
         assert is_pending(world, "a") == still_pending
 
 
-@pytest.mark.slow
 def test_undecryptable_pairwise_secrets_are_logged_once_and_do_not_block_the_node(
     world_with_pending_setup: World, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -148,7 +138,6 @@ def test_undecryptable_pairwise_secrets_are_logged_once_and_do_not_block_the_nod
     assert caplog.text.count("event=not_paired") == 1
 
 
-@pytest.mark.slow
 def test_r26_pending_pairwise_secrets_are_erased_with_the_share_and_cannot_be_finished(
     world_with_pending_setup: World,
 ) -> None:
@@ -172,7 +161,6 @@ def test_r31_a_ban_applies_to_one_share_set_and_survives_a_restart(world: World)
     assert bans.banned_indices(second) == set()
 
 
-@pytest.mark.slow
 def test_r31_a_ban_holds_although_the_disk_is_full(world: World) -> None:
     """And after a restart, and for the other processes of this node."""
     database, bans = world.store("a").database, world.store("a").bans
@@ -194,6 +182,7 @@ def test_r31_a_ban_holds_although_the_disk_is_full(world: World) -> None:
         again.check(session.context)
 
 
+@pytest.mark.core
 def test_r31_a_message_is_not_processed_if_a_ban_could_not_be_stored(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -218,8 +207,6 @@ def test_r31_a_failed_check_raises_a_node_error_instead_of_an_abort_if_its_ban_c
         bans.receive(session.context, session.machines[1], {2: body})
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["sqlite", "postgres"])
 def test_r31_after_one_failed_check_all_processes_of_a_node_refuse_the_peer(
     kind: str, tmp_path: Path, database_url: str
@@ -250,6 +237,7 @@ def test_r31_after_one_failed_check_all_processes_of_a_node_refuse_the_peer(
     assert sorted(told) == ["banned_peer"] * 5 + ["ot_extension_check"]
 
 
+@pytest.mark.core
 def test_r31_after_one_failed_check_concurrent_sessions_refuse_the_peer(world: World) -> None:
     """Else a cheat could ask as many sessions at once for bits of a secret that they all use."""
     base = run_ecdsa_keygen(2, 2)

@@ -56,6 +56,7 @@ def test_the_node_long_polls_if_the_coordinator_has_no_event_stream() -> None:
     assert [path for path, _, _ in calls] == [STREAM_PATH]
 
 
+@pytest.mark.core
 def test_an_empty_response_is_accepted_only_for_submitted_items() -> None:
     def nothing(request: BaseHTTPRequestHandler, body: bytes) -> None:
         request.send_response(204)
@@ -79,6 +80,7 @@ def test_the_node_long_polls_if_a_proxy_buffers_the_event_stream(monkeypatch: py
     assert ears.did == [MAX_WAIT_MS]
 
 
+@pytest.mark.core
 def test_the_node_syncs_when_the_stream_opens_and_then_handles_pushed_events() -> None:
     looked, over = threading.Event(), threading.Event()
 
@@ -150,6 +152,7 @@ def test_constant_load_delays_the_heartbeat_but_not_the_local_work(monkeypatch):
     assert sorted(run.syncs + run.local_work) == list(range(0, 61, 2))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("on_event", "syncs"), [(lambda run: None, [0, 2, 4, 6, 8]), (new_ceremony, [0, 7])])
 def test_a_sync_that_no_ceremony_needs_waits_for_a_quiet_moment_but_not_for_long(
     monkeypatch, on_event, syncs
@@ -159,6 +162,7 @@ def test_a_sync_that_no_ceremony_needs_waits_for_a_quiet_moment_but_not_for_long
     assert run.until(9).syncs == syncs
 
 
+@pytest.mark.core
 def test_a_sync_that_brought_progress_is_followed_by_another_when_the_ceremony_is_over(monkeypatch):
     def end_ceremony(run):
         run.sync_progresses = False
@@ -186,6 +190,7 @@ def test_a_node_asks_for_an_overdue_round_again_and_again_but_for_an_outcome_onl
         assert run.until(11).syncs == syncs
 
 
+@pytest.mark.core
 def test_a_node_that_is_told_to_sync_does_so_even_in_a_ceremony(monkeypatch):
     assert SimulatedRun(monkeypatch, StreamEvent(look=True), new_ceremony).until(1.5).syncs == [0, 0.5, 1]
 
@@ -257,6 +262,7 @@ def test_a_node_syncs_after_each_new_stream_because_it_may_have_missed_events(mo
     assert run.until(5).syncs == [0, 1.5]
 
 
+@pytest.mark.core
 def test_the_next_stream_uses_the_connection_of_the_last():
     ports = []
 
@@ -278,6 +284,7 @@ def test_a_stream_that_ends_at_once_is_not_opened_without_a_pause() -> None:
     assert False in outcomes
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("line", ["{", '{"closed": 1}', "[]"])
 def test_a_malformed_event_ends_the_stream_with_an_error(line: str) -> None:
     with server(stream_handler(['{"look":true}\n', f"{line}\n"], until=ENDED)) as (url, _):
@@ -301,6 +308,7 @@ def test_the_stream_is_tried_again_soon_after_an_error(monkeypatch, status, paus
     assert node.did == [MAX_WAIT_MS, MAX_WAIT_MS, 0]
 
 
+@pytest.mark.core
 def test_a_silent_stream_is_tried_less_and_less_often_unless_the_coordinator_is_down(monkeypatch):
     now, attempts = [0], []
     monkeypatch.setattr(event_loop, "time", SimpleNamespace(monotonic=lambda: now[0]))

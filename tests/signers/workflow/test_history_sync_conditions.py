@@ -83,11 +83,13 @@ def test_each_invalid_request_is_logged_once_and_at_most_a_thousand_are(node):
         assert node.store.log.call_count == min(number + 1, 1000)
 
 
+@pytest.mark.core
 def test_an_unproved_erase_is_remembered(node):
     node.learn(erase(None, FIRST, SIGNING))
     assert was_erased(node.store, VAULT, "signing")
 
 
+@pytest.mark.core
 def test_a_recovery_into_a_new_group_is_checked_as_a_governance_change(node):
     node.file(spare := new_group(None, FIRST, "spare", "fg", "recovery"))
     node.learn(recover(None, spare, FIRST, "xy", into="new").but(not_before=NOW + 1))
@@ -100,6 +102,7 @@ def test_r28_a_node_that_was_replaced_while_it_slept_erases_its_share(node, hold
     assert (node.has(second), node.is_filed(second), node.share(FIRST).erase_at) == (True, True, erase_at)
 
 
+@pytest.mark.core
 def test_an_accepted_set_retires_no_share_of_its_own_epoch(node):
     node.hold(own := reshare(None, FIRST))
     rival = reshare(None, FIRST, "bc")
@@ -118,6 +121,7 @@ def test_r40_a_set_from_former_holders_waits_for_the_holders_acceptance(node):
     assert (node.has(stale), node.is_filed(stale)) == (True, True)
 
 
+@pytest.mark.core
 def test_even_an_accepted_set_needs_a_chain_to_the_trust_anchor(node):
     foreign = reshare(None, first_key())
     record_old_acceptance(node.store, foreign.digest.hex())
@@ -132,6 +136,7 @@ def test_a_proved_vault_silently_ignores_even_an_accepted_set_without_proofs(nod
     assert (node.has(SIGNING), node.is_filed(SIGNING), node.logged()) == (False, False, [])
 
 
+@pytest.mark.core
 def test_a_set_of_the_switch_is_filed_when_its_request_shows_that_it_descends_from_the_nodes_own(node):
     node.hold(SIGNING)
     third = reshare(None, second := reshare(None, SIGNING))
@@ -180,12 +185,14 @@ def test_r40_a_switch_that_waits_in_its_batch_already_ends_requests_without_proo
     assert (node.has(SWITCH), node.has(SIGNING), node.is_filed(SIGNING)) == (True, False, False)
 
 
+@pytest.mark.core
 def test_an_entry_that_needs_the_holders_acceptance_is_logged(node):
     node.hold(reshare(None, FIRST, "abx"))
     node.learn(SWITCH)
     assert (node.has(SWITCH), node.logged()) == (False, ["bad_decree"])
 
 
+@pytest.mark.core
 def test_a_failed_call_stores_the_batch_and_ends_the_download(node):
     node.transport.fetch_entries.side_effect = [
         [documents(SWITCH)],

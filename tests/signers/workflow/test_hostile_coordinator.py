@@ -57,6 +57,7 @@ def as_api_card(world: World, name: str) -> Any:
     return world.nodes[name].identity.card("api")
 
 
+@pytest.mark.core
 def test_r1_a_service_signer_whose_card_claims_the_kind_api_is_refused(make_world: Any) -> None:
     world = make_world("a", "s1", "s2", kinds={"s1": "service", "s2": "service"})
     holders = (world.card("a"), as_api_card(world, "s1"), as_api_card(world, "s2"))
@@ -69,6 +70,7 @@ def test_r1_a_service_signer_whose_card_claims_the_kind_api_is_refused(make_worl
         world.nodes["a"].approve(record)
 
 
+@pytest.mark.core
 def test_r1_the_kind_of_a_pin_is_authenticated(make_world: Any) -> None:
     world = make_world("a", "b", "s", kinds={"s": "service"})
     world.store("a").database.execute("UPDATE pins SET kind = 'api'")
@@ -80,6 +82,7 @@ def test_r1_the_kind_of_a_pin_is_authenticated(make_world: Any) -> None:
 # R10: what a person reads
 
 
+@pytest.mark.core
 def test_r10_untrusted_text_cannot_put_control_characters_into_output_or_logs(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -154,6 +157,7 @@ def test_r10_control_characters_in_a_peers_abort_message_are_sanitized(world: Wo
 # R11
 
 
+@pytest.mark.core
 def test_r11_the_demo_loopback_check_uses_the_coordinator_url_in_use(world: World) -> None:
     store = world.store("a")
     (world.state("a") / "policy.toml").write_text(DEMO_POLICY)
@@ -167,6 +171,7 @@ def test_r11_the_demo_loopback_check_uses_the_coordinator_url_in_use(world: Worl
     assert caught.value.code == "demo_needs_loopback"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("url", ["http://[::1", "http://localhost:99999", "http://localhost:x"])
 def test_r11_a_malformed_coordinator_url_is_refused_as_bad_url(url: str) -> None:
     with pytest.raises(NodeError) as caught:
@@ -193,6 +198,7 @@ def test_r13_a_reject_ends_a_running_ceremony_at_once(world: World, round: int) 
     assert not any(world.store(name).shares.final() for name in world.names)
 
 
+@pytest.mark.core
 def test_r13_a_rejection_after_activated_does_not_abandon_the_share_set(world: World) -> None:
     """Its signature may be with the others already: what can be certified without the node stays usable."""
     request = approved_keygen(world)
@@ -253,6 +259,7 @@ def test_r15_messages_that_come_after_the_deadline_are_not_answered(
 # R22: one message for all
 
 
+@pytest.mark.core
 def test_r22_a_message_for_one_participant_alone_is_refused(world: World) -> None:
     """Two such messages are in two slots, so nothing would show that their author told two stories."""
     request = approved_keygen(world)
@@ -343,7 +350,6 @@ def test_many_forged_rejections_do_not_multiply_node_id_computations(
     assert len(made) <= 2 * request.manifest.participants
 
 
-@pytest.mark.slow
 def test_r5_a_refusal_names_every_unpinned_node(make_world: Any) -> None:
     names = [f"n{number}" for number in range(20)]
     world: World = make_world("a", "b", *names)
@@ -358,7 +364,6 @@ def test_r5_a_refusal_names_every_unpinned_node(make_world: Any) -> None:
         assert f"fingerprint {code}" in " ".join(shown.split())
 
 
-@pytest.mark.slow
 def test_a_compressed_answer_is_not_unpacked() -> None:
     data = gzip.compress(b'{"requests":' + b" " * (200 << 20), 9)
 

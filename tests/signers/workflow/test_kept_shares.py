@@ -23,7 +23,6 @@ from tests.signers.web.page_client import holder, words
 from tests.signers.world import DAY, VAULT, now_ms
 
 __all__ = ["holder"]
-pytestmark = pytest.mark.slow
 
 
 def erasures(world, *arguments):
@@ -101,6 +100,7 @@ def test_a_paused_share_and_its_pause_survive_the_loss_of_the_disk(keyed):
     assert held_epochs(keyed, "a") == [2]
 
 
+@pytest.mark.core
 def test_automatic_backups_keep_a_share_for_as_long_as_the_node_does(keyed):
     old, later = set(file_format.read(save_backup(keyed, "a")).sets()), now_ms() + 100 * DAY
     erasures(keyed, "pause", VAULT)
@@ -111,6 +111,7 @@ def test_automatic_backups_keep_a_share_for_as_long_as_the_node_does(keyed):
     assert not retention.find_needed_shares(keyed.store("a"), keyed.folder, old, later, later)
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_the_old_share_stays_until_t_people_have_saved_the_new_one(waiting):
     path = save_backup(waiting, "b")

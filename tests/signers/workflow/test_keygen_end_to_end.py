@@ -13,8 +13,6 @@ from tests.signers.world import DEMO_POLICY, World
 from wire.intents.intent import ExpectedKey
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize(("count", "threshold"), [(2, 2), (3, 2), (5, 3)])
 def test_all_nodes_hold_the_same_root_keys(tmp_path: Path, count: int, threshold: int) -> None:
     world = World(tmp_path, [f"n{i}" for i in range(count)])

@@ -10,8 +10,6 @@ from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.node_records import logged_codes
 from tests.signers.sign_requests import TEXT
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def start_on(keyed, monkeypatch):
@@ -68,6 +66,7 @@ def test_r30_a_copy_continues_no_session(laptop, start_on):
     assert not laptop.store("a").sessions.active()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("changed_on", "restored"), [("old", False), ("new", True)])
 def test_only_the_original_machine_can_prepare_a_move(laptop, start_on, monkeypatch, changed_on, restored):
     monkeypatch.setattr(desktop, "read_machine_id", lambda: changed_on)
@@ -79,6 +78,7 @@ def test_only_the_original_machine_can_prepare_a_move(laptop, start_on, monkeypa
     assert is_restored(node.store, node.store.now()) == restored
 
 
+@pytest.mark.core
 def test_a_bound_node_does_not_run_while_its_machine_is_unknown(laptop, monkeypatch):
     def fail():
         raise OSError(5, "ioreg exited with status 1")

@@ -36,6 +36,7 @@ def test_the_main_loop_pauses_only_after_a_fast_step_without_progress(
     assert len(run_one_step(world.nodes["a"], monkeypatch, progressed, seconds)) == pauses
 
 
+@pytest.mark.core
 def test_the_main_loop_continues_after_a_connection_failure(world, monkeypatch):
     node, error = world.nodes["a"], TransportError("unreachable", "the connection was refused")
     assert len(run_one_step(node, monkeypatch, error)) == 1
@@ -86,7 +87,6 @@ def test_pairwise_setup_waits_while_a_keygen_runs(world, monkeypatch):
     assert finish_one.call_count == 1
 
 
-@pytest.mark.slow
 def test_r5_one_sync_fetches_introductions_and_accepts_the_request_that_waited_for_them(make_world):
     world = make_world(*"abcx")
     world.keygen("abc")

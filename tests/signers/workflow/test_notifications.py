@@ -24,7 +24,6 @@ from wire.summaries.documents import ChangeRow
 from wire.summaries.policy_changes import LOOKALIKE
 
 
-@pytest.mark.slow
 def test_r17_the_old_main_group_is_notified_of_a_recovery_when_its_delay_begins(
     make_world, monkeypatch
 ) -> None:
@@ -44,7 +43,6 @@ def test_r17_the_old_main_group_is_notified_of_a_recovery_when_its_delay_begins(
         assert phone.news() == []
 
 
-@pytest.mark.slow
 def test_r17_invalid_recoveries_silence_no_other_notice(make_world, monkeypatch) -> None:
     world = make_world(*"abfg")
     world.keygen("ab")

@@ -63,6 +63,7 @@ def code_in(text: str) -> str:
     return found[1] + found[2]
 
 
+@pytest.mark.core
 def test_r33_a_confirmation_code_approves_a_request_only_together_with_a_passkey(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
@@ -90,6 +91,7 @@ def test_r33_a_confirmation_code_approves_a_request_only_together_with_a_passkey
     assert request.state == "succeeded"
 
 
+@pytest.mark.core
 def test_r33_a_confirmation_code_is_valid_for_one_request_and_three_attempts(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
@@ -126,7 +128,7 @@ def test_r33_a_confirmation_code_is_valid_for_one_request_and_three_attempts(
     assert stored_decision(notifying_world, wanted) is not None
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_r33_the_notification_of_an_undecodable_or_overlong_request_has_no_code(
     notifying_world: World, phone: Receiver
 ) -> None:
@@ -152,7 +154,6 @@ def test_r33_the_notification_of_an_undecodable_or_overlong_request_has_no_code(
     assert all("Code" not in by_end[each.intent.request_id] for each in (hidden, long))
 
 
-@pytest.mark.slow
 def test_r33_method_both_and_a_quarantine_require_approval_on_the_node(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
@@ -243,6 +244,7 @@ def test_r35_a_passkey_alone_approves_only_payments_within_the_passkey_rules_lim
         assert (stored_decision(keyed, request) is not None) == enough
 
 
+@pytest.mark.core
 def test_a_failed_notification_is_retried_later(
     notifying_world: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -290,7 +292,6 @@ class MailServer(StreamRequestHandler):
             self.wfile.write(b"250 ok\r\n")
 
 
-@pytest.mark.slow
 def test_mail_goes_out_through_apprise() -> None:
     with ThreadingTCPServer(("127.0.0.1", 0), MailServer) as server:
         threads.start_thread(lambda: server.serve_forever(0.01))
@@ -305,6 +306,7 @@ def test_mail_goes_out_through_apprise() -> None:
     assert "482" not in str(caught.value)
 
 
+@pytest.mark.core
 def test_the_address_is_sealed_and_never_shown(
     notifying_world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

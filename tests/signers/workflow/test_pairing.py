@@ -69,6 +69,7 @@ def key(keyed):
     return keyed.nodes["a"].anchor(VAULT).vault_fingerprint_hash()
 
 
+@pytest.mark.core
 def test_commitment_and_code_follow_the_specification():
     entries = tuple(
         PairingEntry(name, name.encode() * 32, name.upper().encode() * 32, "api", True) for name in "ab"
@@ -116,6 +117,7 @@ def test_r37_an_unclaimed_entry_ends_the_run_for_good(world, ticked):
     assert pinned(world) == {}
 
 
+@pytest.mark.core
 def test_r37_the_nonce_stays_secret_until_all_commitments_are_known(world):
     relay = world.mailbox.pairing
     relay.shown[DORA.node_id] = proposal = propose(world, DORA)
@@ -182,7 +184,6 @@ def test_r37_a_code_expires_after_an_hour(world, monkeypatch):
     assert refusal_code(NodeError, run.confirm, [2], 0, "Treasury", "ann") == "pairing_stopped"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("checks_openings", "low", "high"), [(True, 1, 55), (False, 200, 200)])
 def test_r37_a_coordinator_that_tries_many_nonces_matches_the_code_only_by_chance(
     world, monkeypatch, checks_openings, low, high
@@ -205,6 +206,7 @@ def test_r37_a_coordinator_that_tries_many_nonces_matches_the_code_only_by_chanc
     assert low <= hits <= high
 
 
+@pytest.mark.core
 def test_r37_pairing_is_refused_unless_the_list_has_this_node_and_another_person(world):
     node, own = world.nodes["a"], entry_of("a", world.card("a"))
     for entries in (
@@ -273,6 +275,7 @@ def test_notifications_call_a_vault_by_its_name_or_else_by_its_id(store):
     ]
 
 
+@pytest.mark.core
 def test_r6_only_a_node_with_a_share_vouches_for_the_anchor(keyed, newcomer, key):
     assert run_to_code(keyed, DORA, key=key).vouches
     run_to_code(newcomer, DORA, key=key).confirm([2], 2, "Treasury", "ann")
@@ -304,6 +307,7 @@ def test_r6_an_anchor_that_was_pinned_during_the_call_stays(keyed, newcomer, key
     assert newcomer.nodes["a"].anchor(VAULT) == newer
 
 
+@pytest.mark.core
 def test_only_a_missing_endpoint_counts_as_no_proposals(world, monkeypatch):
     def fail(transport):
         raise TransportError("bad_answer", "no", statuses.pop())
@@ -314,6 +318,7 @@ def test_only_a_missing_endpoint_counts_as_no_proposals(world, monkeypatch):
     assert refusal_code(NodeError, pairing.fetch_proposals, world.nodes["a"]) == "bad_answer"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("answers", "error"),
     [
@@ -335,6 +340,7 @@ def test_the_pair_command_pins_nodes_only_if_the_operator_confirms_them(
     assert pinned(newcomer) == ({} if error else {"Dora": "api", "Service": "service"})
 
 
+@pytest.mark.core
 def test_the_command_says_which_nodes_and_names_come_only_from_the_coordinator(keyed, key, monkeypatch):
     monkeypatch.setattr(SignerNode, "transport", keyed.nodes["a"].transport)
     propose(keyed, DORA, key=key)

@@ -29,7 +29,6 @@ def test_an_idle_vault_costs_no_policy_statement_in_later_syncs(keyed, monkeypat
     sign.assert_not_called()
 
 
-@pytest.mark.slow
 def test_r38_a_joining_node_accepts_a_request_in_the_sync_that_downloads_its_entries(make_world):
     world = make_world(*"abx")
     world.keygen("ab")

@@ -20,8 +20,6 @@ from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import add_freeze
 from tests.signers.vault_history import MAIN, VAULT, VaultHistory
 
-pytestmark = pytest.mark.slow
-
 Change = Callable[[VaultHistory, NodeStore], object]
 
 

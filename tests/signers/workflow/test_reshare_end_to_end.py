@@ -15,8 +15,6 @@ from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.world import GROUP, VAULT, World
 from wire.ceremonies.share_set_statement import ERASED as SAID_ERASED
 
-pytestmark = pytest.mark.slow
-
 
 def secret_shares(world: World, name: str, group_id: str, epoch: int, curve: str) -> tuple[int, bytes]:
     """Index and secret share, from the node's own store."""
@@ -79,7 +77,6 @@ def test_a_refresh_replaces_every_share_and_erases_the_old_ones(world_with_newco
     assert said == {(world_with_newcomers.node_id(name), SAID_ERASED, old.session_id) for name in "abc"}
 
 
-@pytest.mark.variation
 def test_shares_of_two_epochs_do_not_make_the_key(world_with_newcomers: World) -> None:
     """A stolen backup of one holder, and what another holds after a Refresh."""
     root = world_with_newcomers.nodes["a"].keys()[0].root_keys[0].public_key
@@ -109,7 +106,6 @@ def test_a_recovery_puts_a_new_node_in_the_place_of_a_lost_one(world_with_newcom
     assert world_with_newcomers.node_id("b") in world_with_newcomers.store("a").anchors.revoked(VAULT)
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("both_kinds")
 def test_a_recovery_makes_another_main_group_when_main_is_lost(world_with_newcomers: World) -> None:
     world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
@@ -132,7 +128,6 @@ def test_a_change_of_members_and_threshold_keeps_the_key(world_with_newcomers: W
     assert world_with_newcomers.roots("y") == before
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("both_kinds")
 def test_a_sequence_of_all_reshare_types_keeps_the_root_keys(world_with_newcomers: World) -> None:
     before = world_with_newcomers.roots("a")

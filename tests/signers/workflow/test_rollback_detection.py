@@ -18,8 +18,6 @@ from tests.signers.world import GROUP, VAULT, World
 from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(keyed: World) -> World:
@@ -109,6 +107,7 @@ def test_a_peers_signed_claim_of_a_later_epoch_quarantines_the_node(world: World
     assert states(world, "a", epoch=1) == ["final"]
 
 
+@pytest.mark.core
 def test_r30_a_quarantine_names_the_role_whose_share_set_is_missing(world: World) -> None:
     """Be it the one that deals or the one that receives."""
     intent, shares = world.ask.refresh().intent, world.store("a").shares

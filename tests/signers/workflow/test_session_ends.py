@@ -190,7 +190,6 @@ def test_r26_a_node_that_missed_the_end_adopts_the_certificate(world: World) -> 
     assert mine[0].root_keys == theirs[0].root_keys
 
 
-@pytest.mark.slow
 def test_a_foreign_certificate_is_not_adopted(world: World, make_world: Any) -> None:
     elsewhere = make_world("a", "b", "c")
     foreign = elsewhere.keygen().ceremony.certificate

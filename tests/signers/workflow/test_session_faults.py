@@ -25,8 +25,6 @@ from tests.signers.tampering import (
 from tests.signers.world import World
 from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_a_message_with_a_wrong_signature_is_refused_in_every_round(world: World, round: int) -> None:
@@ -73,7 +71,6 @@ def test_an_altered_header_field_aborts_the_session(world: World, fields: dict[s
     assert abort_code(world) == code
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_a_truncated_envelope_is_refused_in_every_round(world: World, round: int) -> None:
     request = approved_keygen(world)
@@ -84,7 +81,6 @@ def test_a_truncated_envelope_is_refused_in_every_round(world: World, round: int
     assert happened
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_the_same_message_twice_counts_once(world: World, round: int) -> None:
     request = approved_keygen(world)
@@ -111,6 +107,7 @@ def test_rounds_replayed_later_change_nothing(world: World) -> None:
     assert request.state == SUCCEEDED
 
 
+@pytest.mark.core
 def test_messages_of_another_attempt_abort_the_session(world: World) -> None:
     request = approved_keygen(world)
     world.sync()
@@ -181,6 +178,7 @@ def test_two_messages_for_one_slot_are_evidence_against_their_sender(world: Worl
     assert second.verify(key)
 
 
+@pytest.mark.core
 def test_a_second_message_for_an_earlier_round_aborts_the_session_as_equivocation(world: World) -> None:
     request = approved_keygen(world)
 
@@ -291,7 +289,6 @@ def test_an_approval_for_a_different_roster_prevents_the_start(world: World) -> 
     assert request.refusals[world.node_id("a")][0] == "approval_of_other_request"
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_an_oversize_message_is_refused_in_every_round(world: World, round: int) -> None:
     """One body above the limit, as a hostile mailbox can serve it."""
@@ -312,7 +309,6 @@ def test_a_huge_envelope_within_the_response_limit_aborts_the_session(world: Wor
     assert abort_code(world) == "bad_envelope"
 
 
-@pytest.mark.variation
 @settings(
     max_examples=8,
     database=None,
@@ -370,6 +366,7 @@ def test_random_bytes_in_any_round_do_not_crash_the_node(
     assert held.state == "final" or (round == LAST and held.state == "activated" and how != "envelope")
 
 
+@pytest.mark.core
 def test_r22_a_malformed_body_blames_its_signer(world: World) -> None:
     request = approved_keygen(world)
     happened = tamper_with_round(

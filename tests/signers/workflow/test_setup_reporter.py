@@ -15,6 +15,7 @@ from tests.signers.world import VAULT
 from wire.node_api.setup_report import SetupReport, trust_tag
 
 
+@pytest.mark.core
 def test_the_running_node_reports_its_trust_without_naming_peers_or_its_channel(keyed, monkeypatch):
     node, own_id = keyed.nodes["a"], keyed.node_id("a")
     node.notifier.address = "https://127.0.0.1/secret-topic"
@@ -42,6 +43,7 @@ def test_the_page_reports_a_change_at_once_and_only_once(world):
     assert reports == {}
 
 
+@pytest.mark.core
 def test_an_older_coordinator_without_the_endpoint_is_tolerated_and_not_asked_again(world):
     node = world.nodes["a"]
     with server(reply({}, 404)) as (url, received):
@@ -51,6 +53,7 @@ def test_an_older_coordinator_without_the_endpoint_is_tolerated_and_not_asked_ag
     assert len(received) == 1
 
 
+@pytest.mark.core
 def test_only_bans_in_active_sets_are_reported_and_an_older_coordinator_gets_the_rest(keyed):
     node, bodies = keyed.nodes["a"], []
     active = parse_certificate(node.store.shares.active()[0].certificate).hash()

@@ -29,11 +29,10 @@ from wire.intents.intent import IMPORT, RetiredSets
 from wire.intents.key_import_export import Importer
 from wire.intents.sign_batch import BatchItem, SignBatch
 
-pytestmark = pytest.mark.slow
-
 GRACE = 3_600_000
 
 
+@pytest.mark.core
 @pytest.mark.usefixtures("both_kinds")
 def test_r26_a_retired_share_is_kept_for_the_grace_that_the_policy_gives(world: World) -> None:
     policy = vault_policy(erase_grace=GRACE)
@@ -73,7 +72,6 @@ def test_r26_the_coordinator_cannot_cause_an_erasure_by_reporting_success(keyed:
     assert all(record.erase_at == 0 for name in "abc" for record in keyed.store(name).shares.all())
 
 
-@pytest.mark.variation
 def test_r26_the_certificate_of_another_vault_erases_nothing(world: World, make_world: Any) -> None:
     elsewhere = make_world("a", "b", "c")
     elsewhere.keygen()
@@ -127,7 +125,6 @@ def test_r28_a_removed_node_that_never_saw_the_request_keeps_its_share(make_worl
     assert states(world, "c", epoch=1) == [FINAL]
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("both_kinds")
 def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(make_world: Any) -> None:
     """Two signing holders make a set of their own, in a request that says that it retires the Main group."""
@@ -151,7 +148,6 @@ def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(m
     assert states(world, "a", epoch=1) == [FINAL]
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("both_kinds")
 def test_r26_another_groups_certificate_with_an_accepted_requests_digest_erases_nothing(
     make_world: Any,
@@ -193,7 +189,6 @@ def run_without_checks(world: World, request: Request, **changes: Any) -> Certif
         bodies = {index: step.outgoing[0].body for index, step in steps.items()}
 
 
-@pytest.mark.variation
 def test_a_removed_node_that_missed_three_changes_logs_that_it_needs_a_recovery(make_world: Any) -> None:
     world: World = make_world("a", "b", "c")
     world.keygen()
@@ -314,6 +309,7 @@ def test_r28_an_erased_share_is_nowhere_in_the_nodes_memory(world: World) -> Non
     assert not in_memory()
 
 
+@pytest.mark.core
 def test_r26_an_imported_private_key_is_erased_once_its_shares_exist(world: World) -> None:
     """Until then it is the only copy that the vault could be made from."""
     node = world.nodes["a"]

@@ -18,8 +18,6 @@ from tests.signers.node_records import logged_codes
 from tests.signers.tampering import LAST, Answers, sync_until_round
 from tests.signers.world import GROUP, VAULT, World
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(keyed: World) -> World:
@@ -75,6 +73,7 @@ def test_an_unrequested_certificate_finalizes_the_share_set(world: World) -> Non
     assert world.nodes["a"].keys()[0].root_keys == world.nodes["b"].keys()[0].root_keys
 
 
+@pytest.mark.core
 @pytest.mark.unproved
 def test_r26_a_late_certificate_ends_only_the_sessions_that_conflict_with_it(world: World) -> None:
     """Node a is in another attempt for the same set, in one for a later set, and in one for another group."""
@@ -121,7 +120,6 @@ def test_a_failed_ceremony_succeeds_when_its_last_messages_arrive(world: World) 
     assert all(states(world, name) == [FINAL] for name in world.names)
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("change", ["epoch", "attempt", "manifest_hash"])
 def test_a_certificate_of_another_set_is_not_adopted(world: World, change: str) -> None:
     request = run_with_missed_ending(world, 3)

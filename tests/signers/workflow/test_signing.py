@@ -45,7 +45,7 @@ def signatures_json(request: Request) -> list[dict[str, Any]]:
     ]
 
 
-@pytest.mark.many
+@pytest.mark.core
 @pytest.mark.parametrize("batch", [TEXT, COBO, HASHED, ECDSA], ids=lambda batch: batch.scheme)
 def test_two_of_three_sign_what_they_approved(keyed: World, batch: SignBatch) -> None:
     request = keyed.ask.sign(batch)
@@ -136,6 +136,7 @@ def test_another_message_than_the_approved_one_is_not_signed(keyed: World) -> No
     altered_after_approval(keyed, replace(ITEMS[0], message=b"pay 1000"))
 
 
+@pytest.mark.core
 def test_a_tweak_to_another_key_gets_a_warning_and_matches_no_rule_with_paths(keyed: World) -> None:
     """From m/0 back to the root key, by a scalar that the coordinator can compute."""
     root = keyed.ask.sign(HASHED).intent.expected[0]
@@ -182,6 +183,7 @@ def altered_after_approval(world: World, item: BatchItem) -> None:
         assert record.code == "not_approved_here"
 
 
+@pytest.mark.core
 def test_a_signing_start_with_a_wrong_session_id_is_refused(keyed: World) -> None:
     """A session that was opened for other words with the same approvals."""
     request = keyed.ask.sign(TEXT)
@@ -406,7 +408,6 @@ def corrupting_forger(world: World, name: str, number: int) -> Any:
     return forge
 
 
-@pytest.mark.variation
 def test_an_intent_with_a_batch_of_the_largest_size_reaches_the_nodes(keyed: World) -> None:
     big = SignBatch(
         "ed25519", "none", tuple(BatchItem(bytes(MAX_MESSAGE_BYTES // 64), (number,)) for number in range(64))

@@ -22,8 +22,6 @@ from tests.signers.tampering import (
 from tests.signers.world import World
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(keyed: World) -> World:
@@ -60,7 +58,6 @@ def equivocate_to_a(world: World, round: int) -> list[int]:
     return tamper_with_round(world, "a", round, change)
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_an_equivocation_in_any_round_leaves_signed_evidence(world: World, round: int) -> None:
     """b tells a one thing and c another, each under its signature."""
@@ -87,7 +84,6 @@ def test_an_equivocation_in_any_round_leaves_signed_evidence(world: World, round
     assert SEEN in {each["kind"] for each in world.mailbox.evidence}
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_both_conflicting_messages_of_a_slot_are_stored_and_submitted(make_world: Any, round: int) -> None:
     world: World = make_world()
@@ -112,7 +108,6 @@ def test_both_conflicting_messages_of_a_slot_are_stored_and_submitted(make_world
     assert evidence(world, "a", request) == [pair]
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 @pytest.mark.parametrize("field", ["session_id", "protocol"])
 def test_a_message_for_another_view_of_the_attempt_is_stored_as_evidence(

@@ -24,7 +24,7 @@ from wire.intents.intent import HistoryLink
 
 __all__ = ["world"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 AUTO_REFRESH = '[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n[[rule]]'
 DEALINGS = {
@@ -45,7 +45,6 @@ def attempt(world, request):
     return request.ceremonies[0].reason
 
 
-@pytest.mark.many
 @pytest.mark.parametrize(
     ("type", "fault"), [*((each, "no proof") for each in DEALINGS), ("Refresh", "other session keys")]
 )
@@ -81,7 +80,6 @@ def test_no_rule_approves_a_repair_and_the_holder_is_warned(world):
     assert code_after_sync(world, world.ask.share_to(FRESH, "xy", history=link)) == "bad_intent"
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("minutes", "reason"), [(30, ""), (61, "stale_hello"), (-90, "stale_hello")])
 def test_a_dealer_does_not_answer_an_old_hello(world, monkeypatch, minutes, reason):
     def build_earlier(hello, ceremony, keys):
@@ -101,7 +99,6 @@ def test_a_recovery_into_a_new_group_asks_its_dealers_to_check_the_roster(world)
     assert ["CHECK THE NEW HOLDERS" in description_of(world, "f", each) for each in requests] == [True, False]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("removal", ["Reshare", "Erase"])
 def test_an_approval_gives_no_share_to_a_node_that_was_removed_afterwards(world, removal):
     world.approve(waiting := world.ask.share_to(FRESH, "tx", eligible=ids(world, "ab")), "a")
@@ -123,7 +120,6 @@ def hide_history_from_a_and_b(world):
     world.mailbox.tamper_policies = hide
 
 
-@pytest.mark.variation
 def test_a_removal_that_arrives_before_the_entry_of_its_group_stops_the_dealing(world):
     box, world.names = world.mailbox, list("cdxy")
     world.run(world.ask.share_to(NEW, "xy", eligible=ids(world, "cd")))

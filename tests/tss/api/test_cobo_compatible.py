@@ -24,6 +24,7 @@ def requests_path_and_group(tenant: Tenant) -> tuple[str, str]:
     return f"/wallets/mpc/vaults/{vault_id}/tss_requests", tenant.group(vault_id)
 
 
+@pytest.mark.core
 def test_a_key_gen_request_can_be_created_read_and_listed(
     tenant: Tenant, requests_path_and_group: tuple[str, str]
 ) -> None:
@@ -127,6 +128,7 @@ def test_an_empty_source_group_is_treated_as_absent(
     assert (made.status, made.json["source_key_share_holder_group"]) == (201, None)
 
 
+@pytest.mark.core
 def test_a_request_without_a_body_is_refused(
     tenant: Tenant, requests_path_and_group: tuple[str, str]
 ) -> None:

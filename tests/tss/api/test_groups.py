@@ -14,8 +14,6 @@ from vaults import services
 from vaults.models import Group
 from vaults.scopes import ALL_SCOPES
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def coordinator(transactional_db: None) -> SimulatedCoordinator:

@@ -40,7 +40,6 @@ from vaults.scopes import ALL_SCOPES
 from verifier.quorate_verify import verify
 
 # The database decides these refusals and orders these pages: both databases have to.
-pytestmark = pytest.mark.slow
 
 
 @dataclass
@@ -83,6 +82,7 @@ def api_for(coordinator: SimulatedCoordinator) -> KeyedApi:
     return KeyedApi(coordinator, Client(key.secret))
 
 
+@pytest.mark.core
 def test_refresh_can_be_created_and_followed_to_success_through_the_api(keyed_api: KeyedApi) -> None:
     made = keyed_api.refresh()
     assert (made["type"], made["state"], made["status"]) == (
@@ -184,6 +184,7 @@ def test_errors_name_the_native_fields(
 KEY = {"curve": "secp256k1", "root_key": f"02{1:064x}", "chain_code": "07" * 32}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("type", "value", "error"),
     [
@@ -317,6 +318,7 @@ def test_request_lists_are_filtered_by_type_and_state(
         assert [entry["type"] for entry in keyed_api.client.get(path, query).json["data"]] == types
 
 
+@pytest.mark.core
 def test_request_lists_are_filtered_by_group_and_vault_and_refuse_invalid_filters(
     keyed_api: KeyedApi,
 ) -> None:
@@ -449,6 +451,7 @@ def test_a_signed_solana_transaction_is_returned_ready_to_broadcast(keyed_api: K
     assert answer["signed"] == [{"transaction": f"01{signature}{message.hex()}"}, {}]
 
 
+@pytest.mark.core
 def test_the_signatures_of_two_of_the_vaults_solana_keys_give_one_transaction(keyed_api: KeyedApi) -> None:
     coordinator = keyed_api.coordinator
     own = keyed_api.client.get(f"/vaults/{coordinator.vault.id}/addresses", "chain=sol&count=2").json[
@@ -495,6 +498,7 @@ def test_a_user_operation_from_the_python_client_is_hashed_by_the_coordinator(ke
     assert [item["message"] for item in batch["items"]] == [batch_of(document).items[0].message.hex()]
 
 
+@pytest.mark.core
 def test_a_psbt_is_returned_signed_with_its_final_transaction(keyed_api: KeyedApi) -> None:
     """Given in Base64, as wallets save it, without a scheme, by somebody who knows the address alone."""
     root = ExtendedPublicKey.parse(
@@ -536,6 +540,7 @@ def test_a_psbt_with_two_of_the_largest_parents_may_exceed_the_usual_size_of_a_b
     assert "larger than 262144 bytes" in other.json["error_message"]
 
 
+@pytest.mark.core
 def test_an_oversized_psbt_is_refused_with_the_advice_to_spend_fewer_coins(keyed_api: KeyedApi) -> None:
     root = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(bytes(31) + b"\1").encoded, bytes(32))
     psbt = payment(root, [Coin(10**8)], [(10**7, PAYEE)])
@@ -576,6 +581,7 @@ def test_an_invalid_payload_is_refused_with_its_field_name(
     assert (reply.json["error_code"], reply.json["field"]) == error
 
 
+@pytest.mark.core
 def test_r3_attested_addresses_can_be_verified_against_the_node_id_of_one_holder(keyed_api: KeyedApi) -> None:
     path = f"/vaults/{keyed_api.coordinator.vault.id}/addresses"
     answer = keyed_api.client.get(path, "chain=eth&count=1&attest=1").json
@@ -584,6 +590,7 @@ def test_r3_attested_addresses_can_be_verified_against_the_node_id_of_one_holder
     assert fault is None, fault
 
 
+@pytest.mark.core
 def test_a_payment_that_is_stuck_is_replaced(keyed_api: KeyedApi) -> None:
     items = [{"message": usdc_transfer().hex(), "path": "m/0"}]
     asked = keyed_api.ask(type="Sign", sign={"scheme": "ecdsa", "hash": "keccak256", "items": items})

@@ -130,6 +130,7 @@ def test_a_request_that_ends_just_before_the_wait_begins_is_not_missed(
     assert waiting_api.held(waiting_api.reading(newest())).result(PATIENCE).json["state"] == "Rejected"
 
 
+@pytest.mark.core
 def test_a_wait_that_times_out_returns_the_current_state(waiting_api: WaitingApi, settings: Any) -> None:
     settings.QUORATE = settings.QUORATE | {"LONG_POLL_S": 0.05}
     reply = waiting_api.held(waiting_api.asking()).result(PATIENCE)
@@ -178,6 +179,7 @@ def test_an_error_during_the_wait_still_returns_the_created_request(
     assert (reply.status, reply.json["tss_request_id"]) == (201, newest().id)
 
 
+@pytest.mark.core
 def test_an_error_response_is_returned_without_waiting(
     waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -18,6 +18,7 @@ def change(keyed, policy):
     keyed.start_job(keyed.approved(type="PolicyChange", policy=policy))
 
 
+@pytest.mark.core
 def test_false_restores_the_policy_that_older_nodes_read_and_other_values_are_refused():
     first = policies.initial_policy("vault")
     waiting = policies.apply_changes(first, ON, predecessor=b"")
@@ -28,6 +29,7 @@ def test_false_restores_the_policy_that_older_nodes_read_and_other_values_are_re
             policies.apply_changes(first, {"erase_after_backup": value}, predecessor=b"")
 
 
+@pytest.mark.core
 def test_an_unproved_vault_gets_the_option_only_with_its_switch(unproved, keyed):
     with pytest.raises(ServiceError, match="Switch to a proved history first"):
         keyed.request(type="PolicyChange", policy=ON)

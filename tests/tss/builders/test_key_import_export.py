@@ -95,6 +95,7 @@ def test_the_recipient_can_decrypt_the_keys_of_an_approved_export(keyed: Simulat
         build_export_package(request)
 
 
+@pytest.mark.core
 def test_r11_somebody_else_than_the_requester_has_to_approve_an_export(keyed: SimulatedCoordinator) -> None:
     overwrite_policy(keyed, **ALLOWED)
     ann = create_member(keyed, "ann")
@@ -130,7 +131,6 @@ def test_a_vault_without_a_key_exports_nothing(coordinator: SimulatedCoordinator
 # Import
 
 
-@pytest.mark.slow
 def test_an_imported_key_becomes_the_root_key_and_is_refreshed_immediately(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -165,6 +165,7 @@ def test_an_invalid_import_request_is_refused_with_its_field_name(coordinator: S
     assert (error.code, error.field) == (ErrorCode.INVALID, "import")
 
 
+@pytest.mark.core
 def test_r1_an_import_from_a_service_signer_is_refused(coordinator: SimulatedCoordinator) -> None:
     overwrite_policy(coordinator, **ALLOWED)
     asked = import_params(coordinator.signers[0])

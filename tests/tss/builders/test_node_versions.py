@@ -143,6 +143,7 @@ def test_an_old_node_is_never_sent_a_long_passkey_id(keyed):
     assert [len(sync_response_for(each).freezes) for each in (old, new)] == [0, 1]
 
 
+@pytest.mark.core
 def test_the_ed25519_cobo_scheme_needs_enough_nodes_of_version_0_2_0(keyed: SimulatedCoordinator) -> None:
     set_versions(keyed, "0.2.0", "0.1.0", "0.1.0")
     assert request_error(keyed, **sign_params("ed25519-cobo")).message.startswith(
@@ -281,6 +282,7 @@ def test_user_operations_need_nodes_that_decode_them(keyed: SimulatedCoordinator
     assert intent(keyed.request(**params)).min_software == "0.3.0"
 
 
+@pytest.mark.core
 def test_r35_a_listed_call_lowers_the_tier_and_is_an_alarm_for_approvers(keyed: SimulatedCoordinator) -> None:
     set_versions(keyed, "0.3.0", "0.3.0", "0.3.0")
     tiers = [{"above": {"ETH": "1", "USDC": "500"}, "approvals": 3}]

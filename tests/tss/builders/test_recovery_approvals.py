@@ -12,7 +12,6 @@ pytestmark = pytest.mark.security
 __all__ = ["coordinator"]
 
 
-@pytest.mark.slow
 def test_required_approvals_cannot_rise_above_the_size_of_a_recovery_group_in_use(coordinator):
     spare = coordinator.group("Alice", "Bob", type="SigningGroup")
     coordinator.succeed("KeyGenFromKeyGroup", spare, source_group_id=str(current_main_group(coordinator).id))

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from django.utils import timezone
 
 from tests.tss.request_helpers import (
@@ -86,6 +87,7 @@ def test_r14_requesters_own_nodes_do_not_count_among_source_holders(keyed: Simul
     assert request_error(keyed, group=target, **ask).code is ErrorCode.FORBIDDEN
 
 
+@pytest.mark.core
 def test_r14_requester_who_owns_every_voting_holder_is_refused(keyed: SimulatedCoordinator) -> None:
     alice = create_member(keyed, "alice")
     assign_nodes(alice, *keyed.signers)
@@ -159,6 +161,7 @@ def test_r29_recovery_group_that_overlaps_the_main_group_needs_accept_overlap(
     assert signing.state == "AwaitingApproval"
 
 
+@pytest.mark.core
 def test_r29_overlapping_group_gets_no_shares_if_the_policy_forbids_shared_nodes(
     keyed: SimulatedCoordinator,
 ) -> None:

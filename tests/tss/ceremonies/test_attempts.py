@@ -160,7 +160,6 @@ def test_request_cannot_be_retried_after_a_receiver_equivocates(
     assert refuse_retry(keyed, request).startswith("The request cannot be retried: ")
 
 
-@pytest.mark.slow
 def test_silent_dealer_is_kept_if_no_other_holder_has_approved(
     coordinator: SimulatedCoordinator, settings: Settings
 ) -> None:
@@ -192,7 +191,6 @@ def test_blame_in_an_abort_is_unproven_and_leaves_the_request_retryable(
     assert not Ceremony.objects.get(pk=ceremony.pk).proven
 
 
-@pytest.mark.slow
 def test_r20_request_cannot_be_retried_after_five_failed_attempts(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.approved()
     for attempt in range(1, 6):
@@ -218,7 +216,6 @@ def test_expired_request_is_not_retryable(
     assert not reload_request(ceremony.request).retryable
 
 
-@pytest.mark.slow
 def test_ceremonies_of_one_vault_take_turns_and_of_two_vaults_run_at_once(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -239,7 +236,6 @@ def test_ceremonies_of_one_vault_take_turns_and_of_two_vaults_run_at_once(
     assert coordinator.finish(elsewhere).state == "Succeeded"
 
 
-@pytest.mark.slow
 def test_request_that_waited_for_its_turn_runs_when_the_other_one_fails(
     coordinator: SimulatedCoordinator,
 ) -> None:

@@ -67,7 +67,6 @@ def test_two_concurrent_start_tasks_start_one_ceremony(coordinator: SimulatedCoo
         coordinator.signers[0].abort(request.ceremonies.get(), 0, code="operator", message="next")
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("keyed")
 def test_two_concurrent_drive_tasks_complete_the_request_once(coordinator: SimulatedCoordinator) -> None:
     for epoch in range(2, 2 + TIMES // 2):
@@ -81,7 +80,6 @@ def test_two_concurrent_drive_tasks_complete_the_request_once(coordinator: Simul
     assert RootKey.objects.count() == 2
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("keyed")
 def test_two_concurrent_sweeps_expire_a_request_and_schedule_a_refresh_once(
     coordinator: SimulatedCoordinator,
@@ -169,8 +167,6 @@ def killed(*_: Any, **__: Any) -> None:
     raise Killed
 
 
-@pytest.mark.variation
-@pytest.mark.many
 @pytest.mark.usefixtures("keyed")
 @pytest.mark.parametrize(
     ("kind", "module", "name"),
@@ -213,7 +209,6 @@ def test_step_of_a_killed_worker_is_completed_once_by_the_next_worker(
     assert_records_agree(request)
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("keyed")
 @pytest.mark.parametrize(("module", "name"), [(startup, "transition"), (publish, "recheck_requests")])
 def test_step_is_rolled_back_and_retried_if_its_connection_drops(

@@ -22,7 +22,7 @@ from tss.models import Approval, Ceremony, TssRequest
 from wire.ceremonies.ceremony_context import early_signer_sets
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 EventJson = dict[str, Any]
 
 
@@ -50,7 +50,6 @@ def fresh(request: TssRequest) -> TssRequest:
     return TssRequest.objects.get(pk=request.pk)
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("scheme", ["ed25519", "ed25519-cobo", "bip340", "ecdsa"])
 def test_an_early_start_saves_each_signer_the_first_round(push_network: PushNetwork, scheme: str) -> None:
     ids = [node.identity.node_id for node in push_network.coordinator.nodes.values()]
@@ -74,7 +73,6 @@ def test_an_early_start_saves_each_signer_the_first_round(push_network: PushNetw
     assert [node.signing._early for node in push_network.coordinator.nodes.values()] == [{}] * 3
 
 
-@pytest.mark.variation
 def test_ecdsa_does_not_start_early_without_named_signers(push_network: PushNetwork) -> None:
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment", "ecdsa"))
     push_network.deliver()
@@ -82,7 +80,6 @@ def test_ecdsa_does_not_start_early_without_named_signers(push_network: PushNetw
     assert not ceremony(request).early
 
 
-@pytest.mark.variation
 def test_the_first_two_holders_to_approve_sign_with_an_early_start(push_network: PushNetwork) -> None:
     for names in (("Alice", "Bob"), ("Alice", "Carol"), ("Carol", "Bob")):
         request = push_network.coordinator.ask("Sign", batch=text_batch(f"payment of {names}"))
@@ -94,7 +91,6 @@ def test_the_first_two_holders_to_approve_sign_with_an_early_start(push_network:
         assert fresh(request).state == "Succeeded"
 
 
-@pytest.mark.variation
 def test_a_manual_approval_leads_to_a_normal_start(push_network: PushNetwork) -> None:
     for name in ("Bob", "Carol"):
         (push_network.coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
@@ -113,7 +109,6 @@ def test_a_manual_approval_leads_to_a_normal_start(push_network: PushNetwork) ->
     assert set(Approval.objects.values_list("early", flat=True)) == {""}
 
 
-@pytest.mark.variation
 def test_expired_early_messages_are_not_used(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -124,7 +119,6 @@ def test_expired_early_messages_are_not_used(
     assert not ceremony(request).early
 
 
-@pytest.mark.variation
 def test_r23_a_node_restart_fails_the_early_attempt_and_the_next_attempt_succeeds(
     push_network: PushNetwork,
 ) -> None:
@@ -142,7 +136,6 @@ def test_r23_a_node_restart_fails_the_early_attempt_and_the_next_attempt_succeed
     assert [(each.state, each.early, each.attempt) for each in others] == [("succeeded", False, 2)]
 
 
-@pytest.mark.variation
 def test_r13_early_messages_sent_with_a_withdrawal_do_not_make_the_node_a_signer(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -186,7 +179,6 @@ def duplicate_messages(texts: list[str]) -> list[str]:
     return texts + texts
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     "change",
     [drop_messages, break_base64, append_nul, flip_last_bit, exceed_size, duplicate_messages],
@@ -250,7 +242,6 @@ def test_r13_a_prepared_session_does_not_begin_without_the_others_approvals(
     assert refusal_of_start(push_network, "Alice", event) == "missing_approval"
 
 
-@pytest.mark.variation
 def test_r13_a_prepared_session_ignores_messages_before_its_start_order(push_network: PushNetwork) -> None:
     push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
@@ -260,7 +251,6 @@ def test_r13_a_prepared_session_ignores_messages_before_its_start_order(push_net
     assert alice.signing.rounds() == {}
 
 
-@pytest.mark.variation
 def test_r13_a_node_that_withdrew_its_approval_refuses_the_early_start(push_network: PushNetwork) -> None:
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
@@ -271,7 +261,6 @@ def test_r13_a_node_that_withdrew_its_approval_refuses_the_early_start(push_netw
     assert refusal_of_start(push_network, "Alice", pending_start(push_network, "Alice")) == "withdrawn"
 
 
-@pytest.mark.variation
 def test_a_prepared_session_sends_nothing_for_an_altered_intent(push_network: PushNetwork) -> None:
     """The session id follows from the messages; with the right one the request is another."""
     push_network.coordinator.ask("Sign", batch=text_batch("payment"))
@@ -283,7 +272,6 @@ def test_a_prepared_session_sends_nothing_for_an_altered_intent(push_network: Pu
     assert sent_messages(push_network.coordinator.nodes["Alice"]) == []
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("attempt", [EARLY, 1])
 def test_r20_only_one_prepared_session_of_a_request_can_start(
     push_network: PushNetwork, attempt: int
@@ -311,7 +299,6 @@ def test_r20_only_one_prepared_session_of_a_request_can_start(
     assert len(alice.signing.rounds()) == 1
 
 
-@pytest.mark.variation
 def test_r20_r23_no_session_has_two_first_messages_of_a_node(push_network: PushNetwork) -> None:
     """Whatever it is shown again, before and after a restart."""
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
@@ -340,7 +327,6 @@ def test_r20_r23_no_session_has_two_first_messages_of_a_node(push_network: PushN
     assert fresh(request).state in ("Running", "Failed")
 
 
-@pytest.mark.variation
 def test_r24_unused_prepared_sessions_are_limited_block_no_ceremony_and_expire(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -80,6 +80,7 @@ def test_message_of_another_ceremony_is_refused_as_evidence(
     assert evidence_refusal(alice, evidence_item(second, "split_view", own, replayed)) == "no_evidence"
 
 
+@pytest.mark.core
 def test_messages_that_an_honest_sender_could_have_signed_are_refused_as_evidence(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:

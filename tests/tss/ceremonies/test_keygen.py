@@ -30,6 +30,7 @@ from wire.codec.fields import WireError
 pytestmark = pytest.mark.embedded
 
 
+@pytest.mark.core
 def test_successful_key_gen_stores_the_root_keys_and_makes_the_group_valid(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -70,7 +71,6 @@ def test_session_id_is_derived_from_the_stored_request_and_attempt(coordinator: 
     assert context.size == ceremony.participants == 3
 
 
-@pytest.mark.slow
 def test_key_gen_fails_if_the_vault_got_a_root_key_from_another_request(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -113,7 +113,6 @@ def test_r22_a_complaint_ends_the_ceremony_at_once(coordinator: SimulatedCoordin
     assert stored.state_reason.startswith("Holder C violated the protocol: ")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "body", [Complaint(bytes(32), 3, bytes(32)).encode(), b"nonsense"], ids=["complaint", "nonsense"]
 )
@@ -179,7 +178,6 @@ def test_a_proven_violator_is_blamed_instead_of_a_silent_holder(coordinator: Sim
     assert stored.state_reason.startswith("Holder B violated the protocol: ")
 
 
-@pytest.mark.slow
 def test_r25_the_certificate_is_made_from_the_messages(coordinator: SimulatedCoordinator) -> None:
     """All members have activated and fallen silent until the deadline: their key is not called failed."""
     ceremony = coordinator.started()
@@ -194,7 +192,6 @@ def test_r25_the_certificate_is_made_from_the_messages(coordinator: SimulatedCoo
     assert bytes(ShareSet.objects.get().certificate) == certificate.encode()
 
 
-@pytest.mark.slow
 def test_r25_altered_stored_messages_fail_the_request_and_create_no_key(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -211,7 +208,6 @@ def test_r25_altered_stored_messages_fail_the_request_and_create_no_key(
     assert not RootKey.objects.exists()
 
 
-@pytest.mark.slow
 def test_r25_an_abort_refusal_or_deadline_cannot_fail_a_ceremony_with_all_its_messages(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -241,6 +237,7 @@ def test_r15_deadline_ends_a_ceremony_even_if_it_is_making_progress(
     )
 
 
+@pytest.mark.core
 def test_corrupt_manifest_fails_the_request_at_the_deadline_after_retries(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -265,7 +262,6 @@ def test_request_with_a_corrupt_manifest_still_expires(coordinator: SimulatedCoo
     assert reload_request(request).state == "Expired"
 
 
-@pytest.mark.slow
 def test_r24_second_key_gen_of_a_vault_waits_until_the_first_has_ended(
     coordinator: SimulatedCoordinator, django_capture_on_commit_callbacks: Any
 ) -> None:
@@ -283,7 +279,6 @@ def test_r24_second_key_gen_of_a_vault_waits_until_the_first_has_ended(
     assert reload_request(waiting).state == "Running"
 
 
-@pytest.mark.slow
 def test_request_whose_intent_no_longer_holds_is_unsatisfiable(coordinator: SimulatedCoordinator) -> None:
     second_group = coordinator.new_group()
     first = coordinator.started()
@@ -297,7 +292,6 @@ def test_request_whose_intent_no_longer_holds_is_unsatisfiable(coordinator: Simu
     )
 
 
-@pytest.mark.slow
 def test_new_request_after_a_failed_key_gen_succeeds_with_a_new_session(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -312,7 +306,6 @@ def test_new_request_after_a_failed_key_gen_succeeds_with_a_new_session(
     assert reload_request(second.request).state == "Succeeded"
 
 
-@pytest.mark.slow
 def test_state_machine_restored_between_rounds_reaches_the_certificate(
     coordinator: SimulatedCoordinator,
 ) -> None:

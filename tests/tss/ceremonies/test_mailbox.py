@@ -264,7 +264,6 @@ def test_abort_without_blame_fails_the_request_and_lists_no_failed_node(
     )
 
 
-@pytest.mark.slow
 def test_abort_stored_before_a_crash_still_fails_the_request(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -31,6 +31,7 @@ def waiting_signature(coordinator):
     return request
 
 
+@pytest.mark.core
 def test_the_return_of_the_needed_node_starts_the_request(keyed, django_capture_on_commit_callbacks):
     request, (needed, _, spare) = waiting_signature(keyed), keyed.signers
     go_offline(spare.node_id)

@@ -40,6 +40,7 @@ def recovery_group(coordinator: SimulatedCoordinator) -> Group:
     return group
 
 
+@pytest.mark.core
 def test_key_gen_from_key_group_gives_the_new_group_the_same_root_keys(keyed: SimulatedCoordinator) -> None:
     before = root_keys(keyed)
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
@@ -58,6 +59,7 @@ def test_key_gen_from_key_group_gives_the_new_group_the_same_root_keys(keyed: Si
     assert audit.verify() is None
 
 
+@pytest.mark.core
 def test_refresh_makes_a_new_epoch_of_the_same_keys(keyed: SimulatedCoordinator) -> None:
     before, old, names = root_keys(keyed), active_share_set(keyed.group), share_keys(keyed.group)
     ids = set(KeyShareGroup.objects.values_list("pk", flat=True))
@@ -77,6 +79,7 @@ def test_refresh_makes_a_new_epoch_of_the_same_keys(keyed: SimulatedCoordinator)
     assert active_share_set(keyed.group).epoch == 3
 
 
+@pytest.mark.core
 def test_reshare_changes_members_threshold_names_and_totals(keyed: SimulatedCoordinator) -> None:
     alice, bob, carol = keyed.signers
     dave, erin = keyed.join("Holder D", "Holder E")
@@ -106,6 +109,7 @@ def test_reshare_changes_members_threshold_names_and_totals(keyed: SimulatedCoor
     assert keyed.finish(ceremony).state == "Succeeded"
 
 
+@pytest.mark.core
 @pytest.mark.usefixtures("either_history")
 def test_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoordinator) -> None:
     """The lost node takes no part; n > t."""
@@ -132,7 +136,6 @@ def test_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoo
     assert active_share_set(group).previous_hash == active_share_set(source).certificate_hash
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_recovery_into_another_main_group_retires_the_old_one(keyed: SimulatedCoordinator) -> None:
     """n - t + 1 Main nodes are lost for good: nobody of the old Main group takes part."""
@@ -164,6 +167,7 @@ def test_request_whose_source_was_superseded_is_unsatisfiable_at_once(keyed: Sim
         )
 
 
+@pytest.mark.core
 def test_r3_set_of_another_root_key_is_never_published(keyed: SimulatedCoordinator) -> None:
     """Somebody has changed the stored root key: it is not overwritten, and the request says why it failed."""
     ceremony = keyed.started(type="Refresh")
@@ -198,6 +202,7 @@ class Defector(SimulatedSigner):
         self.machine._secrets = kept._replace(constants=one)
 
 
+@pytest.mark.core
 @pytest.mark.usefixtures("either_history")
 def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: SimulatedCoordinator) -> None:
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
@@ -216,7 +221,6 @@ def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: SimulatedCoordinator
     assert stored.reason.startswith(f"{bad.name} violated the protocol: ")
 
 
-@pytest.mark.variation
 def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(
     keyed: SimulatedCoordinator,
 ) -> None:

@@ -37,7 +37,7 @@ from wire.intents.sign_batch import PROTOCOLS, BatchItem, SignBatch
 pytestmark = [pytest.mark.embedded, pytest.mark.paired]
 
 
-@pytest.mark.many
+@pytest.mark.core
 @pytest.mark.parametrize("scheme", PROTOCOLS)
 def test_approved_messages_get_valid_signatures_in_every_scheme(
     keyed: SimulatedCoordinator, scheme: str
@@ -56,6 +56,7 @@ def test_approved_messages_get_valid_signatures_in_every_scheme(
     assert {message.recipient for message in ceremony.messages.all()} == {0}
 
 
+@pytest.mark.core
 def test_r27_the_intent_names_the_active_share_set_and_the_eligible_signers(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -79,7 +80,6 @@ def test_a_policy_may_ask_for_more_approvals_than_signers(keyed: SimulatedCoordi
     assert len(keyed.start(reload_request(request)).dealers) == 2
 
 
-@pytest.mark.variation
 def test_the_signing_group_signs_where_there_is_one(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:
@@ -97,6 +97,7 @@ def test_a_vault_without_a_key_signs_nothing(coordinator: SimulatedCoordinator) 
 ORDER = SECP256K1.order.to_bytes(32, "big")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("asked", "field"),
     [
@@ -123,7 +124,6 @@ def test_r14_a_requester_who_owns_two_of_the_three_holders_is_refused(keyed: Sim
     assert request_error(keyed, **sign_params(actor=Actor.of_member(ann))).code == ErrorCode.FORBIDDEN
 
 
-@pytest.mark.variation
 def test_r24_signing_ceremonies_run_concurrently_with_each_other_and_a_refresh(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -170,7 +170,6 @@ def test_an_approval_is_kept_if_starting_the_ceremony_fails(
     assert keyed.sign(keyed.start(request)).state == "Succeeded"
 
 
-@pytest.mark.variation
 def test_r27_a_set_that_was_superseded_signs_nothing(keyed: SimulatedCoordinator) -> None:
     waiting, retried = keyed.request(**sign_params()), keyed.started(**sign_params())
     supervisor.fail_ceremony(retried, actor=keyed.actor, reason="once more", blamed=[])
@@ -268,6 +267,7 @@ def test_r21_the_next_attempt_excludes_guilty_signers_and_avoids_unreliable_ones
     assert chosen() == "bc"
 
 
+@pytest.mark.core
 def test_r21_announcements_that_the_accused_did_not_sign_leave_the_blame_unproven(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -280,6 +280,7 @@ def test_r21_announcements_that_the_accused_did_not_sign_leave_the_blame_unprove
     assert (failed.blamed_node_ids, failed.proven) == ([accused.node_id], False)
 
 
+@pytest.mark.core
 def test_r21_a_bad_signature_without_a_known_culprit_blames_no_node() -> None:
     verdict = blame.explain_protocol_abort(Ceremony(), UnknownFault("bad_signature", "the sum is none"))
     assert (verdict.blamed, verdict.proven) == ([], False)

@@ -27,8 +27,6 @@ from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group
 from vaults.services import HolderChoice
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def coordinator(db: None) -> SimulatedCoordinator:
@@ -110,6 +108,7 @@ def test_late_message_completes_a_stalled_ceremony_after_the_expiry_time(
     assert reload_request(request).state == "Succeeded"
 
 
+@pytest.mark.core
 def test_retry_resumes_the_stalled_ceremony(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     request = stall(ceremony)
     services.retry_request(actor=coordinator.actor, request=request)
@@ -164,7 +163,6 @@ def test_abort_after_all_have_prepared_stalls_the_ceremony_until_the_holder_retu
     assert reload_request(request).state == "Succeeded"
 
 
-@pytest.mark.variation
 def test_ceremony_that_fails_before_all_have_prepared_is_retried_as_a_new_attempt(db: None) -> None:
     """A round is served when it is complete: so nobody can have activated what is called failed here."""
     coordinator = cached_setup(SimulatedCoordinator.with_key)
@@ -207,7 +205,6 @@ def recovery_group(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> Gro
     return group
 
 
-@pytest.mark.variation
 def test_stalled_ceremony_cannot_complete_after_another_share_set_became_active(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group
 ) -> None:
@@ -223,7 +220,6 @@ def test_stalled_ceremony_cannot_complete_after_another_share_set_became_active(
     assert ShareSet.objects.get(group=coordinator.group, active=True).ceremony.request_id == other.id
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("type", ["PolicyChange", "Recovery"])
 def test_late_message_completes_a_stalled_ceremony_despite_another_open_request(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group, type: str
@@ -256,7 +252,6 @@ def test_refresh_and_reshare_are_refused_while_the_group_has_a_stalled_ceremony(
     assert coordinator.request(type=type, **wish[type]).state == "AwaitingApproval"
 
 
-@pytest.mark.variation
 def test_stalled_ceremony_with_a_superseded_source_does_not_block_a_new_request(db: None) -> None:
     """A retry could not complete them, so a new request has to be possible."""
     coordinator = cached_setup(SimulatedCoordinator.with_key)
@@ -283,6 +278,7 @@ def test_request_cannot_be_retried_after_an_invalid_activation_message(
     )
 
 
+@pytest.mark.core
 def test_mailbox_of_a_stalled_ceremony_is_kept(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     stall(ceremony)
     Ceremony.objects.update(finished_at=timezone.now() - timedelta(days=30))
@@ -326,6 +322,7 @@ def test_abandoning_a_share_has_no_effect_once_all_messages_have_arrived(
     assert reload_request(ceremony.request).state == "Succeeded"
 
 
+@pytest.mark.core
 def test_abandoned_share_ends_a_running_ceremony(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
@@ -334,6 +331,7 @@ def test_abandoned_share_ends_a_running_ceremony(
     assert (ceremony.state, reload_request(ceremony.request).state) == ("failed", State.FAILED)
 
 
+@pytest.mark.core
 def test_stalled_ceremony_takes_no_second_message_for_a_slot(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:

@@ -9,6 +9,7 @@ from tss.models import UnconfirmedUpload
 from vaults.models import Node
 
 
+@pytest.mark.core
 def test_follow_takes_the_16_digits_that_nodes_print(keyed):
     lost, _ = fork_policy(keyed)
     for text, error in [(lost.digest[:15], "first 16 to 64"), ("0" * 16, "No hash")]:
@@ -18,6 +19,7 @@ def test_follow_takes_the_16_digits_that_nodes_print(keyed):
     assert tip_of(keyed) == lost.digest
 
 
+@pytest.mark.core
 def test_accept_takes_only_a_unique_prefix(keyed):
     first, second = "a" * 64, "a" * 16 + "b" * 48
     fields = {"vault": keyed.vault, "intent": stored_entries()[0].texts["intent"]}

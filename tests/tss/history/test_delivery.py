@@ -165,6 +165,7 @@ def test_an_upgraded_node_is_told_to_fetch_the_list(keyed):
     assert has_news(node)
 
 
+@pytest.mark.core
 def test_only_holders_get_entries_and_only_those_of_their_vault(keyed):
     root, node, sign = tip_of(keyed), keyed.signers[0], keyed.request(type="Sign", batch=BATCH)
     vault = create_vault(actor=keyed.actor, organisation=keyed.organisation, name="B", type="Org-Controlled")
@@ -186,6 +187,7 @@ def test_a_response_is_bounded_but_never_empty(keyed, monkeypatch):
     assert digests_of(fetch(keyed, keyed.signers[0], digests)) == digests[:1]
 
 
+@pytest.mark.core
 def test_an_older_node_gets_a_proved_erase_once_it_is_upgraded(keyed, recovery_group):
     change_policy(keyed, **allow("Erase"))
     old, new = keyed.others

@@ -63,6 +63,7 @@ def test_a_wallet_signer_counts_only_as_a_holder_and_cannot_be_retired(coordinat
     assert intent(coordinator.request(group)).history is None
 
 
+@pytest.mark.core
 def test_a_retired_node_does_not_count_and_joins_nothing(coordinator, dora):
     with pytest.raises(ServiceError, match="Only an administrator"):
         retire_node(actor=Actor.of_member(create_member(coordinator, "olga", "operator")), node=dora.row)
@@ -103,6 +104,7 @@ def test_the_choice_is_honoured_or_refused(coordinator, beside_0_4_0):
         assert (error.code, error.field) == (2006, "history")
 
 
+@pytest.mark.core
 def test_the_command_warns_and_does_not_return_a_request_of_the_other_kind(coordinator):
     command = ("create_key", "--vault=New", "--holders=Holder A,Holder B", "--threshold=2")
     call_command(*command, "--history=unproved", stderr=(hints := StringIO()))

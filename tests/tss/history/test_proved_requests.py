@@ -54,7 +54,6 @@ def test_an_imported_key_is_a_root_too(coordinator):
     assert tip_of(coordinator) == request.digest
 
 
-@pytest.mark.variation
 def test_a_first_key_is_unproved_during_the_upgrade(coordinator):
     with unproved_first_keys():
         assert intent(coordinator.succeeded()).history is None
@@ -106,6 +105,7 @@ def test_an_older_node_cannot_join_a_proved_vault(keyed):
     assert "0.5.0 or newer. Upgrade the nodes of these holders: Dora (0.4.0). Older nodes" in error.message
 
 
+@pytest.mark.core
 def test_a_proved_vault_rules_out_a_rollback(keyed):
     with pytest.raises(CommandError, match=f"vault {keyed.vault.id} has a proved history"):
         call_command("upgrade", "reopen", "--back-to", "0.4.0")
@@ -171,6 +171,7 @@ def test_an_approval_that_would_not_count_in_the_entry_is_refused(keyed):
     assert decision_refusal(a, a.decision(request, time=intent(request).not_before - 1)) == "bad_time"
 
 
+@pytest.mark.core
 def test_a_change_without_a_valid_entry_has_no_effect(keyed):
     request = keyed.approved(type="PolicyChange", policy={"erase_grace": 1000})
     for row in Approval.objects.filter(request=request):
@@ -181,7 +182,6 @@ def test_a_change_without_a_valid_entry_has_no_effect(keyed):
     assert (Vault.objects.get().policy, HistoryEntry.objects.count()) == (request.policy, 1)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("prove", [None, lambda statement: bytes(64)], ids=["missing", "invalid"])
 def test_a_dealer_without_a_share_proof_is_blamed_and_left_out(keyed, prove):
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
@@ -218,7 +218,6 @@ def test_a_set_that_was_activated_without_proofs_is_not_published(keyed):
     assert "(bad_share_proof)" in request.state_reason
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("in_place", [True, False])
 def test_a_recovery_that_completes_after_a_policy_change_is_published_with_a_conflict(
     keyed, recovery_group, in_place, monkeypatch
@@ -245,7 +244,6 @@ def test_a_recovery_that_completes_after_a_policy_change_is_published_with_a_con
     assert not has_conflict(keyed)
 
 
-@pytest.mark.variation
 def test_an_unproved_recovery_cannot_move_the_main_group_after_the_switch(keyed, recovery_group, unproved):
     ceremony = keyed.started(**recover_into_new_group(keyed, recovery_group))
     late = stall(keyed, ceremony)
@@ -255,7 +253,6 @@ def test_an_unproved_recovery_cannot_move_the_main_group_after_the_switch(keyed,
     assert Group.objects.get(type="MainGroup", status="Valid") == keyed.group
 
 
-@pytest.mark.variation
 def test_no_refresh_starves_an_open_recovery(keyed, recovery_group, signing_group, either_history):
     recovery = keyed.request(**recover_into_new_group(keyed, recovery_group))
     for group in (keyed.group, recovery_group):

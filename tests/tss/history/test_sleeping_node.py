@@ -12,8 +12,6 @@ from vaults.services import HolderChoice
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("is_replaced", [False, True])
 def test_a_node_that_wakes_up_causes_no_conflict(coordinator, is_replaced):

@@ -91,6 +91,7 @@ def group_of_older_release(coordinator):
         return coordinator.new_group(signers=coordinator.join("Gina", "Hugo"), type="SigningGroup")
 
 
+@pytest.mark.released
 def test_a_waiting_group_of_an_older_release_keeps_a_new_vault_unproved(coordinator):
     group = group_of_older_release(coordinator)
     assert intent(coordinator.succeeded()).history is None
@@ -107,6 +108,7 @@ def test_the_switch_waits_for_the_end_of_the_upgrade(keyed, unproved):
     assert "upgrade finish" in request_error(keyed, **SWITCH).message
 
 
+@pytest.mark.core
 def test_only_a_policy_change_of_an_unproved_vault_can_be_the_switch(keyed):
     errors = [request_error(keyed, **SWITCH | {"type": type}) for type in ("Refresh", "PolicyChange")]
     assert [(each.code, each.field) for each in errors] == [(2006, "prove_history"), (2029, "prove_history")]
@@ -144,7 +146,6 @@ def test_a_conflict_stops_all_requests_but_settlements_if_the_policies_differ(ke
     assert (error.code, "refuse to sign" in error.message) == (2029, True)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("disputed", ["MainGroup", "SigningGroup"])
 def test_only_a_group_whose_share_set_is_in_dispute_cannot_sign(keyed, signing_group, disputed):
     group = keyed.group if disputed == "MainGroup" else signing_group
@@ -159,12 +160,14 @@ def test_only_a_group_whose_share_set_is_in_dispute_cannot_sign(keyed, signing_g
         keyed.request(signing_group, type="Sign", batch=BATCH)
 
 
+@pytest.mark.core
 def test_a_sign_reads_no_entries_without_a_conflict(keyed):
     with CaptureQueriesContext(connection) as queries:
         keyed.request(type="Sign", batch=BATCH)
     assert not [each for each in queries if "tss_historyentry" in each["sql"]]
 
 
+@pytest.mark.core
 def test_a_settlement_overrules_the_other_tip_and_satisfies_its_policy(keyed):
     root = tip_of(keyed)
     lost, kept = fork_policy(keyed, required_approvals=3)
@@ -177,7 +180,6 @@ def test_a_settlement_overrules_the_other_tip_and_satisfies_its_policy(keyed):
     assert digests_in(keyed.request(type="Refresh")) == [root, kept.digest, request.digest]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("rules", "needed"), [({}, 2), ({"erase_grace": 77}, 3)])
 def test_only_a_settlement_that_changes_a_rule_needs_the_highest_number_of_its_policy(keyed, rules, needed):
     change_policy(keyed, **allow("Export", export_approvals=3))
@@ -216,7 +218,6 @@ def test_a_node_that_is_being_replaced_cannot_freeze_a_proved_vault(keyed):
     assert {each.pk for each in select_freezing_nodes(Vault.objects.all())} == before
 
 
-@pytest.mark.variation
 def test_all_holders_of_a_recovery_group_are_enough_whatever_the_policy_says(keyed):
     spare = keyed.new_group(signers=keyed.join("Gina", "Hugo"), type="RecoveryGroup")
     keyed.succeeded(spare, **from_main(keyed))
@@ -235,7 +236,6 @@ def test_a_mere_settlement_can_keep_a_number_that_exceeds_the_main_group(keyed):
     assert keyed.request(type="PolicyChange", policy={}).approvals_needed == 2
 
 
-@pytest.mark.variation
 def test_a_recovery_that_settles_asks_enough_holders_even_if_they_are_offline(keyed, recovery_group):
     fork_policy(keyed, required_approvals=3)
     params = recover_into_new_group(keyed, recovery_group)
@@ -260,7 +260,6 @@ def test_a_settlement_keeps_the_database_s_set(keyed):
     assert not has_conflict(keyed)
 
 
-@pytest.mark.variation
 def test_a_settlement_confirms_a_tip_whose_deciders_were_erased_and_lets_the_erase_stand(
     keyed, recovery_group
 ):
@@ -277,7 +276,6 @@ def test_a_settlement_confirms_a_tip_whose_deciders_were_erased_and_lets_the_era
     assert not has_conflict(keyed)
 
 
-@pytest.mark.variation
 def test_a_settlement_overrules_an_erase_of_the_main_group(keyed, signing_group):
     change_policy(keyed, **allow("Erase", "RoleChange"))
     with lost_changes() as lost:
@@ -288,7 +286,6 @@ def test_a_settlement_overrules_an_erase_of_the_main_group(keyed, signing_group)
     assert (intent(request).history.settles, has_conflict(keyed)) == ((lost[0].intent.digest(),), False)
 
 
-@pytest.mark.variation
 def test_a_recovery_group_overrules_a_lapsed_erase_of_itself(keyed, recovery_group, monkeypatch):
     change_policy(keyed, **allow("Erase", "Recovery"))
     with lost_changes() as withheld:
@@ -301,7 +298,6 @@ def test_a_recovery_group_overrules_a_lapsed_erase_of_itself(keyed, recovery_gro
     assert not has_conflict(keyed)
 
 
-@pytest.mark.variation
 def test_new_holders_overrule_a_change_that_their_predecessors_withheld(keyed):
     with lost_changes() as lost:
         change_policy(keyed, erase_grace=1000)

@@ -27,7 +27,6 @@ from vaults.errors import ServiceError
 from vaults.models import Group, Node
 from wire.intents.intent import EXPORT, REQUEST_TYPES
 
-pytestmark = pytest.mark.slow
 MAIN = ("Alice", "Bob", "Dave")
 
 
@@ -85,6 +84,7 @@ def test_after_a_refresh_the_usual_quorum_convinces_a_node_that_slept(site):
     assert not any("was refused" in each for each in site.logs()["Carol"])
 
 
+@pytest.mark.core
 def test_a_refresh_is_demanded_if_a_unanimous_vote_is_impossible(site):
     def assert_refused(reason):
         with pytest.raises(ServiceError, match=f"Run a Refresh.*{reason}") as caught:

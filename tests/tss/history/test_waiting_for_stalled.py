@@ -21,8 +21,6 @@ from vaults.selectors import retired_nodes
 from vaults.services import HolderChoice
 from wire.history.state import Entry, compute_state
 
-pytestmark = pytest.mark.slow
-
 POLICY = {"type": "PolicyChange", "policy": {"erase_grace": 1000}}
 PROMOTION = {"type": "RoleChange", "original_main": "retired"}
 
@@ -148,6 +146,7 @@ def test_a_ceremony_with_all_its_messages_is_never_closed(keyed, ceremony, carol
     assert reload_request(ceremony.request).state == "Succeeded"
 
 
+@pytest.mark.core
 def test_a_late_invalid_message_does_not_block_the_way_out(keyed, ceremony, carol):
     carol.send(ceremony, 3, b"nonsense")
     drive_ceremony(ceremony)

@@ -72,7 +72,6 @@ def approve_by_hand(coordinator, request):
     sync_all(coordinator)
 
 
-@pytest.mark.variation
 def test_a_recovery_group_that_slept_through_the_switch_can_recover_the_vault(coordinator, unproved):
     join_vault(coordinator, "Dora", "Erin", "Gina", "Hugo")
     recovery = coordinator.group("Dora", "Erin", type="RecoveryGroup")
@@ -94,7 +93,6 @@ def test_a_recovery_group_that_slept_through_the_switch_can_recover_the_vault(co
     assert statuses(coordinator) == {(tip_of(coordinator), False)}
 
 
-@pytest.mark.variation
 def test_a_holder_that_slept_through_its_removal_retires_its_share(coordinator, either_history):
     group, carol = current_main_group(coordinator), coordinator.nodes["Carol"]
     with asleep(coordinator, "Carol"):
@@ -138,7 +136,6 @@ def test_the_main_group_settles_a_conflict_lifts_a_freeze_separately_and_signs_a
     coordinator.succeed("Sign", batch=SIGN)
 
 
-@pytest.mark.variation
 def test_a_switch_keeps_a_freeze(coordinator, unproved):
     for name in coordinator.nodes:
         (coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
@@ -149,7 +146,6 @@ def test_a_switch_keeps_a_freeze(coordinator, unproved):
     assert_frozen(coordinator, signed)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_reported", [True, False], ids=["reported epoch", "refused attempt"])
 def test_a_refresh_names_the_holder_whose_share_it_repairs(coordinator, monkeypatch, is_reported):
     carol, main = coordinator.nodes["Carol"], current_main_group(coordinator)

@@ -39,7 +39,7 @@ def test_each_foreign_key_begins_an_index_of_all_rows() -> None:
         assert {each.column for each in meta.concrete_fields if each.is_relation} <= first, model
 
 
-@pytest.mark.slow
+@pytest.mark.released
 @pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite changes no tables within a transaction")
 def test_reversing_the_migration_restores_the_dropped_indexes() -> None:
     loader = MigrationExecutor(connection).loader

@@ -39,7 +39,6 @@ def test_no_page_of_the_admin_deletes() -> None:
 
 @pytest.mark.usefixtures("keyed")
 @pytest.mark.django_db
-@pytest.mark.slow
 def test_a_vault_with_a_key_cannot_be_deleted_and_a_retired_group_keeps_its_rows(
     coordinator: SimulatedCoordinator,
 ) -> None:

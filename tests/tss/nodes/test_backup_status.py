@@ -20,7 +20,7 @@ from tss.models import ShareBackup, ShareSet
 from tss.nodes import backup_status
 from vaults.models import Group
 
-pytestmark = [pytest.mark.embedded, pytest.mark.slow, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 # The nodes of these tests report version 0.1.0.
 pytestmark += [pytest.mark.usefixtures("unproved")]
 

@@ -54,7 +54,6 @@ def test_removed_holder_receives_the_certificate_that_retired_its_share(keyed: S
     assert certificates_sent(carol, {}) == []
 
 
-@pytest.mark.variation
 def test_old_main_group_holder_receives_the_certificate_of_the_new_main_group(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -72,7 +71,6 @@ def test_old_main_group_holder_receives_the_certificate_of_the_new_main_group(
     assert SetStatement.objects.count() == 1
 
 
-@pytest.mark.variation
 def test_node_that_names_a_group_of_another_organisation_receives_no_certificate(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -255,6 +253,7 @@ def test_holder_that_reports_a_false_epoch_cannot_block_its_own_replacement(
     assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
+@pytest.mark.core
 def test_epoch_reported_for_a_deleted_group_does_not_block_the_vault(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:

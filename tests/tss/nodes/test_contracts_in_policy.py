@@ -41,9 +41,6 @@ from wire.policy import address_book
 from wire.policy.contract_descriptors import ContractDescriptors
 from wire.summaries.facts import NO_PROOF
 
-pytestmark = pytest.mark.slow
-
-
 __all__ = ["coordinator"]
 HASH = ContractDescriptors.from_documents([SWAP]).hash
 SCRIPT = "<script>alert(1)</script>"
@@ -88,7 +85,7 @@ def test_a_node_fetches_a_descriptor_once_and_a_plain_transfer_touches_none(coor
     assert read == {str(((alice.store.attachments.parse_policy(record.policy).book.hash.hex(),),))}
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_r10_a_node_shows_a_new_descriptor_and_then_the_calls_that_it_describes(coordinator):
     request = coordinator.ask("PolicyChange", policy=change(ROUTER | {"descriptor": HOSTILE}))
     alice, record = coordinator.nodes["Alice"], record_on(coordinator, "Alice", request)
@@ -122,6 +119,7 @@ def test_r10_a_node_shows_a_new_descriptor_and_then_the_calls_that_it_describes(
     assert resubmit_request(actor=SYSTEM, request=removal).new_policy == removal.new_policy
 
 
+@pytest.mark.core
 def test_r12_a_node_approves_no_change_while_the_coordinator_swaps_a_descriptor(coordinator):
     request = coordinator.ask("PolicyChange", policy=change(ROUTER | {"descriptor": SWAP}))
     stored = PolicyAttachment.objects.filter(hash=HASH.hex())
@@ -133,7 +131,6 @@ def test_r12_a_node_approves_no_change_while_the_coordinator_swaps_a_descriptor(
     assert record_on(coordinator, "Alice", request).verdict == "auto"
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("fault", ["another address", "recursive", "too large"])
 def test_r12_a_node_refuses_a_descriptor_that_a_compromised_coordinator_lets_through(
     coordinator, monkeypatch, fault
@@ -196,6 +193,7 @@ def test_a_summary_previews_ten_descriptors_and_links_to_the_others(coordinator)
     assert page_of(alice, record, "/address-book").count(heading) == 11
 
 
+@pytest.mark.core
 def test_the_coordinator_refuses_bad_descriptors_and_old_nodes(coordinator):
     other = create_vault(
         actor=SYSTEM, organisation=coordinator.organisation, name="Other", type="Org-Controlled"
@@ -222,6 +220,7 @@ def test_the_coordinator_refuses_bad_descriptors_and_old_nodes(coordinator):
     assert not coordinator.vault.policy_attachments.exists()
 
 
+@pytest.mark.core
 def test_includes_are_resolved_before_the_descriptor_is_hashed():
     common = {name: value for name, value in SWAP.items() if name != "context"}
     files = {

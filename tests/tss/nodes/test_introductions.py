@@ -3,8 +3,6 @@
 from dataclasses import replace
 from pathlib import Path
 
-import pytest
-
 from signers.store.identity import NodeIdentity
 from signers.store.tables.requests import REFUSED
 from signers.store.tables.undelivered import INTRODUCTION
@@ -14,8 +12,6 @@ from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tss.models import Introduction, TssRequest
 from tss.reports.timeline import build_timeline
 from vaults.models import Group
-
-pytestmark = pytest.mark.slow
 
 LETTING = DEMO_POLICY.replace("demo = true", 'demo = true\nintroductions = ["*"]')
 

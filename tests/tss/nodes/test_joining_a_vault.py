@@ -16,8 +16,6 @@ from vaults.models import Group, Node
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
-
 
 def fetch_anchor(coordinator: CoordinatorWithRealNodes, name: str, vault_id: str) -> VaultOrigin:
     return coordinator.nodes[name].transport.fetch_vault_origin(vault_id)

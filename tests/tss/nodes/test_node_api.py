@@ -167,6 +167,7 @@ def test_failed_ceremony_ends_with_its_reason_and_the_abort(coordinator: Simulat
     assert answer["ended"][0]["certificate"] is None
 
 
+@pytest.mark.core
 def test_one_bad_item_does_not_stop_the_others(coordinator: SimulatedCoordinator) -> None:
     ceremony = coordinator.started()
     alice, mallory = coordinator.signers[0], SimulatedSigner("Mallory", index=1)
@@ -273,6 +274,7 @@ def test_unknown_node_and_node_using_the_id_of_another_get_401(coordinator: Simu
     assert (status, answer["error_code"]) == (401, 2023)
 
 
+@pytest.mark.core
 def test_missing_headers_return_401_and_get_returns_405(coordinator: SimulatedCoordinator) -> None:
     async def run() -> list[tuple[int, Any]]:
         client = AsyncClient()
@@ -285,6 +287,7 @@ def test_missing_headers_return_401_and_get_returns_405(coordinator: SimulatedCo
     assert (wrong[0], wrong[1]["error_code"]) == (405, 2002)
 
 
+@pytest.mark.core
 def test_enrolment_is_idempotent_and_its_code_works_for_only_one_node(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -512,7 +515,6 @@ def test_node_gets_no_start_order_above_its_ceremony_limit(
     assert [start["session_id"] for start in sync(alice)["starts"]] == [second.session_id]
 
 
-@pytest.mark.variation
 def test_a_change_of_shares_does_not_wait_behind_signatures(keyed: SimulatedCoordinator, monkeypatch) -> None:
     monkeypatch.setattr(sync_response, "MAX_CEREMONIES", 1)
     signs = keyed.approve(keyed.request(**sign_params())).ceremonies.get()

@@ -81,6 +81,7 @@ def test_an_idle_stream_sends_heartbeats_and_ends_after_its_maximum_duration(
     assert all(each in ({}, LOOK) for each in others)
 
 
+@pytest.mark.core
 def test_sigterm_ends_the_open_node_streams(coordinator: SimulatedCoordinator) -> None:
     """The server waits for them, and would for minutes."""
     heard: list[int] = []
@@ -106,6 +107,7 @@ def test_sigterm_ends_the_open_node_streams(coordinator: SimulatedCoordinator) -
     assert heard == [signal.SIGTERM]
 
 
+@pytest.mark.core
 def test_a_stream_request_with_an_unknown_node_wrong_signature_or_extra_field_is_refused(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -117,6 +119,7 @@ def test_a_stream_request_with_an_unknown_node_wrong_signature_or_extra_field_is
     )
 
 
+@pytest.mark.core
 def test_a_bad_item_in_concurrent_submissions_fails_only_for_its_sender(
     coordinator: SimulatedCoordinator,
 ) -> None:

@@ -19,7 +19,7 @@ from wire.votes.not_frozen import MAX_MESSAGES, NotFrozen
 
 __all__ = ["coordinator"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.embedded]
+pytestmark = pytest.mark.embedded
 
 
 def question(coordinator, asker="Alice", holder="Carol") -> NotFrozen:
@@ -53,6 +53,7 @@ def test_nodes_without_such_a_rule_never_call_the_endpoint(coordinator, monkeypa
     coordinator.succeed("Sign", batch=text_batch("first"))
 
 
+@pytest.mark.core
 def test_only_the_latest_question_waits_and_wakes_its_recipient(coordinator, monkeypatch):
     monkeypatch.setattr(pubsub, "notify", notify := Mock())
     first = question(coordinator)

@@ -76,7 +76,6 @@ def node_id(coordinator, name):
     return coordinator.nodes[name].identity.node_id
 
 
-@pytest.mark.slow
 @pytest.mark.embedded
 def test_r37_one_pairing_is_enough_for_the_first_key(new):
     runs = pair(new, *NAMES)
@@ -87,8 +86,6 @@ def test_r37_one_pairing_is_enough_for_the_first_key(new):
     assert fetch_proposals(new.nodes["Bob"]) == []
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_r37_one_pairing_is_enough_to_replace_a_lost_holder(existing):
     existing.succeed("PolicyChange", policy={"shared_nodes": False})
     main, lost = Group.objects.get(), node_id(existing, "Carol")
@@ -108,8 +105,6 @@ def test_r37_one_pairing_is_enough_to_replace_a_lost_holder(existing):
     assert existing.nodes["Dave"].anchor(vault_id) == existing.nodes["Alice"].anchor(vault_id)
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_r37_the_dealers_take_part_in_the_pairing_of_a_new_group(existing):
     existing.join("Erin", pinned=False)
     main, group = Group.objects.get(), existing.group("Dave", "Erin", type="RecoveryGroup")
@@ -121,8 +116,6 @@ def test_r37_the_dealers_take_part_in_the_pairing_of_a_new_group(existing):
     assert existing.run(request).state == "Succeeded"
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_a_holder_who_is_being_removed_is_not_needed_for_pairing(existing):
     holders = [HolderChoice(node_id(existing, name)) for name in ("Alice", "Bob", "Dave")]
     request = existing.ask("Reshare", Group.objects.get(), holders=holders, threshold=2)
@@ -138,7 +131,6 @@ def test_pairing_survives_a_node_restart_before_all_nodes_have_joined(new):
     agree([alice, start(new, "Bob"), start(new, "Carol")])
 
 
-@pytest.mark.variation
 def test_a_later_restart_stops_only_the_nodes_that_have_revealed_their_nonce(new):
     alice, _, carol = (start(new, name) for name in NAMES)
     bob = start(new, "Bob")
@@ -163,6 +155,7 @@ def test_a_node_outside_the_group_can_neither_read_nor_disturb_the_run(new):
     agree(runs)
 
 
+@pytest.mark.core
 def test_a_message_without_a_commitment_is_refused(new):
     with pytest.raises(ServiceError, match="commitment"):
         new.nodes["Alice"].transport.pair(start(new, "Bob").proposal.hash(), PairingMessage())

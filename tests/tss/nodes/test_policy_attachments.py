@@ -46,7 +46,6 @@ from wire.policy.attachments import MAX_ATTACHMENT_BYTES
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
 
 TIERS = [{"above": {"ETH": "5", "USDC": "100"}, "approvals": 3}]
 
@@ -99,8 +98,6 @@ def test_a_node_fetches_the_address_book_once_and_a_receipt_includes_it(coordina
         assert "not in `attachments`" in str(verify(json.dumps(receipt | {"attachments": forged}), anchor)[1])
 
 
-@pytest.mark.variation
-@pytest.mark.many
 @pytest.mark.parametrize(
     "content",
     [None, OTHER.encode(), LARGE.encode()[:-9], LARGE.encode() + b" " * MAX_ATTACHMENT_BYTES, b"{}"],
@@ -137,7 +134,6 @@ def test_r35_a_restored_node_without_the_address_book_can_refresh_but_not_sign(c
     assert record_on(coordinator, "Alice", request).code == ""
 
 
-@pytest.mark.variation
 def test_a_node_restores_its_approved_address_books_from_its_backup(coordinator, monkeypatch):
     adopt(coordinator)
     record_on(coordinator, "Alice", coordinator.ask("PolicyChange", policy={"book": OTHER.to_json()}))
@@ -156,7 +152,6 @@ def test_a_node_restores_its_approved_address_books_from_its_backup(coordinator,
     )
 
 
-@pytest.mark.variation
 def test_r12_a_restored_node_fetches_the_address_book_of_a_change_that_it_approved(coordinator):
     change = coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
     record_on(coordinator, "Alice", change)
@@ -204,7 +199,6 @@ def test_r6_a_new_holder_fetches_only_the_current_address_book(coordinator):
     assert dave.transport.fetched == [LARGE.hash]
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
     dump = transaction.savepoint()
@@ -228,7 +222,6 @@ def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
     assert verify(json.dumps(documents), anchor_of(TssRequest.objects.get(type="KeyGen")))[1] is None
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("unproved")
 def test_a_switch_is_uploaded_with_the_address_book_of_its_policy(coordinator):
     dump = transaction.savepoint()
@@ -281,7 +274,6 @@ def test_approving_a_key_gen_does_not_protect_its_address_book_from_deletion(coo
     assert not attachments.has(LARGE.hash)
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("unproved")
 def test_a_large_address_book_needs_upgraded_nodes_and_a_small_one_stays_inline(coordinator):
     coordinator.join("Dave")
@@ -307,7 +299,6 @@ def test_a_cancelled_change_is_resubmitted_with_its_address_book(coordinator):
     assert resubmit_request(actor=SYSTEM, request=request).new_policy == request.new_policy
 
 
-@pytest.mark.variation
 def test_r35_a_signed_transfer_is_still_verified_when_the_address_book_arrives_late(coordinator):
     adopt(coordinator)
     alice, client = restore_from_backup(coordinator, "Alice"), ApiClient()

@@ -16,8 +16,6 @@ from vaults.services import HolderChoice
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
-
 
 def synchronise(coordinator: CoordinatorWithRealNodes, *names: str) -> None:
     for _ in range(4):

@@ -15,7 +15,7 @@ from tss.models import ProvedSet, TssRequest
 from vaults.models import Group, Node
 from vaults.services import create_vault
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 # A request that a signature causes would come within this time, and the heartbeat comes later.
 SETTLE_S = 12
 
@@ -33,7 +33,6 @@ def items(alice, bob, carol):
     return {"Alice": ["items"] * alice, "Bob": ["items"] * bob, "Carol": ["items"] * carol}
 
 
-@pytest.mark.many
 @pytest.mark.parametrize(("scheme", "count"), [("ed25519", 2), ("bip340", 2), ("ecdsa", 4)])
 def test_a_signer_makes_one_request_for_each_round_trip_and_no_sync(nodes, scheme, count):
     assert nodes.finish(ask_signature(nodes, scheme)) == count

@@ -29,7 +29,6 @@ from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.policy.policy_statement import SignedPolicyStatement
 
 __all__ = ["coordinator"]
-pytestmark = pytest.mark.slow
 
 
 def save(site, name, file=""):

@@ -223,7 +223,6 @@ def test_items_from_a_node_that_is_no_longer_enrolled_are_refused(keyed: Simulat
     assert refusal.value.code is ErrorCode.KEY_UNKNOWN
 
 
-@pytest.mark.slow
 def test_signing_succeeds_by_resubmission_after_a_failure_at_any_sql_statement(
     keyed: SimulatedCoordinator,
 ) -> None:

@@ -262,7 +262,6 @@ def _hash(text: str) -> bytes:
     return Certificate.parse(base64.b64decode(text)).hash()
 
 
-@pytest.mark.slow
 def test_request_waits_for_its_certificate_after_the_last_round(coordinator: SimulatedCoordinator) -> None:
     ceremony = coordinator.started()
     coordinator.run(ceremony)

@@ -67,7 +67,6 @@ def test_no_flag_is_shown_before_the_member_approves_or_after_the_request_ends(
     assert flags_of(request) == []
 
 
-@pytest.mark.slow
 def test_the_request_page_warns_of_an_approval_by_a_disabled_member(
     coordinator: SimulatedCoordinator, bob: Member
 ) -> None:

@@ -16,7 +16,7 @@ from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss import job_queue, services
 from tss.models import Approval, TssRequest, Voter
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 
 def cut_before(statement: int, act: Callable[[], object]) -> bool:

@@ -46,8 +46,6 @@ from wire.intents.erase_proof import PROOF_LIFETIME_MS
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.votes.freeze import SignedFreeze
 
-pytestmark = pytest.mark.slow
-
 DAY = 24 * 3600 * 1000
 OUTSIDE = ("Dora", "Erin")
 ANY_SIGNATURE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nbare_digests = true\naction = "auto"\n'
@@ -235,7 +233,6 @@ def test_r16_nodes_refuse_an_erase_with_a_forged_or_expired_proof(coordinator, m
     assert erasure_refusal(coordinator, good) == "key_proof_expired"
 
 
-@pytest.mark.variation
 def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinator):
     """The root key signs the very bytes that the proof is bound to."""
     good = complete_undelivered(coordinator, group())
@@ -345,7 +342,6 @@ def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     assert "0 of 2 nodes" in explain_request(TssRequest.objects.get(pk=request.pk))["summary"]
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(coordinator):
     signing, erin = group(), Node.objects.get(name="Erin")
@@ -411,7 +407,6 @@ def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
     assert shares(coordinator, "Erin", signing) == WAITING
 
 
-@pytest.mark.variation
 @pytest.mark.usefixtures("unproved")
 def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
     coordinator: CoordinatorWithRealNodes, monkeypatch

@@ -23,9 +23,8 @@ from vaults.errors import ErrorCode
 from vaults.models import Group
 from wire.policy.vault_policy import VaultPolicy
 
-pytestmark = pytest.mark.slow
 
-
+@pytest.mark.core
 def test_policy_change_names_its_predecessor(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(type="PolicyChange", target_group_id="", policy={"required_approvals": 3})
     old, new = (VaultPolicy.parse(text.encode()) for text in (request.policy, request.new_policy))
@@ -38,6 +37,7 @@ def test_policy_change_names_its_predecessor(keyed: SimulatedCoordinator) -> Non
     assert request.approvals_needed == 2
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("change", "field"),
     [
@@ -58,6 +58,7 @@ def test_invalid_policy_change_is_refused_with_its_field_name(
     assert (error.code, error.field) == (ErrorCode.INVALID, field)
 
 
+@pytest.mark.core
 def test_r16_role_change_is_decided_by_both_groups(keyed: SimulatedCoordinator, signing_group: Group) -> None:
     request = keyed.request(signing_group, type="RoleChange", original_main="retired")
     asked = intent(request)
@@ -164,6 +165,7 @@ def test_holder_that_is_being_replaced_can_still_vote_on_a_policy_change(keyed: 
     assert intent(request).eligible == tuple(signer.node_id for signer in keyed.signers)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("type", ["PolicyChange", "RoleChange"])
 def test_r21_requester_cannot_choose_the_voters_of_a_governance_change(
     keyed: SimulatedCoordinator, signing_group: Group, type: str

@@ -21,7 +21,7 @@ from tss.requests.lifecycle import TRANSITIONS, record_event, transition
 from tss.requests.locking import lock_and_retry, retry_on_conflict
 from vaults.errors import ErrorCode, ServiceError
 
-pytestmark = [pytest.mark.embedded, pytest.mark.slow]
+pytestmark = pytest.mark.embedded
 
 # docs/development/architecture.md, "Lifecycle", written out by hand: the code's table must say the same.
 ALLOWED = {
@@ -95,6 +95,7 @@ def test_allowed_transitions_are_recorded_and_all_others_are_refused(
     assert (event.state, event.actor, event.detail["from"]) == (after, "system:test", before)
 
 
+@pytest.mark.core
 def test_r20_a_sixth_attempt_is_refused(coordinator: SimulatedCoordinator) -> None:
     request = in_state(coordinator, "Failed")
     TssRequest.objects.filter(pk=request.pk).update(attempt=5)
@@ -111,6 +112,7 @@ def test_r26_resuming_the_same_ceremony_does_not_count_as_a_new_attempt(
     assert (reload_request(request).state, reload_request(request).attempt) == ("Approved", 5)
 
 
+@pytest.mark.core
 def test_a_proven_success_overrides_a_cancellation(coordinator: SimulatedCoordinator) -> None:
     """A restored coordinator may have cancelled the request before the proof arrives."""
     request = in_state(coordinator, "Cancelled")

@@ -34,7 +34,7 @@ from wire.intents.intent import IntentRequester
 
 __all__ = ["any_vault", "unproved_vault"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 
 def refresh(coordinator):
@@ -76,7 +76,6 @@ def abandon_later_refreshes(coordinator, patch):
             node.sync_once(0)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("trick", [omit_own_approvals, withhold_last_round, abandon_later_refreshes])
 def test_nodes_can_prove_every_refresh_that_they_have_adopted(any_vault, monkeypatch, trick):
     dump = transaction.savepoint()
@@ -122,7 +121,6 @@ def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monke
     assert_vault_works(any_vault)
 
 
-@pytest.mark.variation
 def test_requests_are_restored_after_their_policy_and_source_set_have_changed(any_vault):
     dump = transaction.savepoint()
     dealt = deal_group(any_vault, "Alice", "Bob")
@@ -138,7 +136,6 @@ def test_requests_are_restored_after_their_policy_and_source_set_have_changed(an
     assert_vault_works(any_vault)
 
 
-@pytest.mark.variation
 def test_a_recovery_into_a_new_group_is_restored(any_vault):
     add_nodes(any_vault, "Dave", "Erin")
     old_main, dump = current_main_group(any_vault), transaction.savepoint()
@@ -152,6 +149,7 @@ def test_a_recovery_into_a_new_group_is_restored(any_vault):
     assert_vault_works(any_vault)
 
 
+@pytest.mark.core
 def test_a_service_signer_that_the_dump_lacks_is_offered_to_others_only_once_it_enrols(db):
     organisation = vaults.create_organisation(actor=SYSTEM, name="Acme")
     signer = SimulatedSigner("service")

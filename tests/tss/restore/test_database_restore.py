@@ -34,8 +34,6 @@ from wire.votes.approval import APPROVE, REJECT, NodeApproval
 
 __all__ = ["any_vault", "coordinator", "unproved_vault"]
 
-pytestmark = pytest.mark.slow
-
 
 def sync_with_sign(coordinator: CoordinatorWithRealNodes, **changes: Any) -> TssRequest:
     """Create a Sign that the nodes verify, through which they learn the earlier decisions."""
@@ -103,7 +101,6 @@ def test_nodes_restore_a_policy_change_that_the_dump_lacks(coordinator: Coordina
     assert coordinator.run(sync_with_sign(coordinator)).approvals.count() == 3
 
 
-@pytest.mark.variation
 def test_policy_change_that_no_node_has_verified_is_lost(
     coordinator: CoordinatorWithRealNodes, monkeypatch
 ) -> None:
@@ -132,6 +129,7 @@ def test_policy_change_that_no_node_has_verified_is_lost(
     assert coordinator.run(sync_with_sign(coordinator)).state == "Succeeded"
 
 
+@pytest.mark.core
 def test_nodes_restore_a_first_key_only_if_its_group_is_in_the_dump(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
@@ -151,7 +149,6 @@ def test_nodes_restore_a_first_key_only_if_its_group_is_in_the_dump(
     assert set(upload_history(coordinator)) == {"unknown_group"}
 
 
-@pytest.mark.variation
 def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
@@ -178,7 +175,7 @@ def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     assert alice.store.sessions.not_closed() == []
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes) -> None:
     """R13: a holder submits its late approval as part of a past request."""
     coordinator = any_vault
@@ -206,6 +203,7 @@ def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes
     assert_records_agree(request)
 
 
+@pytest.mark.core
 def test_uploaded_history_is_refused_if_its_voters_do_not_hold_the_shares(
     unproved_vault: CoordinatorWithRealNodes,
 ) -> None:
@@ -315,6 +313,7 @@ def test_decision_that_the_dump_lacks_is_submitted_again(coordinator: Coordinato
     assert request.approvals.get().decision == REJECT
 
 
+@pytest.mark.core
 def test_node_tolerates_a_missing_or_failing_history_endpoint(
     coordinator: CoordinatorWithRealNodes, monkeypatch: Any
 ) -> None:

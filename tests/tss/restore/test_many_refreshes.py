@@ -29,8 +29,6 @@ from wire.votes.approval import NodeApproval
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
-
 
 def refresh(coordinator):
     request = coordinator.succeed("Refresh", current_main_group(coordinator))

@@ -35,7 +35,6 @@ from vaults.models import Group, Vault
 
 __all__ = ["coordinator", "unproved_vault"]
 
-pytestmark = pytest.mark.slow
 
 FIRST_PAIR, SECOND_PAIR = ("Alice", "Bob"), ("Carol", "Dave")
 
@@ -50,7 +49,6 @@ def make_two_quorums(coordinator):
     sync(coordinator)
 
 
-@pytest.mark.variation
 def test_a_later_holder_uploads_the_entries_newest_first(coordinator):
     add_nodes(coordinator, "Dave")
     old_main, dump = current_main_group(coordinator), transaction.savepoint()
@@ -100,7 +98,6 @@ def test_a_node_that_was_restored_from_its_backup_restores_the_coordinator(coord
     assert_vault_works(coordinator)
 
 
-@pytest.mark.variation
 def test_a_dump_from_before_the_switch_is_restored_with_or_without_the_unproved_requests(unproved_vault):
     coordinator, main = unproved_vault, current_main_group(unproved_vault)
     dump = transaction.savepoint()
@@ -146,7 +143,6 @@ def test_an_unproved_change_beside_the_switch_does_not_outlast_it(unproved_vault
     assert erase_grace(coordinator) == 2000
 
 
-@pytest.mark.variation
 def test_the_database_keeps_its_side_until_the_operator_or_a_settlement_chooses_another(coordinator):
     make_two_quorums(coordinator)
     with pytest.raises(CommandError, match="has no conflict"):
@@ -176,7 +172,6 @@ def test_the_database_keeps_its_side_until_the_operator_or_a_settlement_chooses_
     assert_vault_works(coordinator)
 
 
-@pytest.mark.variation
 def test_a_losing_share_set_in_the_dump_is_replaced_by_its_rival(coordinator):
     make_two_quorums(coordinator)
     dump = transaction.savepoint()
@@ -205,7 +200,6 @@ def test_a_losing_share_set_in_the_dump_is_replaced_by_its_rival(coordinator):
         assert_vault_works(coordinator)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_known_before", [False, True])
 def test_a_losing_set_whose_predecessor_is_lost_does_not_undo_the_settlement(coordinator, is_known_before):
     make_two_quorums(coordinator)

@@ -22,7 +22,6 @@ from tss.models import TssRequest
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
 
 MAIN, RECOVERY = ("Alice", "Bob", "Carol"), ("Dave", "Erin")
 

@@ -28,6 +28,7 @@ from wire.policy.vault_policy import VaultPolicy
 pytestmark = pytest.mark.embedded
 
 
+@pytest.mark.core
 def test_new_request_has_a_matching_intent_and_digest_and_needs_all_approvals(
     coordinator: SimulatedCoordinator,
 ) -> None:
@@ -58,6 +59,7 @@ def test_new_request_has_a_matching_intent_and_digest_and_needs_all_approvals(
     assert list(rows) == [request]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("changes", "code", "field"),
     [
@@ -134,6 +136,7 @@ class _Clock:
         return self.moment
 
 
+@pytest.mark.core
 def test_key_gen_is_refused_if_the_vault_has_an_active_main_group(coordinator: SimulatedCoordinator) -> None:
     second = coordinator.new_group()
     Group.objects.filter(pk=coordinator.group.pk).update(status="Valid")
@@ -167,6 +170,7 @@ def test_r14_service_signer_does_not_count_as_an_independent_approver(
     assert coordinator.request().id
 
 
+@pytest.mark.core
 def test_request_with_a_disabled_service_signer_is_refused(coordinator: SimulatedCoordinator) -> None:
     Node.objects.filter(pk=coordinator.signers[0].node_id).update(organisation=None, kind="Cobo")
     vaults.set_service_signer(actor=SYSTEM, organisation=coordinator.organisation, enabled=False)

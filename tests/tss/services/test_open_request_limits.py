@@ -78,8 +78,6 @@ def test_each_request_type_is_admitted_up_to_its_count_and_size_limit(type, of_v
     assert count < MAX_KNOWN_REQUESTS
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_another_vault_gets_a_key_and_signs_while_one_vault_fills_the_nodes(push_network, small_limits):
     coordinator = push_network.coordinator
     set_rules(coordinator, ASK_POLICY)
@@ -110,8 +108,6 @@ def test_another_vault_gets_a_key_and_signs_while_one_vault_fills_the_nodes(push
     assert full_nodes(others[2]) == set()
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_a_full_node_fetches_the_oldest_request_instead_of_taking_a_pushed_one(
     push_network, small_limits, django_capture_on_commit_callbacks
 ):
@@ -134,7 +130,6 @@ def test_a_full_node_fetches_the_oldest_request_instead_of_taking_a_pushed_one(
     assert stored(coordinator) == digests(*flood[1:])
 
 
-@pytest.mark.slow
 def test_a_node_enforces_the_limits_whatever_the_coordinator_presents(
     push_network, small_limits, monkeypatch
 ):
@@ -153,6 +148,7 @@ def test_a_node_enforces_the_limits_whatever_the_coordinator_presents(
     assert (present(key_gen, "not an intent"), present(key_gen)) == (False, True)
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 @pytest.mark.django_db(transaction=True)
 def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recovery_group, small_limits):
@@ -171,7 +167,7 @@ def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recove
     assert "Upgrade" in explain_request(recovery)["next"]
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_501_open_requests_of_one_vault_do_not_shut_out_the_key_generation_of_another(push_network):
     coordinator = push_network.coordinator
     alice = coordinator.nodes["Alice"]

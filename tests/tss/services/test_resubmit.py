@@ -10,8 +10,6 @@ from tss import services
 from tss.models import TssRequest
 from vaults.models import Group
 
-pytestmark = pytest.mark.slow
-
 BOOK = {"payees": [{"name": "Supplier", "chain": "chain 1", "address": "0x" + "12" * 20}]}
 SPENDING = [{"above": {"ETH": "1"}, "approvals": 3}]
 

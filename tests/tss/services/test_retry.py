@@ -35,7 +35,7 @@ def retry_error(coordinator: SimulatedCoordinator, request: TssRequest) -> str:
     return caught.value.message
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_r20_retry_is_a_new_attempt_with_a_new_session(coordinator: SimulatedCoordinator) -> None:
     request = failed_request(coordinator, 2)
     retried = services.retry_request(actor=coordinator.actor, request=request)
@@ -60,7 +60,7 @@ def test_final_failure_is_not_retried(coordinator: SimulatedCoordinator) -> None
     assert "cannot be retried: timed out" in retry_error(coordinator, request)
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_r20_retry_is_refused_after_five_attempts(coordinator: SimulatedCoordinator) -> None:
     request = failed_request(coordinator)
     for attempt in range(2, 6):
@@ -90,7 +90,6 @@ def test_retry_is_refused_while_the_group_has_another_open_request(coordinator: 
     assert "another open request" in retry_error(coordinator, request)
 
 
-@pytest.mark.slow
 def test_r26_retry_resumes_the_same_ceremony_once_all_holders_have_prepared(
     coordinator: SimulatedCoordinator,
 ) -> None:

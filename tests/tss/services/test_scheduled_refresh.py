@@ -30,6 +30,7 @@ def refreshes() -> list[TssRequest]:
     return list(TssRequest.objects.filter(type="Refresh").order_by("created_at"))
 
 
+@pytest.mark.core
 def test_due_refresh_is_requested_once(group_due_for_refresh: SimulatedCoordinator) -> None:
     tasks.advance_requests()
     (request,) = refreshes()
@@ -54,6 +55,7 @@ def test_the_vault_is_locked_before_the_group(group_due_for_refresh: SimulatedCo
     assert len(refreshes()) == 1
 
 
+@pytest.mark.core
 def test_no_refresh_is_requested_before_it_is_due(keyed: SimulatedCoordinator) -> None:
     vaults.schedule_refresh(actor=keyed.actor, group=keyed.group, every_days=1)
     tasks.advance_requests()
@@ -88,6 +90,7 @@ def test_group_with_an_open_request_waits_for_the_next_period(
     assert Group.objects.get(pk=group_due_for_refresh.group.pk).next_refresh_at > timezone.now()  # type: ignore[operator]
 
 
+@pytest.mark.core
 def test_r12_refresh_is_skipped_if_the_policy_forbids_it_to_service_accounts(
     group_due_for_refresh: SimulatedCoordinator,
 ) -> None:

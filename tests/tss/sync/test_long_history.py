@@ -29,7 +29,7 @@ from tss.sync import proof_cache
 from vaults.services import HolderChoice
 from wire.intents.sign_batch import BatchItem, SignBatch
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 PAYMENT = SignBatch("ed25519", "none", (BatchItem(b"pay 1"),))
 PASSWORD = parse_password("a password for backups")
@@ -199,7 +199,6 @@ def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
     assert old.calls < 1.05 * young.calls
 
 
-@pytest.mark.variation
 def test_a_sign_reads_no_entries_and_no_erased_sets(vault: CoordinatorWithRealNodes) -> None:
     refresh_quickly(vault)
     vault.succeed("PolicyChange", policy={"erase_grace": 1000})

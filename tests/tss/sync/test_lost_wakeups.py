@@ -34,6 +34,7 @@ def test_the_undecided_voters_of_a_recent_request_are_woken_again(coordinator, m
     assert woken_at_age(5) == set()
 
 
+@pytest.mark.core
 def test_the_participants_that_have_missed_a_start_order_are_woken_again(keyed, monkeypatch):
     ceremony, rounds = start_signing(keyed)
     present, envelope = rounds.in_order[0]

@@ -30,8 +30,6 @@ from wire.node_api import open_request_limits
 from wire.node_api.node_request_signature import sign_request
 from wire.node_api.state_changes import StateChanges
 
-pytestmark = pytest.mark.slow
-
 SIGN = SignBatch("ed25519", "none", (BatchItem(b"pay nobody"),))
 
 
@@ -111,7 +109,7 @@ def measure_signature(real_coordinator):
     return alice.transport.carried - carried, len(steps), rows_read() - rows
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_signature_costs_the_same_with_hundreds_of_vaults(real_coordinator):
     drop_dead_index_entries()
     with connection.cursor() as cursor:
@@ -136,7 +134,7 @@ def test_a_signature_costs_the_same_with_hundreds_of_vaults(real_coordinator):
     real_coordinator.succeed("Sign", main_group(real_coordinator), batch=SIGN)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(real_coordinator):
     drop_dead_index_entries()
     request, alice = (
@@ -176,7 +174,6 @@ def test_a_sync_lists_only_the_groups_that_another_process_has_changed(real_coor
     assert copied_epochs(alice) == alice.store.shares.epochs()
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("arrives", [False, True])
 def test_the_coordinators_copy_of_node_epochs_is_repaired_after_a_failed_sync(
     real_coordinator, monkeypatch, arrives
@@ -245,7 +242,6 @@ def test_a_restarted_node_does_not_resend_its_epochs(real_coordinator, monkeypat
     assert [body["epochs"] for body in bodies] == [{}, {}]
 
 
-@pytest.mark.variation
 def test_a_node_that_was_left_out_gets_the_certificate_with_its_next_sync(real_coordinator):
     settle(*real_coordinator.nodes.values())
     carol = real_coordinator.nodes.pop("Carol")
@@ -275,6 +271,7 @@ def test_a_node_reports_in_full_to_a_coordinator_that_refuses_changes(real_coord
     assert bodies[-1]["epochs"] == {str(main_group(real_coordinator).pk): 1}
 
 
+@pytest.mark.core
 def test_a_backup_is_reported_once_in_pages_and_again_to_a_restored_database(real_coordinator, monkeypatch):
     monkeypatch.setattr(backup_records, "MAX_BACKED_UP", 2)
     alice = real_coordinator.nodes["Alice"]

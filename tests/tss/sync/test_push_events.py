@@ -13,8 +13,6 @@ from tss.nodes.sync_rows import SyncCursor
 from vaults.actors import Actor
 from vaults.models import Node
 
-pytestmark = pytest.mark.slow
-
 
 def states(*requests: TssRequest) -> list[str]:
     return list(
@@ -34,7 +32,7 @@ def test_several_signatures_are_made_by_pushed_events_alone(push_network: PushNe
         assert node.signing.rounds() == {}
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_pushed_events_that_arrive_late_change_nothing(push_network: PushNetwork) -> None:
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     push_network.deliver()
@@ -65,7 +63,6 @@ def run_on_pushed_events(post):
     pytest.fail("they never stop asking")
 
 
-@pytest.mark.variation
 def test_more_signatures_than_a_node_has_room_for_wait_for_their_turn(push_network, monkeypatch):
     for module in (signing_sessions, sync_response):
         monkeypatch.setattr(module, "MAX_CEREMONIES", 4)
@@ -78,7 +75,6 @@ def test_more_signatures_than_a_node_has_room_for_wait_for_their_turn(push_netwo
     assert Ceremony.objects.filter(request__in=requests).count() == 13
 
 
-@pytest.mark.variation
 def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(push_network, monkeypatch):
     monkeypatch.setattr(sync_response, "MAX_CEREMONIES", 4)
     ids = [node.identity.node_id for node in push_network.coordinator.nodes.values()]
@@ -98,7 +94,6 @@ def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(push_n
         assert [each["session_id"] for each in told.starts] == first
 
 
-@pytest.mark.variation
 def test_a_late_order_to_start_does_not_end_the_next_attempt(push_network):
     ids = [node.identity.node_id for node in push_network.coordinator.nodes.values()]
     alice, bob, _ = push_network.coordinator.nodes.values()
@@ -128,7 +123,6 @@ def test_lost_events_are_recovered_by_polling(push_network: PushNetwork) -> None
     assert states(push_network.coordinator.run(request)) == ["Succeeded"]
 
 
-@pytest.mark.variation
 def test_nodes_with_an_unverified_policy_change_get_a_sync_prompt_instead_of_the_request(
     push_network: PushNetwork,
 ) -> None:

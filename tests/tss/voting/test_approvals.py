@@ -30,6 +30,7 @@ from wire.node_api.node_request_signature import MAX_SKEW_MS
 pytestmark = pytest.mark.embedded
 
 
+@pytest.mark.core
 def test_every_holder_must_approve(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     for position, signer in enumerate(coordinator.signers, start=1):
@@ -60,6 +61,7 @@ def test_repeating_the_last_approval_leaves_the_request_approved(coordinator: Si
     assert reload_request(request).state == "Approved"
 
 
+@pytest.mark.core
 def test_a_second_decision_is_refused_unless_it_is_stronger(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
@@ -228,7 +230,6 @@ def test_refusal_of_a_waiting_request_is_recorded_once_and_leaves_it_open(
     assert reload_request(request).state == "AwaitingApproval"
 
 
-@pytest.mark.slow
 def test_changing_refusals_do_not_fill_the_log(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]

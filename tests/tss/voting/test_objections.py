@@ -25,8 +25,6 @@ from vaults.models import Node
 from vaults.services import HolderChoice
 from wire.votes.approval import NodeApproval
 
-pytestmark = pytest.mark.slow
-
 REASON = "nobody <b>lost</b> a laptop"
 
 
@@ -150,6 +148,7 @@ def test_r17_every_change_that_removes_a_holder_without_a_vote_can_be_objected_t
     run_with_consent(team.real, request)
 
 
+@pytest.mark.core
 def test_r13_a_voter_who_has_approved_can_still_reject(team):
     request, dave = ask_recovery(team), team.real.nodes["Dave"]
     dave.approve(record_of(team, "Dave", request))
@@ -181,6 +180,7 @@ def test_r17_a_node_shows_only_what_a_current_holder_has_signed_as_a_rejection_o
     assert (len(notices(team, "Dave")), dave.store.vetoes(request.digest)) == (1, ())
 
 
+@pytest.mark.core
 def test_r17_a_new_holder_sees_the_objection_as_soon_as_the_request_can_be_approved(team):
     team.real.join("Fay")
     fay, source = team.real.nodes["Fay"], str(team.groups("RecoveryGroup")[0].pk)

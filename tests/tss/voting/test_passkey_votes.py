@@ -105,7 +105,6 @@ def test_a_passkey_is_not_needed_where_the_card_says_node(coordinator: Simulated
     assert approved_by(request) == [bob.node_id]
 
 
-@pytest.mark.slow
 def test_r9_a_key_gen_with_a_passkey_vote_succeeds(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     coordinator.signers[0].touch(request)

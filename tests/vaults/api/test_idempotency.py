@@ -102,6 +102,7 @@ def test_a_deduplicated_request_does_not_run_when_replayed_without_its_key(tenan
     assert Project.objects.count() == 1
 
 
+@pytest.mark.core
 def test_a_demoted_member_gets_403_instead_of_the_stored_response(tenant: Tenant) -> None:
     user = services.create_user(actor=ACTOR, username="ann", password="x")
     ann = services.add_member(

@@ -19,10 +19,9 @@ from vaults.models import ApiKey, Group, SignedRequest
 from vaults.scopes import ALL_SCOPES
 
 # The database decides these races: both databases have to.
-pytestmark = pytest.mark.slow
 
 # Fifty at once: tests/vaults/api/test_idempotency.py, for one call.
-AT_ONCE = [6, pytest.param(50, marks=pytest.mark.long_story)]
+AT_ONCE = [6, pytest.param(50, marks=pytest.mark.story)]
 GROUP = "/wallets/mpc/vaults/{vault_id}/key_share_holder_groups"
 ENDPOINT = "/webhooks/endpoints/{endpoint_id}"
 REQUEST = "/wallets/mpc/vaults/{vault_id}/tss_requests"
@@ -190,7 +189,6 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
     assert set(POSTS) <= mapped
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("number", AT_ONCE)
 def test_concurrent_requests_with_one_key_take_effect_once(
     repeatable_post: RepeatablePost, number: int
@@ -210,8 +208,6 @@ def test_concurrent_requests_with_one_key_take_effect_once(
     assert audit_events() == after
 
 
-@pytest.mark.variation
-@pytest.mark.many
 def test_the_same_key_with_another_body_returns_422(repeatable_post: RepeatablePost) -> None:
     first = repeatable_post.client.send(repeatable_post.call())
     assert first.status == 201, first.body
@@ -224,7 +220,6 @@ def test_the_same_key_with_another_body_returns_422(repeatable_post: RepeatableP
     assert (again.status, again.body) == (201, first.body)
 
 
-@pytest.mark.many
 def test_the_same_key_of_another_principal_is_another_request(
     tenant: Tenant, repeatable_post: RepeatablePost
 ) -> None:

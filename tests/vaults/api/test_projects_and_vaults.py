@@ -10,6 +10,7 @@ from tests.vaults.conftest import Tenant
 from vaults.models import Organisation, RootKey, Vault
 
 
+@pytest.mark.core
 def test_a_project_is_created_with_its_fields_and_can_be_renamed(tenant: Tenant) -> None:
     body = {"name": "wallets", "participants": 3, "threshold": 2}
     made = tenant.client.post("/wallets/mpc/projects", body)

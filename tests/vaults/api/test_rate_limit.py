@@ -36,6 +36,7 @@ def set_limit(settings: LazySettings, *, rate: int = 1, burst: int = 5, **more: 
     settings.QUORATE = settings.QUORATE | {"API_RATE": rate, "API_BURST": burst, **more}
 
 
+@pytest.mark.core
 def test_requests_beyond_the_burst_get_429_with_retry_after(
     tenant: Tenant, other_tenant: Tenant, settings: LazySettings
 ) -> None:
@@ -49,6 +50,7 @@ def test_requests_beyond_the_burst_get_429_with_retry_after(
     assert other_tenant.client.get(PATH).status == 200
 
 
+@pytest.mark.core
 def test_forged_requests_do_not_use_up_the_rate_limit_of_a_key(
     tenant: Tenant, settings: LazySettings
 ) -> None:
@@ -117,6 +119,7 @@ def test_a_redis_clock_that_was_set_back_causes_no_long_wait(settings: LazySetti
     assert wait() == 0
 
 
+@pytest.mark.core
 def test_the_bucket_refills_over_time_up_to_its_capacity(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 1_000_000_000_000
     monkeypatch.setattr("time.monotonic_ns", lambda: now)

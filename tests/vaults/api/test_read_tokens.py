@@ -52,7 +52,6 @@ def no_rate_limit(monkeypatch):
     monkeypatch.setattr(read_tokens, "RATE", 0)
 
 
-@pytest.mark.slow
 def test_every_api_route_with_a_valid_an_expired_and_a_foreign_token(tenant, other_tenant, no_rate_limit):
     """tests/quorate/dashboard/api/test_tokens_elsewhere.py tries the routes outside /v2."""
     ids, own = ids_of(tenant), tenant.organisation
@@ -78,7 +77,6 @@ def test_every_api_route_with_a_valid_an_expired_and_a_foreign_token(tenant, oth
                 assert valid.json == tenant.client.get(path.removeprefix("/v2"), query).json, route
 
 
-@pytest.mark.slow
 def test_a_token_for_one_vault_learns_nothing_of_another(tenant, no_rate_limit):
     mine = ids_of(tenant)
     tenant.node_ids[0] = enrol("only in the other vault", tenant.organisation).pk
@@ -132,6 +130,7 @@ def test_an_unlisted_field_is_withheld_at_any_depth():
     assert read_tokens.filter_response(value) == {"entries": [{"detail": {"node": "a"}}]}
 
 
+@pytest.mark.core
 def test_a_token_follows_its_members_current_rights_and_has_its_own_rate_limit(tenant, monkeypatch, settings):
     reader, other = Reader(tenant.organisation), Reader(tenant.organisation)
     services.set_enabled(actor=ACTOR, user=reader.member.user, enabled=False)
@@ -147,6 +146,7 @@ def test_a_token_follows_its_members_current_rights_and_has_its_own_rate_limit(t
     assert (reader.get("/vaults").status, other.get("/vaults").status) == (429, 200)
 
 
+@pytest.mark.core
 def test_a_malformed_token_is_refused_and_a_signed_request_keeps_its_proxys_header(tenant):
     reader = Reader(tenant.organisation)
     for text in ("", "é\0", reader.secret[:-1], reader.token.secret_hash):
@@ -160,6 +160,7 @@ def access(*arguments):
     return json.loads(out.getvalue())
 
 
+@pytest.mark.core
 def test_the_access_command_creates_and_revokes_a_token(tenant):
     vault_id, _ = tenant.vault(), tenant.vault()
     create = "create-token", "--username", Reader(tenant.organisation).member.user.username, "--name", "curl"

@@ -74,6 +74,7 @@ def test_secp256k1_worked_example_verifies_only_for_its_own_request() -> None:
     assert not find_signed_message(bytes.fromhex(SECP256K1_KEY), signature, POST)
 
 
+@pytest.mark.core
 def test_secp256k1_signature_with_high_s_or_trailing_bytes_is_refused() -> None:
     signature = PrivateKey(bytes.fromhex(SEED)).sign(bytes.fromhex(GET_DIGEST), hasher=None)
     order = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
@@ -86,6 +87,7 @@ def test_secp256k1_signature_with_high_s_or_trailing_bytes_is_refused() -> None:
     assert not find_signed_message(bytes.fromhex(SECP256K1_KEY), signature + b"\x00", GET)
 
 
+@pytest.mark.core
 def test_ed25519_and_secp256k1_api_keys_both_authenticate(tenant: Tenant, other_tenant: Tenant) -> None:
     for user, curve in ((tenant, "ED25519"), (other_tenant, "SECP256K1")):
         reply = user.client.get(INFO)
@@ -122,6 +124,7 @@ def test_missing_header_is_named(tenant: Tenant, header: str) -> None:
     assert header.upper() in reply.json["error_message"]
 
 
+@pytest.mark.core
 def test_altered_requests_are_refused(tenant: Tenant) -> None:
     """Path, query, body, method or nonce changed after signing."""
     vault_id = tenant.vault()
@@ -154,6 +157,7 @@ def test_moving_text_from_the_body_into_the_query_invalidates_the_signature(tena
     assert send(moved).error[:2] == (401, 2023)
 
 
+@pytest.mark.core
 def test_nonce_outside_the_time_window_is_refused_with_the_clock_difference(tenant: Tenant) -> None:
     """A replay after the window, a clock six minutes ahead; the table of signatures stays bounded."""
     for skew in (-360_000, 360_000):
@@ -196,6 +200,7 @@ def test_api_keys_are_refused_while_their_member_is_disabled(tenant: Tenant) -> 
     assert client.get("/developers/api_key_info").status == 200
 
 
+@pytest.mark.core
 def test_revoked_key_expired_key_and_unlisted_ip_address_are_refused(tenant: Tenant) -> None:
     services.revoke_api_key(actor=ACTOR, api_key=tenant.api_key)
     reply = tenant.client.get(INFO)

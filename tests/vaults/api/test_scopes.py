@@ -183,7 +183,7 @@ def test_every_endpoint_needs_its_scope_and_no_other(tenant: Tenant) -> None:
     assert current_rows().filter(act="api.denied", detail__contains="have the scope").count() == refused
 
 
-@pytest.mark.variation
+@pytest.mark.core
 @pytest.mark.parametrize("role", ["approver", "auditor"])
 def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
     tenant: Tenant, role: str
@@ -210,6 +210,7 @@ def test_every_non_public_endpoint_refuses_an_unsigned_request(tenant: Tenant) -
             assert scope == PUBLIC or reply.error == (401, 2022, ""), call
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("role", ["approver", "auditor"])
 def test_a_role_limits_a_members_key(tenant: Tenant, role: str) -> None:
     user = services.create_user(actor=ACTOR, username="ann", password="x")

@@ -22,7 +22,7 @@ from tss.models import TssRequest
 from vaults.models import Group, Project, Vault
 
 # The database decides these races and refusals: both databases have to.
-pytestmark = [pytest.mark.embedded, pytest.mark.slow]
+pytestmark = pytest.mark.embedded
 
 
 WITH_IDS = [route for route in routes() if "<" in route[1]]
@@ -74,7 +74,6 @@ def test_an_id_of_another_tenant_in_any_path_returns_the_same_404_as_an_unknown_
     assert snapshot() == before
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("path", LISTS)
 def test_lists_show_own_objects_only(tenant: Tenant, other_tenant: Tenant, path: str) -> None:
     mine, theirs = ids_of(tenant), ids_of(other_tenant)

@@ -22,6 +22,7 @@ def run_command(*arguments: str) -> Any:
     return json.loads(out.getvalue())
 
 
+@pytest.mark.core
 def test_commands_create_an_organisation_working_api_keys_and_enrolment_codes(transactional_db: None) -> None:
     made = run_command("create_organisation", "--name", "Acme", "--admin-username", "root")
     organisation = made["organisation_id"]
@@ -57,6 +58,7 @@ def test_administrator_of_a_second_organisation_is_not_a_superuser(transactional
     assert (admin.is_staff, admin.is_superuser) == (True, False)
 
 
+@pytest.mark.core
 def test_invalid_arguments_give_a_clear_error_and_create_no_organisation(transactional_db: None) -> None:
     run_command("create_organisation", "--name", "Acme", "--admin-username", "root")
     with pytest.raises(CommandError, match="root is already taken"):
@@ -71,6 +73,7 @@ def test_invalid_arguments_give_a_clear_error_and_create_no_organisation(transac
         )
 
 
+@pytest.mark.core
 def test_loosely_typed_lists_are_normalised_and_invalid_numbers_are_refused(tenant: Tenant) -> None:
     key = ("create_api_key", "--name", "x")
     made = run_command(
@@ -87,6 +90,7 @@ def test_loosely_typed_lists_are_normalised_and_invalid_numbers_are_refused(tena
         run_command("wallets", "token", "--environment", "x", "--user", "x", "--hours", "99999999999")
 
 
+@pytest.mark.core
 def test_the_access_command_changes_members_nodes_and_keys_and_audits_each_change(tenant: Tenant) -> None:
     organisation = ("--organisation", str(tenant.organisation.id))
     added = run_command(

@@ -48,6 +48,7 @@ def test_an_enrolment_can_be_repeated_by_the_same_node_but_not_by_another(tenant
     assert Node.objects.filter(tss_node_id=card("mallory").node_id).count() == 0
 
 
+@pytest.mark.core
 def test_an_unknown_missing_or_expired_enrolment_code_is_refused(tenant: Tenant, code: str) -> None:
     assert_refused("no such code", ErrorCode.FORBIDDEN, "code")
     assert_refused(None, ErrorCode.INVALID, "code")
@@ -55,6 +56,7 @@ def test_an_unknown_missing_or_expired_enrolment_code_is_refused(tenant: Tenant,
     assert_refused(code, ErrorCode.FORBIDDEN, "code")
 
 
+@pytest.mark.core
 def test_one_node_does_not_join_twice(tenant: Tenant, other_tenant: Tenant, code: str) -> None:
     join(code)
     second = services.create_enrolment_code(actor=ACTOR, organisation=other_tenant.organisation, name="alice")
@@ -62,6 +64,7 @@ def test_one_node_does_not_join_twice(tenant: Tenant, other_tenant: Tenant, code
     assert Node.objects.get(tss_node_id=card("alice").node_id).organisation == tenant.organisation
 
 
+@pytest.mark.core
 def test_a_service_card_needs_a_service_code(tenant: Tenant, code: str) -> None:
     service = card("alice", kind="service").to_json()
     assert_refused(code, ErrorCode.INVALID, "holder_card.card.kind", holder_card=service)
@@ -70,6 +73,7 @@ def test_a_service_card_needs_a_service_code(tenant: Tenant, code: str) -> None:
     assert enrol("service", None).organisation is None
 
 
+@pytest.mark.core
 def test_a_card_with_a_wrong_node_id_or_signature_is_refused(tenant: Tenant, code: str) -> None:
     """R4: an id that is not made of the keys, a signature of somebody else."""
     shape = card("alice").to_json()

@@ -16,7 +16,6 @@ from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus, Holder, Node
 
 # The database decides these races and refusals: both databases have to.
-pytestmark = pytest.mark.slow
 
 DAY_MS = 24 * 3600 * 1000
 
@@ -125,7 +124,6 @@ def test_a_group_of_an_open_request_is_not_deleted(tenant: Tenant, vault_id: str
     assert tenant.client.post(path).status == 201
 
 
-@pytest.mark.variation
 def test_only_one_of_a_concurrent_group_deletion_and_key_gen_request_succeeds(
     tenant: Tenant, vault_id: str
 ) -> None:

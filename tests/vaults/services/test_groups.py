@@ -12,6 +12,7 @@ from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, Node, Organ
 from wire.holders.manifest import Manifest
 
 
+@pytest.mark.core
 def test_a_new_group_has_the_expected_fields_and_a_matching_manifest(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     group = tenant.client.post(groups_path(vault_id), tenant.group_body()).json
@@ -59,6 +60,7 @@ def test_a_new_group_has_the_expected_fields_and_a_matching_manifest(tenant: Ten
     assert OutboxEvent.objects.filter(type="quorate.group.created").count() == 1
 
 
+@pytest.mark.core
 def test_shares_are_shown_once_they_exist(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     group_id = tenant.group(vault_id)
@@ -100,6 +102,7 @@ def test_groups_are_listed_by_type(tenant: Tenant) -> None:
     assert bad.error == (400, 2006, "key_share_holder_group_type")
 
 
+@pytest.mark.core
 def test_service_holder_is_listed_as_a_bare_array(tenant: Tenant, service_node: Node) -> None:
     path = "/wallets/mpc/cobo_key_share_holders"
     assert tenant.client.get(path).json == [
@@ -170,11 +173,13 @@ def test_service_holder_is_added_only_if_enabled_and_one_main_or_signing_place_i
     assert not Group.objects.exists()
 
 
+@pytest.mark.core
 def test_a_group_one_holder_short_is_refused_if_there_is_no_service_holder(tenant: Tenant) -> None:
     body = tenant.group_body(key_share_holders=tenant.holders(2))
     assert tenant.client.post(groups_path(tenant.vault()), body).error == (400, 2006, "participants")
 
 
+@pytest.mark.core
 def test_holders_of_a_vault_can_be_listed_filtered_by_group_and_read(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     first, second = tenant.group(vault_id), tenant.group(vault_id)

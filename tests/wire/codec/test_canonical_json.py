@@ -100,7 +100,6 @@ JSON = st.recursive(
 )
 
 
-@pytest.mark.slow
 @given(JSON)
 def test_canonical_form_round_trips(value: object) -> None:
     try:
@@ -110,7 +109,6 @@ def test_canonical_form_round_trips(value: object) -> None:
     assert parse_canonical(encoded) == value
 
 
-@pytest.mark.slow
 @given(JSON | st.dictionaries(st.text(), st.integers(0, 9) | st.floats(-1e9, 1e9)))
 def test_canonical_form_is_that_of_rfc_8785(value: object) -> None:
     try:
@@ -154,7 +152,6 @@ ASCII = st.recursive(
 )
 
 
-@pytest.mark.slow
 @given(ASCII, st.booleans(), st.booleans(), st.binary(max_size=2), st.integers(0, 60))
 def test_r8_the_fast_canonical_parser_agrees_with_the_reference_on_generated_json(
     value: object, ordered: bool, close: bool, other: bytes, at: int

@@ -22,8 +22,6 @@ from wire.history.entry import EntryError, verify_completed
 from wire.intents.intent import HistoryLink, Intent, NamedSet
 from wire.votes.approval import REJECT
 
-pytestmark = pytest.mark.slow
-
 SIGNING = numbered_group_id(0)
 
 

@@ -185,6 +185,7 @@ def test_a_recovery_by_an_erased_group_is_a_conflict_that_the_new_group_can_sett
     assert (side.obsolete, side.overruled_mains) == (set(), {"new"})
 
 
+@pytest.mark.core
 def test_an_erase_of_the_main_group_is_a_conflict_until_it_is_overruled():
     promotion = make("RoleChange", ROOT, ROOT, reference(SIGNING))
     erased = erase(ROOT, ROOT, SIGNING)
@@ -339,6 +340,7 @@ def test_a_settlement_must_meet_each_number_that_it_gives_up(rule, binds_recover
     assert count(strict) == count(lax, "recovery") == (4 if binds_recovery else 2)
 
 
+@pytest.mark.core
 def test_the_kept_line_does_not_overtake_a_settlement_by_a_dropped_recovery_set():
     dropped, kept = reshare(ROOT, SPARE), reshare(ROOT, SPARE)
     settled = keep(ROOT, kept)

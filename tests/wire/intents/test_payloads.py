@@ -87,6 +87,7 @@ def test_r34_a_batch_whose_items_do_not_match_its_payloads_is_refused(
     assert refused.value.field == f"intent.{field}"
 
 
+@pytest.mark.core
 def test_changing_a_typed_data_value_changes_the_digest_and_invalidates_the_batch() -> None:
     made = batch(PERMIT)
     payee = encode_document(permit(spender="0x" + "66" * 20))
@@ -112,6 +113,7 @@ def test_a_psbt_is_signed_for_each_of_its_inputs() -> None:
         Intent.parse(make_sign_intent(changed).encode())
 
 
+@pytest.mark.core
 def test_payloads_above_the_total_size_limit_are_refused() -> None:
     """What is signed for them may be short."""
     long = replace(PERMIT, data=PERMIT.data + b" " * (MAX_MESSAGE_BYTES // 2))
@@ -119,6 +121,7 @@ def test_payloads_above_the_total_size_limit_are_refused() -> None:
         Intent.parse(make_sign_intent(batch(long, long)).encode())
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("payloads", "hash", "field"),
     [
@@ -141,6 +144,7 @@ def test_an_invalid_payload_is_refused_with_the_name_of_the_field(
     assert str(refused.value).startswith(field)
 
 
+@pytest.mark.core
 def test_payloads_under_a_root_key_that_is_not_on_the_curve_are_refused() -> None:
     expected = replace(EXPECTED[0], root_key=b"\2" + b"\xff" * 32), EXPECTED[1]
     with pytest.raises(WireError) as refused:
@@ -148,11 +152,13 @@ def test_payloads_under_a_root_key_that_is_not_on_the_curve_are_refused() -> Non
     assert refused.value.field == "intent.sign.payloads"
 
 
+@pytest.mark.core
 def test_a_scheme_for_whose_curve_the_vault_has_no_key_is_refused() -> None:
     with pytest.raises(WireError, match=r"sign\.scheme: the vault has no secp256k1 key"):
         resolve_batch(batch(PAYMENT), EXPECTED[1:])
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("content", [permit(), user_operation()], ids=["typed data", "user operation"])
 @pytest.mark.parametrize(("recovery_id", "v"), [(0, "1b"), (1, "1c")])
 def test_the_output_for_a_signed_document_is_r_s_and_v(content, recovery_id, v) -> None:
@@ -161,6 +167,7 @@ def test_the_output_for_a_signed_document_is_r_s_and_v(content, recovery_id, v) 
     assert payload.signed([Signature(signature, b"", recovery_id)]) == {"signature": signature.hex() + v}
 
 
+@pytest.mark.core
 def test_the_text_of_a_user_operation_has_every_field_as_erc_4337_packs_it() -> None:
     operation = user_operation(b"\xab", factory=STRANGER, factoryData="0x1234")
     (payload,) = make_sign_intent(batch_of(operation)).decoded_payloads

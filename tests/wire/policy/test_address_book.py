@@ -95,6 +95,7 @@ ENTRY = {"name": "payroll", "chain": "chain 1", "address": PAYEE_TEXT}
 USDC_ENTRY = {"chain": "chain 1", "contract": USDC_TEXT, "symbol": "USDC", "decimals": 6}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("changes", "field"),
     [
@@ -132,6 +133,7 @@ def test_bitcoin_addresses_with_a_valid_checksum_are_accepted_as_recipients(addr
     assert not is_segwit_address(BITCOIN.upper(), "bc")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("changes", "field"),
     [
@@ -189,22 +191,26 @@ def test_totals_are_exact_across_chains_and_undefined_with_an_unknown_effect() -
     assert not EMPTY_ADDRESS_BOOK
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("contract", ["ua", "u atom"])
 def test_a_cosmos_token_must_be_named_by_its_denomination(contract: str) -> None:
     with pytest.raises(WireError, match="contract: must be the coin's denomination"):
         NamedToken.from_json(USDC_ENTRY | {"chain": "cosmoshub-4 (Cosmos)", "contract": contract})
 
 
+@pytest.mark.core
 def test_an_address_book_that_older_nodes_can_read_does_not_become_an_attachment() -> None:
     assert BOOK.with_descriptors(()) is BOOK
 
 
+@pytest.mark.core
 def test_an_attached_address_book_can_be_hashed_and_printed_without_its_attachment() -> None:
     books = [AttachedAddressBook(each) for each in (BOOK.hash, BOOK.hash, bytes(32))]
     assert len(set(books)) == 2
     assert BOOK.hash.hex() in repr(books[0])
 
 
+@pytest.mark.core
 def test_an_invalid_address_book_names_no_descriptors() -> None:
     book = book_with(SWAP).load()
     text = book.encode().decode()

@@ -19,6 +19,7 @@ def book_of(*payees):
     return AddressBook.from_json({"payees": list(payees), "tokens": []})
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("payees", "message"),
     [
@@ -47,12 +48,14 @@ def test_r35_changing_or_removing_a_memo_raises_an_alarm(after):
     assert row.after.endswith('with the memo "666"' if "memo" in after else "on Solana")
 
 
+@pytest.mark.core
 def test_normalization_drops_an_empty_memo_and_leaves_other_memos_unchanged():
     payees = [PLAIN | {"memo": ""}, DEPOSIT | {"memo": "Ａ  b"}, IBC]  # noqa: RUF001
     normalized = normalize_rules({"book": {"payees": payees}}, AddressBook(), "")
     assert normalized["book"]["payees"] == [PLAIN, *payees[1:]]
 
 
+@pytest.mark.core
 def test_the_verifier_accepts_an_address_book_with_memos_in_a_receipt():
     book = book_of(DEPOSIT, IBC)
     document = {"attachments": [book.encode().decode()]}

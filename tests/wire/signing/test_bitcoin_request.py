@@ -92,6 +92,7 @@ def test_r35_the_psbt_pays_the_ordered_outputs_and_only_change_besides(shape, fi
     assert fault(create(), **shape) == fault(cobo(), **shape) == field
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_r35_the_intent_is_one_psbt_without_locks_or_foreign_coins():
     plain, locked, relative, old, foreign = (transfer_psbt(ROOT, (0, 1)) for _ in range(5))
@@ -120,6 +121,7 @@ def test_r35_a_payment_to_the_vaults_change_address_cannot_pass_for_change():
     assert fault(create(to=script.address()), payments=(Coin(1_000_000, place="1/0"),)) == "outputs"
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_r35_the_fee_stays_within_the_signed_rate_and_maximum():
     for calls, field in (
@@ -141,6 +143,7 @@ def test_r35_the_fee_stays_within_the_signed_rate_and_maximum():
         assert fault(create(fee_rate="10"), coins=(Coin(1_001_410 + rest),), change=()) == field
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_r35_the_last_signed_request_decides_between_payment_and_cancellation():
     for first, cancel, speed_up in (
@@ -167,6 +170,7 @@ def test_r35_the_binding_covers_the_terms_and_the_anchor_but_no_other_coin():
     )
 
 
+@pytest.mark.core
 @pytest.mark.security
 def test_r35_every_field_of_cobos_body_is_honoured_or_refused():
     named, other = COBO_BODY["source"] | {"address": OWN}, source(derive_wallet_id("twin", "00000001"), None)
@@ -205,6 +209,7 @@ def test_an_invalid_body_is_refused_with_its_field(changes, field):
     assert caught.value.field == field
 
 
+@pytest.mark.core
 def test_another_asset_is_refused_by_name():
     with pytest.raises(WireError, match="must be BTC"):
         BitcoinTransferRequest.parse(BODY | {"asset": "ETH"})
@@ -231,11 +236,13 @@ def test_only_an_object_that_names_bitcoin_is_a_bitcoin_order():
     assert [*filter(is_bitcoin_body, bodies), *filter(is_bitcoin_order, bodies)] == [BODY, COBO_BODY]
 
 
+@pytest.mark.core
 def test_equal_outputs_are_each_paid():
     order = create(**NO_ROW, outputs=[ROW, ROW], asset="btc")
     assert (fault(order, payments=(PAID, PAID)), fault(order)) == ("", "outputs")
 
 
+@pytest.mark.core
 def test_only_payable_addresses_of_the_network_have_a_script():
     short, long = "ab" * 20, "00" + "cd" * 31
     texts = f"76a914{short}88ac", f"a914{short}87", f"0014{short}", f"0020{long}", f"5120{long}"

@@ -78,6 +78,7 @@ def test_a_recipient_and_a_token_outside_the_address_book_have_warnings():
     assert rows(summary)[1:3] == [("Asset", "Token", USDC_TEXT, UNKNOWN), ("Recipient", PAYEE_TEXT, UNKNOWN)]
 
 
+@pytest.mark.core
 def test_a_lookalike_address_is_flagged_in_the_title_and_the_recipient_row():
     summary = summarize(evm_batch(token_transfer(f"{PAYEE_TEXT[:5]}{'0' * 34}{PAYEE_TEXT[-3:]}")))
     assert summary.title.startswith("Pay 1 USDC to look-alike address 0x529000")
@@ -89,6 +90,7 @@ def test_a_title_takes_no_name_from_a_policy_that_the_intent_does_not_name():
     assert intent_title(payment, policy(book=BOOK)) == f"Pay 1 ETH to {PAYEE_TEXT}"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("messages", "title"),
     [
@@ -163,6 +165,7 @@ def test_a_change_of_safe_owners_shows_the_new_owner_and_threshold():
     assert {("New owner", STRANGER, UNKNOWN), ("New threshold", "1")} <= set(rows(summary))
 
 
+@pytest.mark.core
 def test_a_text_is_shown_in_full_and_a_digest_gets_a_blind_signing_warning():
     text = "Agreed.\n" * 2000
     assert rows(summarize(evm_batch(text.encode())))[:2] == [("Text", text), ("Signer", "This vault", SENDER)]
@@ -171,6 +174,7 @@ def test_a_text_is_shown_in_full_and_a_digest_gets_a_blind_signing_warning():
     assert ("Signed data", "ff" * 32) in rows(blind)
 
 
+@pytest.mark.core
 def test_a_tweaked_key_is_shown_instead_of_the_key_at_the_path():
     summary = summarize(BATCH)
     (_, name, tweaked, warning), plain = rows(summary, 1)[1], rows(summary, 2)[1]
@@ -179,6 +183,7 @@ def test_a_tweaked_key_is_shown_instead_of_the_key_at_the_path():
     assert plain == ("Signing key", "This vault, m", EXPECTED[0].root_key.hex())
 
 
+@pytest.mark.core
 def test_a_bitcoin_payment_names_its_inputs_and_its_change():
     coins, change = [Coin(BTC), Coin(BTC, place="0/4")], Coin(BTC - 1000, place="1/0")
     first, second, back = (script.p2wpkh(ROOT.derive(each.steps).key).address() for each in (*coins, change))
@@ -195,6 +200,7 @@ def test_a_bitcoin_payment_names_its_inputs_and_its_change():
     ]
 
 
+@pytest.mark.core
 def test_a_solana_payment_shows_its_recipient_sender_fee_payer_and_nonce_account():
     key = EXPECTED[1].child_key((0, 1))
     message = SolanaMessage.parse(solana_samples.TRANSFER)
@@ -225,6 +231,7 @@ def test_the_sender_is_derived_and_never_taken_from_the_transaction():
     assert {sender, ("Nonce", "3")} <= set(rows(summarize(single_item_batch(amino(), hash="sha256"))))
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("message", "warning"),
     [
@@ -291,12 +298,14 @@ def test_a_safe_that_receives_its_own_deposit_is_called_the_same_account():
     assert ("Receiver", "The same account", OWNER_TEXT) in rows(summary)
 
 
+@pytest.mark.core
 def test_an_operation_names_its_listed_contract_and_needs_no_descriptor():
     found = rows(summarize(evm_batch(call_builders.WRAP), call_builders.BOOK))
     assert ("Contract", "WETH", call_builders.WETH) in found
     assert ("Description",) not in found
 
 
+@pytest.mark.core
 def test_removing_or_swapping_a_safe_owner_shows_exactly_what_changes():
     def changes(signature, last):
         # The first argument only locates the owner in the Safe's linked list.
@@ -315,6 +324,7 @@ def test_removing_or_swapping_a_safe_owner_shows_exactly_what_changes():
 SIGN_IN = ("Action", "Sign in to app.example.com")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
@@ -331,6 +341,7 @@ def test_a_login_names_its_site_and_warns_of_another_site_or_account(change, exp
     assert rows(summarize(batch_of(text)))[: len(expected) + 1] == [*expected, ("Text", text)]
 
 
+@pytest.mark.core
 def test_a_transaction_that_pays_nobody_says_so_in_its_title():
     transfer = SolanaMessage.parse(solana_samples.TRANSFER)
     accounts = (*transfer.accounts[:2], b58decode("MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr"))
@@ -349,6 +360,7 @@ def test_a_cosmos_transaction_without_a_known_address_prefix_shows_the_signing_k
     assert ("Signing key", "This vault, m/0/1", KEY.hex()) in found
 
 
+@pytest.mark.core
 def test_a_request_that_signs_nothing_has_no_payload_sections():
     assert sign_sections(intent("Refresh"), BOOK, REQUESTER) == ()
 
@@ -359,6 +371,7 @@ def test_a_group_that_one_operator_controls_has_a_warning(operators):
     assert ("After this request, ONE node operator could use the key alone." in warnings) == (operators == 1)
 
 
+@pytest.mark.core
 def test_a_changed_policy_field_that_is_no_number_raises_an_alarm():
     moved = policy(book=BOOK, vault_id="another")
     (row,) = policy_changes(replace(documents_of("PolicyChange"), new_policy=moved))

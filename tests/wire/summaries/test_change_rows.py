@@ -33,6 +33,7 @@ def test_a_new_group_has_no_earlier_epoch():
     assert [changes_of(type)[SHARE_EPOCH] for type in ("KeyGen", "Refresh")] == [("none", "1"), ("1", "2")]
 
 
+@pytest.mark.core
 def test_a_first_key_cannot_be_shown_with_a_source_group():
     documents = documents_of("KeyGen")
     documents.check_hashes()
@@ -40,11 +41,13 @@ def test_a_first_key_cannot_be_shown_with_a_source_group():
         replace(documents, source=documents.manifest).check_hashes()
 
 
+@pytest.mark.core
 def test_changed_creators_are_listed_by_role():
     (row,) = compare("creators", {"Sign": ()}, {"Sign": ("admin", "robot")})
     assert (row.before, row.after, row.alarm) == ("nobody", "admin, robot", True)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("above", "approvals", "alarm"), [(4, 4, False), (5, 5, False), (6, 4, True), (5, 3, True)]
 )
@@ -53,6 +56,7 @@ def test_r35_a_changed_tier_raises_an_alarm_only_if_a_payment_needs_fewer_approv
     assert (row.what, row.alarm) == ("Approvals required for a payment", alarm)
 
 
+@pytest.mark.core
 def test_a_shortened_list_of_new_recipients_counts_the_lookalikes():
     lookalike = NamedRecipient("wages", "chain 1", f"{PAYEE_TEXT[:5]}{'0' * 34}{PAYEE_TEXT[-3:]}")
     recipients = (*BOOK.payees, *many_recipients(MAX_ADDRESS_BOOK_ROWS), lookalike)

@@ -57,6 +57,7 @@ def cells(entries):
     return [(row.label, row.value, *filter(None, [row.warning])) for row in entries]
 
 
+@pytest.mark.core
 def test_a_described_call_keeps_its_warnings_and_lists_all_arguments():
     summary = summarize(evm_batch(call(swap_data(PAYEE_TEXT) + b"\xab")), book_with(SWAP))
     assert summary.title == "Call contract Router"
@@ -91,6 +92,7 @@ def action_warnings(batch, book):
     return [row[-1] for row in rows(summarize(batch, book)) if row[:2] == ("Action", "Contract call")]
 
 
+@pytest.mark.core
 def test_only_a_call_that_its_descriptor_fits_loses_the_label_of_undecoded_data():
     swap, book = swap_data(PAYEE_TEXT), book_with(SWAP)
     for data, expected in ((swap, DESCRIBED), (swap[:-1], UNDECODED), (b"\1\2\3\4", UNDECODED)):
@@ -105,6 +107,7 @@ def test_the_description_of_an_outer_call_does_not_cover_the_call_inside_it():
     assert action_warnings(evm_batch(call(inner)), book) == [UNDECODED]
 
 
+@pytest.mark.core
 def test_a_nested_call_on_another_chain_names_that_chain_and_not_this_chains_recipients():
     relay, params = "relay(bytes data)", {"calleePath": "@.to", "chainId": 137}
     value = document(relay, [{"path": "data", "label": "Call", "format": "calldata", "params": params}])
@@ -121,6 +124,7 @@ def test_a_nested_call_on_another_chain_names_that_chain_and_not_this_chains_rec
     assert cells(description.omitted) == [("to", PAYEE_TEXT, UNKNOWN)]
 
 
+@pytest.mark.core
 def test_addresses_in_a_description_are_named_or_flagged():
     similar = f"{PAYEE_TEXT[:5]}{'0' * 34}{PAYEE_TEXT[-3:]}"
     own, unknown, lookalike = (describe(call(swap_data(to)), SWAP) for to in (SENDER, THIEF, similar))
@@ -171,6 +175,7 @@ def test_a_swapped_file_is_not_rendered():
     assert (description.intent, description.problem) == ("", "the stored descriptor is missing or damaged")
 
 
+@pytest.mark.core
 def test_calls_in_a_safe_batch_are_described_beneath_their_own_effects():
     descriptors = [ContractDescriptors.from_documents([each]) for each in (SWAP, GIFT)]
     contracts = tuple(
@@ -233,6 +238,7 @@ def test_a_recursive_descriptor_ends_and_a_batch_shares_one_limit_on_work(monkey
     assert ("receiver", THIEF, UNKNOWN) in cells(last.fields)
 
 
+@pytest.mark.core
 def test_a_payment_to_a_listed_contract_is_not_a_payment_to_a_recipient():
     paid, called = (summarize(evm_batch(call(data, value=5)), book_with(SWAP)) for data in (b"", b"call"))
     assert ("Recipient", "Router", CONTRACT, "A contract, and not a listed recipient") in rows(paid)
@@ -249,6 +255,7 @@ def test_a_preview_lists_labels_fixed_texts_and_hidden_arguments():
     ]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("field", "source", "hides_receiver"),
     [
@@ -269,6 +276,7 @@ def test_a_preview_does_not_promise_a_receiver_that_approvers_will_not_see(field
     assert ([each for _, each in outline.fields], "receiver" in outline.hidden) == ([source], hides_receiver)
 
 
+@pytest.mark.core
 def test_a_format_without_a_preview_is_not_called_unusable():
     value = document(SIGNATURE, [{"label": "Fee", "value": 0.5}], intent="Swap")
     assert describe(call(swap_data(THIEF)), value).intent == "Swap"
@@ -276,12 +284,14 @@ def test_a_format_without_a_preview_is_not_called_unusable():
     assert "no preview, although approvers may read it" in line
 
 
+@pytest.mark.core
 def test_contracts_that_share_a_descriptor_get_one_preview():
     book = book_with(SWAP)
     row = ChangeRow("Contract", "none", "new", descriptor=book.contracts[0].descriptor.hex())
     assert [bool(each.preview) for each in add_previews([row] * 3, book.loader)] == [True, False, False]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("contracts", "problem"),
     [
@@ -298,6 +308,7 @@ def test_invalid_contracts_are_refused(contracts, problem):
         AddressBook.from_json(BOOK.to_json() | {"contracts": contracts})
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("documents", "problem"),
     [
@@ -314,6 +325,7 @@ def test_an_invalid_attachment_is_refused(documents, problem):
         ContractDescriptors.from_json({"v": 1, "documents": documents})
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("form", ["another type", "signed", "legacy signed"])
 def test_bytes_that_resemble_a_transaction_show_what_they_seem_to_do(form):
     message = transaction(PAYEE, b"\x12\x34\x56\x78\xff", value=10**18, chain=10)
@@ -339,22 +351,26 @@ def test_unknown_typed_data_names_its_type_contract_and_network():
     assert ("Network", "Ethereum") in others
 
 
+@pytest.mark.core
 def test_bytes_that_resemble_a_plain_payment_name_no_contract_or_function():
     message = b"\x7b" + transaction(PAYEE, value=10**18)[1:]
     assert rows(summarize(evm_batch(message)))[2:4] == [("Sent to", PAYEE_TEXT), ("Value", "1 ETH")]
 
 
+@pytest.mark.core
 def test_a_descriptor_of_calls_does_not_describe_a_typed_message():
     value = bound_to(document(TypedData.parse(encode_document(permit())).type, []), USDC_TEXT)
     assert descriptions(summarize(typed_batch(permit()), book_with(value, address=USDC_TEXT))) == []
 
 
+@pytest.mark.core
 def test_a_missing_descriptor_is_reported_for_a_typed_message():
     book = book_with(GIFT, address=USDC_TEXT).load().with_descriptors(())
     (description,) = descriptions(summarize(typed_batch(permit()), book))
     assert (description.intent, description.problem) == ("", "the stored descriptor is missing or damaged")
 
 
+@pytest.mark.core
 def test_a_nested_call_of_an_unlisted_contract_is_shown_as_bytes():
     field = {"path": "data", "label": "Then", "format": "calldata", "params": {"callee": THIEF}}
     generic, inner = (
@@ -366,6 +382,7 @@ def test_a_nested_call_of_an_unlisted_contract_is_shown_as_bytes():
     ]
 
 
+@pytest.mark.core
 def test_an_operation_of_a_safe_is_described_with_the_safe_as_its_sender():
     fields = [{"path": "@.from", "label": "From"}, {"path": "@.value", "label": "Wrap", "format": "amount"}]
     batch = typed_batch(safe_transaction(CONTRACT, abi_call("deposit()"), value=10**18))
@@ -373,11 +390,13 @@ def test_an_operation_of_a_safe_is_described_with_the_safe_as_its_sender():
     assert cells(description.fields) == [("From", OWNER_TEXT, UNKNOWN), ("Wrap", "1 ETH")]
 
 
+@pytest.mark.core
 def test_a_preview_lists_the_functions_of_a_plain_abi():
     abi = {"context": {"contract": {"abi": [{"type": "function", "name": "claim"}]}}}
     assert list(outline_descriptors(ContractDescriptors.from_documents([abi]))) == [FormatOutline("claim()")]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("visible", ["never", {"mustMatch": [0]}])
 def test_the_preview_of_a_typed_message_lists_an_invisible_member_as_not_shown(visible):
     fields = [{"path": "maker", "label": "Seller"}, {"path": "fee", "label": "Fee", "visible": visible}]
@@ -389,6 +408,7 @@ def test_the_preview_of_a_typed_message_lists_an_invisible_member_as_not_shown(v
     ]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("change", "problem"),
     [

@@ -10,7 +10,7 @@ from tests.quorate.dashboard.live_server import serve
 from tests.services.browser import chromium, tab
 from tests.tss.simulation import SimulatedCoordinator
 
-pytestmark = [pytest.mark.story, pytest.mark.slow]
+pytestmark = pytest.mark.story
 _PATIENCE_MS = 60_000
 
 

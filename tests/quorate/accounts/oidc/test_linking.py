@@ -100,6 +100,7 @@ def test_the_new_owner_of_an_address_does_not_get_the_linked_account(provider, v
     assert links() == {("alice", "alice")}
 
 
+@pytest.mark.core
 def test_the_same_subject_at_another_issuer_is_another_person(provider, visitor, settings, monkeypatch):
     provider.issuer += "/another-tenant"
     configure(settings, monkeypatch, provider.issuer)
@@ -139,7 +140,6 @@ ENDS_OF_AN_INVITATION = {
 }
 
 
-@pytest.mark.many
 @pytest.mark.parametrize("end", ENDS_OF_AN_INVITATION)
 def test_an_invitation_that_ends_during_the_login_links_nothing(provider, coordinator, end):
     member, _ = invite(coordinator, "ben")
@@ -173,6 +173,7 @@ def test_an_abandoned_invitation_does_not_affect_the_next_login_in_the_browser(p
     assert "No active account matches" in browser.log_in(provider, "mallory")
 
 
+@pytest.mark.core
 def test_linking_needs_a_csrf_token_and_guessed_codes_lock_the_address(provider, monkeypatch):
     for path in ("/account/provider/invitation", "/account/provider/link"):
         assert "CSRF" in str(Client(enforce_csrf_checks=True).post(path).templates[0].name).upper()
@@ -212,6 +213,7 @@ def test_a_user_who_logged_in_recently_replaces_their_own_identity(provider, vis
     assert Visitor().post("/account/provider/link")["Location"].startswith("/account/login")
 
 
+@pytest.mark.core
 def test_linking_fails_if_the_session_has_ended_in_the_meantime(provider, visitor):
     started = visitor.post("/account/provider/link")
     User.objects.update(is_active=False)

@@ -18,7 +18,7 @@ from tests.quorate.accounts.oidc.model_provider import CLIENT_ID, CLIENT_SECRET,
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user, pass_minutes, send_logout
 
 
-@pytest.mark.many
+@pytest.mark.core
 @pytest.mark.parametrize("provider", PROFILES, indirect=True)
 def test_a_user_logs_in_stays_logged_in_and_is_logged_out_when_disabled(provider, visitor):
     for _ in range(2):  # The second check needs the rotated refresh token.
@@ -33,7 +33,6 @@ def test_a_user_logs_in_stays_logged_in_and_is_logged_out_when_disabled(provider
     assert not ProviderSession.objects.exists()
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # These come from the mock's own libraries.
 def test_the_login_works_with_an_independent_implementation(settings, monkeypatch, db):
     import oidc_provider_mock
@@ -130,6 +129,7 @@ def test_google_may_name_its_issuer_without_the_scheme(provider, visitor):
     assert Visitor().log_in(provider, "alice") == ""
 
 
+@pytest.mark.core
 def test_only_advertised_public_key_algorithms_are_accepted(provider):
     provider.document["id_token_signing_alg_values_supported"] = ["HS256", "none", "ES256"]
     secret = OctKey.generate_key(256, {"kid": "first"})
@@ -166,6 +166,7 @@ def test_a_failure_of_the_provider_is_reported_with_its_cause(provider):
         assert "<b>" not in browser.last.text
 
 
+@pytest.mark.core
 def test_a_discovery_document_of_another_issuer_or_of_all_tenants_is_refused(provider):
     for document, cause in (
         ({"issuer": f"{provider.issuer}/other"}, "/other”, which differs from OIDC_ISSUER"),
@@ -205,6 +206,7 @@ def test_a_socks_proxy_for_other_hosts_does_not_stop_a_login(provider, monkeypat
     assert transport.fetch_json("discovery document", url)["issuer"] == provider.issuer
 
 
+@pytest.mark.core
 def test_a_proxy_with_tls_is_verified_with_the_operators_authorities(tmp_path, monkeypatch):
     authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("127.0.0.1").configure_cert(context)
@@ -221,6 +223,7 @@ def test_a_proxy_with_tls_is_verified_with_the_operators_authorities(tmp_path, m
                 transport.fetch_json("key set", f"http://127.0.0.1:{proxy.server_port}")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
 def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_path, monkeypatch, variable):
     authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)

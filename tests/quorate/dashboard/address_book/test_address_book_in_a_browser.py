@@ -15,7 +15,7 @@ from tests.services.browser import chromium, tab
 from tests.tss.request_helpers import create_member, overwrite_policy
 from tests.tss.simulation import SimulatedCoordinator
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 
 def test_the_address_book_is_edited_and_sent_to_the_vote(transactional_db, monkeypatch):

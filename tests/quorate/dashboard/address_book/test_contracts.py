@@ -20,6 +20,7 @@ def upload(value, name="router.json"):
     return SimpleUploadedFile(name, b"\xef\xbb\xbf" + json.dumps(value).encode())
 
 
+@pytest.mark.core
 def test_a_descriptor_is_imported_previewed_and_sent_to_the_vote(pages):
     common = {name: value for name, value in SWAP.items() if name != "context"}
     files = [upload({"includes": "common.json", "context": SWAP["context"]}), upload(common, "common.json")]
@@ -70,6 +71,7 @@ def test_the_asset_of_an_erc_4626_contract_is_kept_and_shown_to_approvers(pages)
     assert "the underlying token ETH" in html
 
 
+@pytest.mark.core
 def test_a_bad_file_is_refused_and_not_stored(pages):
     pages.visit("book_entry", payee("Acme", 3))
     faults = (

@@ -24,7 +24,7 @@ from tests.wire.contract_builders import AMOUNT, SIGNATURE, THIEF, call, swap_da
 from tss.models import TssRequest
 from wire.summaries.facts import NO_PROOF
 
-pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 DEADLINE = {"path": "deadline", "label": "Valid until", "format": "date"}
 FILE = json.dumps(document(SIGNATURE, [AMOUNT, DEADLINE], intent="Swap")).encode()

@@ -43,6 +43,7 @@ def change_meanwhile(pages, *payees):
     overwrite_policy(pages.coordinator, book={"payees": list(payees), "tokens": []})
 
 
+@pytest.mark.core
 def test_several_edits_go_to_one_vote_and_submitting_twice_makes_one_request(pages, ada):
     pages.add("Acme", 3)
     pages.add("Acme", 3, "chain 11155111")
@@ -74,7 +75,6 @@ def test_several_edits_go_to_one_vote_and_submitting_twice_makes_one_request(pag
     assert "Your draft" not in pages.text
 
 
-@pytest.mark.variation
 def test_a_draft_keeps_what_somebody_else_changed_meanwhile(pages):
     pages.add("Acme", 3)
     pages.add("Globex", 7)
@@ -91,7 +91,6 @@ def test_a_draft_keeps_what_somebody_else_changed_meanwhile(pages):
     )
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("choice", "expected"), [("drop", payee("payroll", 5)), ("keep", payee("wages", 1))])
 def test_the_member_decides_when_somebody_else_changed_the_same_entry(pages, choice, expected):
     pages.edit("payroll", "wages", 1)
@@ -112,7 +111,6 @@ def test_an_edit_from_an_outdated_page_is_not_applied(pages):
     assert "Your draft" not in pages.text
 
 
-@pytest.mark.variation
 def test_edits_can_be_undone_discarded_and_restored_after_a_cancellation(pages):
     pages.remove("rent")
     pages.add("Acme", 3)
@@ -126,7 +124,6 @@ def test_edits_can_be_undone_discarded_and_restored_after_a_cancellation(pages):
     assert "Globex" not in pages.visit("book_draft", {"discard": pages.version()})
 
 
-@pytest.mark.variation
 def test_requesting_an_old_change_again_does_not_undo_a_later_change(pages):
     pages.add("Acme", 3)
     pages.submit()
@@ -136,7 +133,7 @@ def test_requesting_an_old_change_again_does_not_undo_a_later_change(pages):
     assert "would undo that change" in response.content.decode()
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_refused_entry_names_its_field(pages):
     other = {"chain": "other", "other_chain": "moon"}
     for change, message in (
@@ -175,6 +172,7 @@ def test_a_tier_in_a_test_coin_lists_that_coin_as_released_nodes_require(pages):
     assert [*policy.spending[0].above] == [policy.book.find_token("chain 84532", "").symbol]
 
 
+@pytest.mark.core
 def test_a_token_that_contradicts_its_issuer_is_refused_or_marked(pages):
     token = {"symbol": "USDC", "chain": "chain 1", "contract": USDC, "decimals": "18"}
     assert "decimals must be 6" in pages.visit("book_entry", token, table="tokens", status=400)
@@ -185,6 +183,7 @@ def test_a_token_that_contradicts_its_issuer_is_refused_or_marked(pages):
     assert "count towards the limits for real USDC" in pages.visit("book_entry", on_sepolia, table="tokens")
 
 
+@pytest.mark.core
 def test_address_book_changes_of_a_vault_without_a_key_are_saved_without_a_vote(coordinator, olga):
     pages = Pages(olga, coordinator)
     pages.add("Acme", 3)
@@ -211,6 +210,7 @@ def test_an_export_imports_again_and_a_faulty_file_imports_nothing(pages):
     assert "1 added, 1 changed and 1 removed" in text
 
 
+@pytest.mark.core
 def test_a_file_is_refused_without_locking_the_draft(pages, monkeypatch):
     monkeypatch.delattr(entry_forms, "edit_draft")
     assert "no header" in pages.paste("a\n" * 10, status=400)
@@ -240,8 +240,7 @@ def test_an_outdated_policy_form_does_not_put_old_settings_back(pages):
     assert not TssRequest.objects.filter(type="PolicyChange").exists()
 
 
-@pytest.mark.slow
-@pytest.mark.long_story
+@pytest.mark.story
 def test_5000_recipients_are_imported_paged_and_searched_with_constant_queries(pages):
     def count_queries():
         with CaptureQueriesContext(connection) as queries:
@@ -271,8 +270,7 @@ def attach(pages, recipients):
     overwrite_policy(pages.coordinator, book={"hash": book.hash.hex()})
 
 
-@pytest.mark.slow
-@pytest.mark.long_story
+@pytest.mark.story
 def test_pages_of_an_attached_address_book_of_5000_recipients_need_constant_queries(pages):
     def count_queries():
         pages.visit("book")  # A process reads an attachment once.
@@ -293,7 +291,6 @@ def test_pages_of_an_attached_address_book_of_5000_recipients_need_constant_quer
     assert pages.submit().book.payees == suppliers[:-1]
 
 
-@pytest.mark.slow
 @pytest.mark.story
 def test_the_request_page_leads_to_every_change_of_the_address_book(pages):
     pages.paste("\n".join(f"Supplier {n:03},Base,{address(n)}" for n in range(10, 211)))

@@ -114,6 +114,7 @@ def test_an_error_names_the_row_and_the_column(table, text, message):
     assert message in str(caught.value)
 
 
+@pytest.mark.core
 def test_an_import_overwrites_or_removes_entries_only_when_asked():
     rows, line, new = [("acme", "chain 1", A), ("acme", "chain 10", A)], f"acme,1,{B}", ("acme", "chain 1", B)
     with pytest.raises(CsvFileError, match="is already used by “acme on Ethereum”"):
@@ -139,6 +140,7 @@ AWKWARD = {
 }
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("table", AWKWARD, ids=lambda table: table.name)
 def test_an_export_is_safe_in_spreadsheets_and_imports_unchanged(table):
     content = exported(table, AWKWARD[table])
@@ -193,6 +195,7 @@ def test_renaming_an_entry_that_somebody_removed_is_a_conflict():
     assert (merged.rows, [each.edit for each in merged.conflicts]) == ([], [edit])
 
 
+@pytest.mark.core
 def test_undoing_half_of_a_swap_undoes_both_edits():
     base = [("a", "chain 1", A), ("b", "chain 1", B)]
     edits = EditedTable(RECIPIENTS, base, ()).changed(
@@ -232,6 +235,7 @@ def test_memos_survive_an_export_and_an_import():
     assert RECIPIENTS.rows_of(replace(POLICY, book=book)) == rows
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("text", "message"),
     [

@@ -50,6 +50,7 @@ def test_a_vault_has_the_consoles_health_and_its_freezes(pipeline):
     assert read_status() == ("Cannot sign now", False, False, [])
 
 
+@pytest.mark.core
 def test_a_request_waits_for_the_holders_who_have_not_voted(pipeline):
     site, request = pipeline.coordinator, pipeline.newest_request(pipeline.create())
     reader = Reader(site.organisation)

@@ -43,7 +43,7 @@ def make_tokens(organisation):
 
 @pytest.mark.parametrize(
     "all_tables",
-    [pytest.param(False, marks=pytest.mark.story), pytest.param(True, marks=pytest.mark.long_story)],
+    [pytest.param(False, marks=pytest.mark.story), pytest.param(True, marks=pytest.mark.story)],
 )
 def test_no_other_route_of_the_coordinator_accepts_a_token(pipeline, monkeypatch, settings, all_tables):
     """Django generates the same six routes for each table of the admin, so CI tries those of one table."""

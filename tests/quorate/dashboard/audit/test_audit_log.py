@@ -49,6 +49,7 @@ def test_every_action_that_can_be_recorded_has_a_sentence():
     assert len(actions) > 85, "The scan no longer recognises the functions that record events."
 
 
+@pytest.mark.core
 def test_events_have_names_links_and_exact_times(coordinator, ada):
     request, member = coordinator.request(), Member.objects.get(name="ada")
     coordinator.signers[0].decide(request)
@@ -83,6 +84,7 @@ def test_a_vote_the_last_vote_and_a_retry_have_different_sentences(coordinator, 
     assert [" approved “" in each for each in earlier] == [True, True]
 
 
+@pytest.mark.core
 @pytest.mark.django_db
 def test_an_unknown_or_edited_event_is_still_shown():
     rows = [
@@ -119,6 +121,7 @@ def test_the_filters_select_a_person_and_days_also_in_the_export(coordinator, ad
     assert [row["sentence"] for row in csv.DictReader(io.StringIO(export))] == shown[::-1]
 
 
+@pytest.mark.core
 @pytest.mark.embedded
 @pytest.mark.paired
 def test_the_vault_filter_includes_requests_groups_and_transfers(pipeline):
@@ -146,6 +149,7 @@ def test_the_vault_filter_includes_requests_groups_and_transfers(pipeline):
         assert any(words in each for each in shown), words
 
 
+@pytest.mark.core
 def test_an_invalid_filter_is_refused_and_exports_nothing(coordinator, ada):
     foreign = Vault.objects.create(organisation=vaults.create_organisation(actor=SYSTEM, name="Globex"))
     for query in ({"vault": foreign.pk}, {"person": "x"}, {"since": "yesterday"}, {"text": "\0"}):

@@ -36,6 +36,7 @@ def pending_request(coordinator: SimulatedCoordinator) -> TssRequest:
     return coordinator.request(description="Urgent: click http://evil.example")
 
 
+@pytest.mark.core
 def test_an_approver_with_open_votes_gets_one_email(
     pending_request: TssRequest, coordinator: SimulatedCoordinator
 ) -> None:
@@ -62,6 +63,7 @@ def test_a_vault_name_that_could_become_a_link_is_left_out(pending_request: TssR
     assert "evil" not in mail.outbox[0].body
 
 
+@pytest.mark.core
 def test_no_email_is_sent_after_the_approver_has_voted_or_the_request_has_ended(
     pending_request: TssRequest, coordinator: SimulatedCoordinator
 ) -> None:
@@ -77,7 +79,6 @@ def test_no_email_is_sent_after_the_approver_has_voted_or_the_request_has_ended(
     assert not Letter.objects.exists()
 
 
-@pytest.mark.slow
 def test_one_reminder_is_sent_before_expiry_but_not_right_after_the_first_email(
     pending_request: TssRequest,
 ) -> None:
@@ -149,6 +150,7 @@ def test_a_lease_ends_by_the_database_clock(
     assert (approver_emails.due_email_ids(), approver_emails.send_email(email_id)) == ([], False)
 
 
+@pytest.mark.core
 def test_a_worker_that_slept_past_its_lease_changes_nothing(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -187,6 +189,7 @@ def test_the_task_queues_every_email_unless_emails_are_off(
     assert len(mail.outbox) == 1
 
 
+@pytest.mark.core
 def test_the_set_email_command_validates_and_stores_the_address(coordinator: SimulatedCoordinator) -> None:
     call_command("access", "set-email", "--username", "ann", "--email", "ann@example.com")
     assert User.objects.get(username="ann").email == "ann@example.com"

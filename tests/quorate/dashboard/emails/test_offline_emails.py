@@ -46,6 +46,7 @@ def test_the_owner_and_the_requester_are_told_once(payment, ann, mailoutbox):
     assert text_of(ann, "request", payment.id).count("must come online: Holder A.") == 1
 
 
+@pytest.mark.core
 def test_administrators_hear_of_a_node_without_an_owner_and_get_no_link_from_its_name(payment, mailoutbox):
     Node.objects.update(owner=None, name="https://evil.example")
     send_due_emails()

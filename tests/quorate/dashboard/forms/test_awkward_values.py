@@ -18,8 +18,6 @@ from tests.quorate.dashboard.forms.form_urls import urls_of_forms
 from tests.tss.request_helpers import overwrite_policy
 from tss.services import cancel_request
 
-pytestmark = pytest.mark.slow
-
 AWKWARD = {
     "NUL": b"a\0b",
     "lone surrogate": "a\ud800".encode(errors="surrogatepass"),
@@ -104,7 +102,7 @@ def submit(browser, url, form, name, value):
     return response
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 @pytest.mark.timeout(900)
 def test_no_awkward_value_ends_in_a_server_error(keyed, ada):
     overwrite_policy(keyed, book=BOOK.to_json())

@@ -25,7 +25,7 @@ from tss.nodes import handlers
 from vaults import services as vaults
 from vaults.models import Holder, Node
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.django_db]
+pytestmark = [pytest.mark.story, pytest.mark.django_db]
 
 _ORIGIN = "http://127.0.0.1:47113"
 _DEFAULT_RULES = Path(local_policy.__file__).parent.with_name("policy.example.toml")

@@ -27,7 +27,7 @@ from vaults import services as vaults
 from vaults.models import ApiKey, Group, Holder, Member, Node, Vault
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_the_new_vault_form_creates_the_vault_and_its_key_gen_request(
     coordinator: SimulatedCoordinator, olga: Browser
 ) -> None:
@@ -105,6 +105,7 @@ def test_a_lost_holder_is_replaced_step_by_step(keyed: SimulatedCoordinator, olg
     assert "The change has been requested." in response_text(olga.get(address))
 
 
+@pytest.mark.core
 def test_the_policy_form_requests_a_change_of_only_the_edited_rules(
     keyed: SimulatedCoordinator, olga: Browser
 ) -> None:
@@ -130,6 +131,7 @@ def test_the_policy_form_requests_a_change_of_only_the_edited_rules(
     assert "Change vault policy" in shown
 
 
+@pytest.mark.core
 def test_an_administrator_can_invite_and_edit_members_but_not_demote_the_last_administrator(
     coordinator: SimulatedCoordinator, ada: Browser
 ) -> None:
@@ -157,6 +159,7 @@ def test_an_administrator_can_invite_and_edit_members_but_not_demote_the_last_ad
     assert RecoveryCode.objects.count() == 1
 
 
+@pytest.mark.core
 def test_inviting_members_and_adding_nodes_or_api_keys_need_a_recent_login(
     coordinator: SimulatedCoordinator, ada: Browser
 ) -> None:
@@ -171,6 +174,7 @@ def test_inviting_members_and_adding_nodes_or_api_keys_need_a_recent_login(
     assert not User.objects.filter(username="eve").exists()
 
 
+@pytest.mark.core
 def test_an_administrator_gets_a_join_command_and_can_assign_the_owner_of_a_node(
     coordinator: SimulatedCoordinator, ada: Browser
 ) -> None:
@@ -184,6 +188,7 @@ def test_an_administrator_gets_a_join_command_and_can_assign_the_owner_of_a_node
     assert Node.objects.get(pk=node).owner == owner
 
 
+@pytest.mark.core
 def test_an_administrator_can_create_and_revoke_an_api_key(
     coordinator: SimulatedCoordinator, ada: Browser
 ) -> None:
@@ -208,6 +213,7 @@ def test_an_administrator_can_create_and_revoke_an_api_key(
     assert made.revoked_at is not None
 
 
+@pytest.mark.core
 def test_an_rpc_key_names_its_signing_group(coordinator: SimulatedCoordinator, ada: Browser) -> None:
     groups = [coordinator.new_group(type="SigningGroup", signers=coordinator.signers[:2]) for _ in range(2)]
     Group.objects.filter(type="SigningGroup").update(status="Valid", epoch=1)
@@ -216,6 +222,7 @@ def test_an_rpc_key_names_its_signing_group(coordinator: SimulatedCoordinator, a
     assert RpcKey.objects.get().signing_group == groups[1]
 
 
+@pytest.mark.core
 def test_an_administrator_can_create_and_revoke_rpc_keys_for_evm_and_solana_clients(
     coordinator: SimulatedCoordinator, ada: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -236,7 +243,7 @@ def test_an_administrator_can_create_and_revoke_rpc_keys_for_evm_and_solana_clie
     assert "revoked" in response_text(ada.get(reverse("desk:tools", args=[vault])))
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_a_test_event_is_queued_only_for_an_active_webhook_endpoint(
     coordinator: SimulatedCoordinator, olga: Browser
 ) -> None:
@@ -252,7 +259,7 @@ def test_a_test_event_is_queued_only_for_an_active_webhook_endpoint(
     )
 
 
-@pytest.mark.slow
+@pytest.mark.core
 def test_the_audit_log_can_be_searched_verified_and_exported(
     coordinator: SimulatedCoordinator, ada: Browser
 ) -> None:

@@ -39,6 +39,7 @@ def has_form(page):
     return 'class="q-panel q-form"' in page or 'class="q-form"' in page
 
 
+@pytest.mark.core
 def test_every_flow_says_what_happens_who_approves_and_what_comes_next(keyed, recovery_group, olga):
     overwrite_policy(keyed, creators={type: ["operator"] for type in ("Erase", "Refresh", "Reshare")})
     vault = keyed.vault.id
@@ -57,6 +58,7 @@ def test_every_flow_says_what_happens_who_approves_and_what_comes_next(keyed, re
     assert re.search(r'aria-current="step".*?Review.*Submit request.*What comes next', preview, re.S)
 
 
+@pytest.mark.core
 def test_without_a_spare_node_the_lost_holder_form_leads_to_enrolment_and_back(keyed, ada, olga):
     lost = keyed.signers[1].node_id
     page = read(ada, "replace", lost)
@@ -108,7 +110,7 @@ def test_a_policy_without_shared_nodes_limits_the_choices(keyed, recovery_group,
     assert "A group needs at least 2 nodes. Available now: 1." in page
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_group, olga):
     (dora,), (a, b, lost) = keyed.join("Dora"), keyed.signers
     replace_holder(keyed, lost, dora)
@@ -130,7 +132,6 @@ def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_gro
     assert url("replace", lost.node_id) in page
 
 
-@pytest.mark.variation
 def test_the_replace_page_offers_a_new_group_if_too_few_holders_are_left(keyed, signing_group, olga):
     keyed.join("Erin")
     page = read(olga, "replace", Node.objects.get(name="Dora").pk)
@@ -139,6 +140,7 @@ def test_the_replace_page_offers_a_new_group_if_too_few_holders_are_left(keyed, 
     assert f"{url('new_group', keyed.vault.id)}?type=SigningGroup" in page
 
 
+@pytest.mark.core
 def test_a_requester_who_owns_all_remaining_nodes_is_told_who_can_submit(keyed, olga, ada):
     (dora,), lost = keyed.join("Dora"), keyed.signers[1]
     assign_nodes(Member.objects.get(name="olga"), keyed.signers[0], keyed.signers[2])
@@ -167,6 +169,7 @@ def test_recovery_asks_which_holder_is_lost_and_then_creates_the_request(keyed, 
         assert "Undo" not in page
 
 
+@pytest.mark.core
 def test_recovery_without_a_recovery_group_leads_to_the_remaining_holders(keyed, olga):
     replace_holder(keyed, keyed.signers[1], *keyed.join("Dora"))
     page = read(olga, "recover", keyed.vault.id)
@@ -188,6 +191,7 @@ def test_an_overlapping_recovery_group_needs_consent(keyed, olga):
     assert request.target_group.type == "RecoveryGroup"
 
 
+@pytest.mark.core
 def test_a_recovery_group_can_be_reshared_with_consent_to_an_overlap(keyed, recovery_group, olga):
     ids = keyed.vault.id, recovery_group.id
     form = {"key_share_holders": node_ids_of(*keyed.signers), "threshold": 2}
@@ -211,6 +215,7 @@ def test_a_new_vault_needs_a_free_name_and_holders_that_nodes_accept(coordinator
     assert Vault.objects.count() == 1
 
 
+@pytest.mark.core
 def test_a_vault_without_a_key_leads_to_its_key_generation(coordinator, olga):
     vault = coordinator.vault.id
     for name in ("new_group", "refresh", "schedule", "recover"):
@@ -245,7 +250,6 @@ def test_an_error_does_not_show_the_internal_name_of_its_field(error, shown):
     assert [message for messages in form.errors.values() for message in messages] == [shown]
 
 
-@pytest.mark.variation
 def test_the_flows_make_the_same_queries_with_more_nodes_and_vaults(keyed, olga):
     keyed.join("Dora")
     pages = [("replace", keyed.signers[0].node_id)]

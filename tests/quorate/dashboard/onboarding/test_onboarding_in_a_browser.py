@@ -18,7 +18,7 @@ from tests.tss.sign_requests import request_signature
 from tests.tss.simulation import SimulatedCoordinator
 from vaults.models import Member
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 _PATIENCE_MS = 60_000
 # This returns whether the page has prevented each submission.
 _SUBMIT_TWICE = """form => {

@@ -63,6 +63,7 @@ def groups():
     return Group.objects.filter(vault__name="Payroll", retired_at=None)
 
 
+@pytest.mark.core
 def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, smtp, sweep):
     assert submit(ada, coordinator).url == reverse("admin:setup")
     sweep()
@@ -100,8 +101,6 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
     assert request.id in text_of(ada, "setup")
 
 
-@pytest.mark.variation
-@pytest.mark.many
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
@@ -143,6 +142,7 @@ def test_during_an_upgrade_an_invitation_has_only_the_accounts_code(coordinator,
     assert invitations.may_add_own_node(member)
 
 
+@pytest.mark.core
 def test_the_form_needs_a_recent_login(coordinator, ada):
     assert submit(browser_of("ada"), coordinator).status_code == 400
     assert not KeyPlan.objects.exists()
@@ -199,7 +199,6 @@ def test_changing_the_invited_holders_replaces_the_planned_group(coordinator, ad
     assert b"an open request for its key" in ada.post(page, form).content
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("problem", ["is disabled", "become an auditor", "no longer an administrator"])
 def test_a_vault_setup_stops_when_its_creator_or_a_holder_loses_their_rights(coordinator, ada, problem):
     pair([join(link) for link in shown_links(submit(ada, coordinator))])
@@ -231,7 +230,6 @@ def test_a_holder_can_start_again_on_another_computer(coordinator, ada):
     assert TssRequest.objects.get(target_group=groups().get()).voters.filter(node=second.node_id).exists()
 
 
-@pytest.mark.variation
 def test_a_node_that_joined_with_a_misdirected_invitation_can_be_left_out(coordinator, ada):
     stranger, *_ = [join(link) for link in shown_links(submit(ada, coordinator))]
     tasks.advance_plans_and_index()
@@ -257,6 +255,7 @@ def test_a_replaced_node_gets_no_place_in_a_new_vault(keyed, ada):
     assert groups().get().holders.filter(node=successor.node_id).exists()
 
 
+@pytest.mark.core
 def test_a_cancelled_setup_requests_no_key(coordinator, ada):
     signers = [join(link) for link in shown_links(submit(ada, coordinator))]
     tasks.advance_plans_and_index()
@@ -281,8 +280,6 @@ def test_an_administrator_must_request_the_key_if_a_node_is_outdated(coordinator
     assert (groups().get(), KeyPlan.objects.count()) == (request.target_group, 0)
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 @pytest.mark.django_db(transaction=True)
 def test_concurrent_workers_create_one_group_and_one_request():
     coordinator = SimulatedCoordinator.make()

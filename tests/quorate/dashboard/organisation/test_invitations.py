@@ -58,6 +58,7 @@ def let_time_pass():
     Invitation.objects.update(due_at=timezone.now(), leased_until=None)
 
 
+@pytest.mark.core
 def test_a_worker_emails_a_link_that_works_once_and_is_never_stored_in_the_clear(
     coordinator, ada, smtp, sweep
 ):
@@ -103,6 +104,7 @@ def test_a_member_without_an_address_gets_a_link_despite_smtp(coordinator, ada, 
     assert accept(shown_code(invite(ada, coordinator, email=""))).status_code == 302
 
 
+@pytest.mark.core
 def test_a_rejected_password_keeps_the_code_for_the_next_attempt(coordinator, ada):
     code = shown_code(invite(ada, coordinator))
     assert f'value="{code}"' in accept(code, "short").content.decode()
@@ -126,6 +128,7 @@ def test_an_outage_and_a_temporary_refusal_only_delay_the_email(coordinator, ada
     assert accept(emailed_code(smtp)).status_code == 302
 
 
+@pytest.mark.core
 def test_a_permanent_refusal_is_shown_and_not_retried(coordinator, ada, smtp, sweep):
     smtp.refusal = "550 no such user"
     invite(ada, coordinator)
@@ -193,6 +196,7 @@ def test_an_invitation_link_becomes_invalid_when_the_account_changes(coordinator
     assert accept(emailed_code(smtp)).status_code == 403
 
 
+@pytest.mark.core
 def test_a_new_link_needs_a_recent_login_and_an_account_without_other_rights(coordinator, ada):
     invite(ada, coordinator)
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
@@ -231,6 +235,7 @@ def test_an_invited_member_adds_exactly_one_node(coordinator, ada, ann):
     assert ben.post(page).status_code == 400
 
 
+@pytest.mark.core
 def test_a_disabled_member_cannot_enrol_a_node_with_an_earlier_join_command(coordinator, ada):
     invite(ada, coordinator, may_add_node="on")
     response = recently_logged_in("ben").post(reverse("desk:own_node", args=[coordinator.organisation.id]))

@@ -3,6 +3,7 @@
 from base64 import b64encode
 from html import unescape
 
+import pytest
 from django.contrib.auth.models import User
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.test import Client as Browser
@@ -81,6 +82,7 @@ def test_coins_that_need_two_kinds_of_signature_are_paid_in_two_requests(
     assert batch.scheme == "bip340"
 
 
+@pytest.mark.core
 def test_a_missing_undecodable_or_foreign_psbt_is_refused_with_its_reason(
     keyed: SimulatedCoordinator, olga: Browser
 ) -> None:

@@ -125,6 +125,7 @@ def test_a_payment_is_reviewed_paid_once_and_sped_up(bitcoin, olga, monkeypatch)
     assert "the transfer of 0.5 test BTC" in words(log)
 
 
+@pytest.mark.core
 def test_a_file_is_one_transfer_which_can_be_cancelled(bitcoin, olga):
     def upload(text, **fields):
         return post(bitcoin, olga, "payout", file=SimpleUploadedFile("a.csv", text.encode()), **fields)
@@ -184,6 +185,7 @@ def test_more_rows_cost_the_pages_no_more_queries(bitcoin, olga, monkeypatch):
     assert all(more[tab] <= few[tab] for tab in few), (few, more)
 
 
+@pytest.mark.core
 def test_held_transfers_are_resumed_or_cancelled_after_a_restore(site, monkeypatch):
     site.write_rules(RULES)
     bitcoin = Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)

@@ -30,6 +30,7 @@ PAID = {
 }
 
 
+@pytest.mark.core
 def test_the_pay_form_builds_exact_payments_to_an_address_book_recipient(
     keyed: SimulatedCoordinator, olga: Browser
 ) -> None:
@@ -81,6 +82,7 @@ def test_the_review_of_an_unnamed_coin_links_to_the_entry_that_names_it(keyed, o
     assert olga.post(f"{entry}?table=tokens", filled | {"symbol": "COIN"}).status_code == 302
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("changes", "why"),
     [
@@ -107,6 +109,7 @@ def test_invalid_payment_input_is_refused_with_its_reason(
     assert why in response_text(submit_form(olga, "pay", keyed.vault.id, **PAID | changes), 400)
 
 
+@pytest.mark.core
 def test_a_text_message_gets_the_eip_191_prefix_and_unix_line_ends(
     keyed: SimulatedCoordinator, olga: Browser
 ) -> None:
@@ -140,6 +143,7 @@ def test_payments_are_exported_as_csv(keyed: SimulatedCoordinator, olga: Browser
     )
 
 
+@pytest.mark.core
 def test_a_replaced_sign_request_is_exported_once(keyed: SimulatedCoordinator, olga: Browser) -> None:
     overwrite_policy(keyed, book=BOOK.to_json())
     original = signed_payment(keyed, PAYMENT.encode())
@@ -175,6 +179,7 @@ def test_no_cell_is_a_formula_with_any_delimiter(delimiter: str, start: str) -> 
     assert [cell for cell in cells if cell.lstrip().startswith(tuple("=+-@\uff1d"))] == []
 
 
+@pytest.mark.core
 def test_an_export_is_sent_while_its_rows_are_still_being_read() -> None:
     remaining = iter(range(1000))
     response: Any = csv_response("numbers", ["number"], ([number] for number in remaining))

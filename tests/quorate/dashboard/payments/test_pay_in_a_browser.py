@@ -17,7 +17,7 @@ from tss.models import TssRequest
 
 __all__ = ["pipeline"]
 
-pytestmark = [pytest.mark.story, pytest.mark.paired, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.paired, pytest.mark.timeout(600)]
 _PATIENCE_MS = 60_000
 
 

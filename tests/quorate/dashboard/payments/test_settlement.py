@@ -97,20 +97,19 @@ def test_a_transfer_cannot_be_settled_before_its_block_is_final(pipeline, ada, t
     assert pipeline.state(transfer) == "Mined"
 
 
-@pytest.mark.variation
 def test_a_fresh_receipt_overrules_the_administrator(pipeline, ada, transfer):
     pipeline.chain.token_accepts = True
     assert "is Confirmed already" in settle(ada, transfer).text
     assert (pipeline.state(transfer), transfer.settled_by) == ("Confirmed", None)
 
 
+@pytest.mark.core
 def test_nothing_is_settled_without_a_fresh_receipt(pipeline, ada, transfer):
     pipeline.chain.intercept = lambda method, _: httpx2.Response(502) if "Receipt" in method else None
     assert "is unavailable" in settle(ada, transfer).text
     assert pipeline.state(transfer) == "Mined"
 
 
-@pytest.mark.variation
 def test_nothing_is_settled_after_a_reorg(pipeline, ada, transfer):
     stale = pipeline.chain.eth_getTransactionReceipt(pipeline.get(transfer)["transaction_hash"])
     pipeline.chain.reorg()
@@ -119,7 +118,6 @@ def test_nothing_is_settled_after_a_reorg(pipeline, ada, transfer):
     assert pipeline.state(transfer) == "Mined"
 
 
-@pytest.mark.variation
 def test_the_export_has_the_amount_that_arrived(pipeline, ada):
     pipeline.broadcast(asset="USDC", amount="100")
     pipeline.chain.token_fee = 2 * 10**6

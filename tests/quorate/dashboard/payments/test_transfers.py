@@ -68,6 +68,7 @@ def test_a_low_balance_a_low_fee_or_a_provider_outage_refuses_a_transfer_before_
     assert not Transfer.objects.exists()
 
 
+@pytest.mark.core
 def test_a_form_that_is_submitted_twice_pays_once(pipeline, olga):
     token = hidden_fields(olga.get(reverse("desk:pay", args=[pipeline.coordinator.vault.id])))["token"]
     preview = hidden_fields(pay(pipeline, olga, amount="60", token=token))
@@ -102,7 +103,6 @@ def test_a_token_contract_as_recipient_is_refused_or_pointed_out(pipeline, olga)
     assert "is the contract of" not in words(pay(pipeline, olga))
 
 
-@pytest.mark.variation
 def test_a_transfer_says_whose_node_it_waits_for(pipeline, olga):
     transfer, (first, second, *_) = pipeline.create(), pipeline.coordinator.signers
     request = transfer.attempts.get().request
@@ -114,7 +114,6 @@ def test_a_transfer_says_whose_node_it_waits_for(pipeline, olga):
         assert words(page(olga, name, id)).count("must come online: Holder A.") == 1
 
 
-@pytest.mark.variation
 def test_a_request_shows_the_state_of_its_transfer(pipeline, olga):
     transfer = pipeline.create()
     request = pipeline.sign()
@@ -132,7 +131,6 @@ def test_a_request_shows_the_state_of_its_transfer(pipeline, olga):
     assert "Speed up" not in shown
 
 
-@pytest.mark.variation
 def test_without_a_provider_a_transfer_is_signed_but_not_broadcast(pipeline, olga):
     pay(pipeline, olga, asset="POL chain 137", nonce=7, gas_price=90, priority_fee=30, act="send")
     request = pipeline.sign()
@@ -147,7 +145,6 @@ def test_without_a_provider_a_transfer_is_signed_but_not_broadcast(pipeline, olg
     assert file.content.decode() == f"0x{attempt.signed}"
 
 
-@pytest.mark.variation
 def test_approvers_are_told_that_later_transfers_wait(pipeline, olga):
     first, second = pipeline.create(), pipeline.create()
     pipeline.sign(second)
@@ -184,7 +181,6 @@ def test_a_transfer_is_sped_up_and_cancelled_and_exported_once(pipeline, olga):
     assert {(row["transfer"], row["external id"]) for row in rows} == {(str(transfer.pk), "'00123")}
 
 
-@pytest.mark.variation
 def test_a_sped_up_transfer_has_its_amount_hash_and_fee_in_one_row(pipeline, olga):
     transfer = pipeline.broadcast(amount="7")
     preview_and_submit(olga, "replace_transfer", transfer.pk, instead="same", rise=100)
@@ -225,7 +221,6 @@ def test_a_nonce_gap_can_be_filled_from_the_transfer_queue_page(pipeline, olga):
     assert [filler[name] for name in ("nonce", "amount", "fee")] == ["0", "", "0.000042"]
 
 
-@pytest.mark.variation
 def test_the_history_is_filtered_and_paged(pipeline, olga, monkeypatch):
     paid = pipeline.broadcast(description="Rent of May")
     pipeline.settle()
@@ -277,7 +272,6 @@ def test_a_batch_has_one_approval_and_pays_once(pipeline, olga):
     assert "1 confirmed, 1 reverted" in words(page(olga, "request", request.id))
 
 
-@pytest.mark.variation
 def test_a_search_finds_only_the_matching_transfer_of_a_batch(pipeline, olga):
     upload(pipeline, olga, PAYOUT, act="send")
     for text, nonces in {"20 usdc": [1], "1,5": [0], "rent": [0], "ent": [0], "20 eth": []}.items():
@@ -285,6 +279,7 @@ def test_a_search_finds_only_the_matching_transfer_of_a_batch(pipeline, olga):
         assert [row.source.nonce for row in history] == nonces, text
 
 
+@pytest.mark.core
 def test_a_search_for_the_request_id_of_a_batch_finds_all_its_transfers(pipeline, olga):
     upload(pipeline, olga, PAYOUT, act="send")
     vault = pipeline.coordinator.vault

@@ -15,7 +15,7 @@ from tests.tss.request_helpers import create_member, overwrite_policy
 
 __all__ = ["pipeline", "work"]
 
-pytestmark = [pytest.mark.long_story, pytest.mark.paired, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.paired, pytest.mark.timeout(600)]
 _PATIENCE_MS = 60_000
 
 

@@ -62,7 +62,6 @@ def test_no_page_asks_a_provider_and_a_mined_transfer_lowers_the_balance(pipelin
     assert "USDC on Ethereum 5,000" in overview(pipeline, olga)
 
 
-@pytest.mark.variation
 def test_a_failed_refresh_keeps_the_old_balance_and_says_so(pipeline, olga, work):
     def refuse(method, parameters):
         raise RpcFailure("project secret is blocked")
@@ -121,7 +120,6 @@ def test_the_name_of_a_provider_has_no_api_key():
     assert display_host("http://127.0.0.1:8545") == "127.0.0.1"
 
 
-@pytest.mark.variation
 def test_transfers_and_raw_signed_payments_appear_in_one_history(pipeline, olga, monkeypatch):
     coordinator = pipeline.coordinator
     acme = {"name": "Acme", "chain": "chain 1", "address": RECIPIENT}
@@ -153,7 +151,6 @@ def test_transfers_and_raw_signed_payments_appear_in_one_history(pipeline, olga,
     assert sorted(str(each.pk) for each in seen) == sorted(str(each.pk) for each in (first, raw, last))
 
 
-@pytest.mark.variation
 def test_query_count_of_balances_and_queues_does_not_grow_with_waiting_transfers(pipeline, olga, work):
     vault = pipeline.coordinator.vault
 

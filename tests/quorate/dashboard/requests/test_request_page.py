@@ -31,6 +31,7 @@ from vaults.models import Node
 from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
 
 
+@pytest.mark.core
 def test_r10_the_digest_is_shown_to_be_compared_elsewhere(
     coordinator: SimulatedCoordinator, ann: Browser
 ) -> None:
@@ -46,7 +47,6 @@ def test_r10_the_digest_is_shown_to_be_compared_elsewhere(
     assert "proves who you are, but not what you saw" in page
 
 
-@pytest.mark.slow
 def test_votes_show_who_decided_and_who_still_may(coordinator: SimulatedCoordinator, ann: Browser) -> None:
     request = coordinator.request()
     assert "Holders who receive a share: 0 of 3 approvals" in read_page(ann, "request", request.id)
@@ -63,7 +63,6 @@ def test_votes_show_who_decided_and_who_still_may(coordinator: SimulatedCoordina
     assert "not <mark>[U+202E]</mark>me" in answer["parts"]["meters"]
 
 
-@pytest.mark.slow
 def test_the_approve_command_is_shown_only_to_a_user_who_can_still_vote(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
@@ -74,7 +73,6 @@ def test_the_approve_command_is_shown_only_to_a_user_who_can_still_vote(
     assert f"approve {request.id}" not in read_page(ann, "request", request.id)
 
 
-@pytest.mark.slow
 def test_the_receipt_link_of_a_passkey_vote_is_shown_only_to_the_voter(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
@@ -90,7 +88,6 @@ def test_the_receipt_link_of_a_passkey_vote_is_shown_only_to_the_voter(
     assert receipt not in read_page(root, "request", request.id)
 
 
-@pytest.mark.slow
 def test_passkey_voting_is_offered_only_to_the_owner_of_a_holder_with_a_passkey(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
@@ -116,6 +113,7 @@ def test_passkey_voting_is_offered_only_to_the_owner_of_a_holder_with_a_passkey(
     assert (answer.status_code, answer.headers["Location"]) == (302, f"/account/login?next={address}")
 
 
+@pytest.mark.core
 def test_r14_the_requesters_own_vote_is_said_not_to_count(keyed: SimulatedCoordinator, ann: Browser) -> None:
     asker = create_member(keyed, "olga")
     assign_nodes(asker, keyed.signers[1])
@@ -158,7 +156,6 @@ def test_the_request_page_warns_of_offline_nodes_and_mixed_software_versions(
         assert words_of not in page
 
 
-@pytest.mark.slow
 def test_only_a_change_of_state_has_a_state_in_the_timeline(coordinator, ann):
     request = coordinator.request()
     coordinator.signers[1].decide(request)
@@ -181,7 +178,6 @@ def test_the_request_page_shows_the_requester_and_whether_its_api_key_was_revoke
     assert "has since been revoked" in read_page(ann, "request", request.id)
 
 
-@pytest.mark.slow
 def test_an_ended_request_answers_first_whether_the_key_is_safe(
     coordinator: SimulatedCoordinator, ann: Browser
 ) -> None:
@@ -196,6 +192,7 @@ def test_an_ended_request_answers_first_whether_the_key_is_safe(
     assert "data-live-url" not in page
 
 
+@pytest.mark.core
 def test_a_failed_refresh_names_the_silent_holder_and_says_that_the_old_shares_work(
     keyed: SimulatedCoordinator, ann: Browser
 ) -> None:
@@ -220,7 +217,6 @@ def test_a_failed_refresh_names_the_silent_holder_and_says_that_the_old_shares_w
     assert blamed.rindex("<th") < blamed.rindex(silent.name)
 
 
-@pytest.mark.slow
 def test_the_ceremony_page_shows_the_progress_of_each_round(
     coordinator: SimulatedCoordinator, ann: Browser
 ) -> None:
@@ -278,8 +274,6 @@ def test_the_state_diagram_matches_the_transition_table(
     assert 'aria-label="Request states. Current state: Awaiting approval"' in current
 
 
-@pytest.mark.variation
-@pytest.mark.slow
 def test_the_overview_shows_webhook_health_and_the_last_checkpoint_once_they_exist(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
@@ -298,7 +292,6 @@ def test_the_overview_shows_webhook_health_and_the_last_checkpoint_once_they_exi
     assert health_tiles(ann)["Webhooks"] == ("bad", "0 of 1 endpoint is working")
 
 
-@pytest.mark.variation
 def test_a_request_is_found_by_its_digest_as_pages_show_it(keyed: SimulatedCoordinator, ann: Browser) -> None:
     other = TssRequest.objects.get(type="KeyGen")
     request = keyed.request(type="Refresh", description="Agreed in Dec 2026")

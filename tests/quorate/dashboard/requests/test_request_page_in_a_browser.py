@@ -16,7 +16,7 @@ from tests.tss.request_helpers import assign_nodes, create_member
 
 __all__ = ["pipeline"]
 
-pytestmark = [pytest.mark.long_story, pytest.mark.paired, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.paired, pytest.mark.timeout(600)]
 
 
 @pytest.mark.parametrize("method", ["node", "passkey"])

@@ -3,6 +3,7 @@
 import re
 from html import unescape
 
+import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
@@ -30,6 +31,7 @@ def as_text(html):
     return " ".join(unescape(strip_tags(html)).split())
 
 
+@pytest.mark.core
 def test_the_steps_follow_a_key_generation_to_its_success(coordinator, ann):
     Node.objects.update(last_seen_at=timezone.now())
     request = coordinator.request()
@@ -53,6 +55,7 @@ def test_the_steps_follow_a_key_generation_to_its_success(coordinator, ann):
     assert list(tasks_by_holder(html)) == ["Holder B", "Holder C"]
 
 
+@pytest.mark.core
 def test_each_holder_is_told_what_to_do_next(keyed, recovery_group, ann):
     (dora,), (a, lost, c) = keyed.join("Dora"), keyed.signers
     erin, frida = (keyed.signer(Node.objects.get(name=name).pk) for name in ("Erin", "Frida"))

@@ -70,7 +70,6 @@ def test_r28_a_recovery_names_who_is_replaced(keyed: SimulatedCoordinator, recov
     assert sum("root key" in each for each in said.stays) == 2
 
 
-@pytest.mark.slow
 def test_a_lower_threshold_is_marked(db: None) -> None:
     coordinator = SimulatedCoordinator.with_key(participants=4, threshold=3)
     leaver = coordinator.signers[3]
@@ -188,8 +187,6 @@ def test_r34_the_email_inbox_and_request_page_show_the_same_decoded_payment(
     assert f"<strong>{paid}.</strong>" in page
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize("field", ["intent", "manifest", "policy", "digest"])
 def test_inconsistent_request_documents_show_a_warning_instead_of_a_summary(
     coordinator: SimulatedCoordinator, ann: Browser, field: str

@@ -33,7 +33,7 @@ from wire.intents.sign_batch import BatchItem, SignBatch
 
 __all__ = ["olga"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired, pytest.mark.embedded]
+pytestmark = [pytest.mark.paired, pytest.mark.embedded]
 
 PAYROLL = payments.ADDRESS_BOOK.payees[0].address
 INCOMPLETE = "still being added to the search"
@@ -118,7 +118,7 @@ def test_a_payment_is_found_as_people_type_and_paste_it(treasury, ann):
     assert found(ann, "payroll", stands="failed") == []
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_an_evm_hash_is_found_once_the_transaction_is_signed(treasury, ann):
     request = pay(treasury, 1)
     signed = parse_intent(request.intent).decoded_payloads[0].signed([Signature(b"\1" * 64, b"", 1)])
@@ -133,7 +133,6 @@ def test_an_evm_hash_is_found_once_the_transaction_is_signed(treasury, ann):
     assert INCOMPLETE not in search(ann, hash).text
 
 
-@pytest.mark.variation
 def test_payments_on_the_other_chains_are_found_by_address_amount_and_hash(treasury, ann, olga):
     solana = request_signature(treasury, solana_samples.TRANSFER, "ed25519", "none")
     tron = request_signature(treasury, tron_samples.COINS, hash="sha256")
@@ -159,7 +158,6 @@ def test_payments_on_the_other_chains_are_found_by_address_amount_and_hash(treas
     assert found(ann, "account 17") == [cosmos.pk]
 
 
-@pytest.mark.variation
 def test_requests_from_before_the_index_are_added_in_steps_despite_a_corrupt_one(treasury, ann, monkeypatch):
     monkeypatch.setattr(index, "_OLD_REQUESTS_PER_STEP", 2)
     oldest, corrupt, *newer = sorted(pay(treasury, 5, description="März").pk for _ in range(4))
@@ -196,7 +194,6 @@ def test_a_backlog_is_indexed_completely_and_a_crash_loses_nothing(treasury, ann
     assert found(ann, "5") == ids[::-1]
 
 
-@pytest.mark.variation
 def test_a_search_decodes_only_its_page_and_makes_a_constant_number_of_queries(treasury, ann, monkeypatch):
     def count_queries():
         build_index()
@@ -228,7 +225,7 @@ def test_another_organisation_finds_nothing(treasury, root):
     assert (found(browser_of("gus"), PAYROLL), found(root, PAYROLL)) == ([], [request.pk])
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_odd_input_is_searched_or_refused_at_its_field(coordinator, ann):
     for text in (
         "9" * 300,
@@ -244,6 +241,7 @@ def test_odd_input_is_searched_or_refused_at_its_field(coordinator, ann):
         assert "Correct the filters" in ann.get(reverse("admin:requests"), query).text
 
 
+@pytest.mark.core
 def test_the_admin_table_has_the_consoles_labels_and_links(treasury, root):
     waiting, ended = pay(treasury, 12_500), pay(treasury, 1)
     TssRequest.objects.filter(pk=ended.pk).update(state="Unsatisfiable")

@@ -22,10 +22,9 @@ from vaults.models import Holder
 
 __all__ = ["team"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("by_api", [False, True])
 def test_a_replaced_node_approves_in_no_group(team, by_api):
     signing = team.add_group("Alice", "Bob")
@@ -61,7 +60,6 @@ def test_a_recovery_group_keeps_a_voter_that_it_needs_until_that_seat_is_replace
     assert "no Recovery group with enough holders" in team.read("vault_recovery")
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("is_undone", [False, True])
 def test_an_earlier_approval_of_a_replaced_node_does_not_count(team, is_undone):
     request = team.ask_payment()
@@ -77,7 +75,6 @@ def test_an_earlier_approval_of_a_replaced_node_does_not_count(team, is_undone):
     assert team.signers(request) == {"Bob", "Alice" if is_undone else "Carol"}
 
 
-@pytest.mark.variation
 def test_a_replaced_holder_is_not_asked_for_a_policy_change(team):
     team.replace("Alice")
     request = team.real.ask("PolicyChange", policy={"erase_grace": 5})
@@ -107,7 +104,6 @@ def test_a_restored_node_declines_before_it_approves_and_the_payment_waits(team)
     assert "Rotate key shares" not in team.app("Carol").get("/app").text
 
 
-@pytest.mark.variation
 def test_the_payment_also_waits_if_an_older_restored_node_has_approved(team, monkeypatch):
     monkeypatch.setattr("signers.checks.node_snapshot.find_signing_obstacle", lambda *_: None)
     team.restore("Carol")
@@ -142,7 +138,6 @@ def test_old_backups_are_to_be_kept_until_the_new_kits_have_left_the_laptops(tea
         assert text in team.read("request", request.id)
 
 
-@pytest.mark.variation
 def test_a_new_signing_group_is_explained_and_needs_only_the_chosen_dealers(team):
     vault_id, (alice, bob, _) = team.real.vault.id, map(team.id, NAMES)
     form = {"key_share_holder_group_type": "SigningGroup", "threshold": 2}

@@ -34,7 +34,7 @@ from verifier import quorate_recover
 
 __all__ = ["team"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 LARGE_PAYMENT = evm_batch(evm_builders.transaction(evm_builders.PAYEE, value=10 * evm_builders.ETH))
 

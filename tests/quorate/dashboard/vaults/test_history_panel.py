@@ -48,7 +48,6 @@ def test_a_vault_without_a_key_has_no_history(coordinator, ann):
     assert "Vault history" not in overview(ann, coordinator)
 
 
-@pytest.mark.variation
 def test_the_panel_says_what_is_missing_for_the_switch(keyed, unproved, ann, olga):
     assert "ask an operator or an administrator" in overview(ann, keyed)
     upgrades.reopen(SYSTEM, "0.4.0")
@@ -79,6 +78,7 @@ def test_an_operator_settles_a_conflict(keyed, olga):
     assert "conflict" not in overview(olga, keyed)
 
 
+@pytest.mark.core
 def test_the_panel_lists_the_sides_and_replaces_the_banner(keyed, ann):
     lost, kept = fork_policy(keyed)
     response = page(ann, "vault", keyed.vault.id)
@@ -92,7 +92,6 @@ def test_the_panel_lists_the_sides_and_replaces_the_banner(keyed, ann):
     assert 'data-live="vault_health" hidden' in response.text
 
 
-@pytest.mark.variation
 def test_the_panel_lists_rival_share_sets(keyed, ann):
     with lost_changes() as lost:
         keyed.succeeded(type="Refresh")
@@ -103,7 +102,6 @@ def test_the_panel_lists_rival_share_sets(keyed, ann):
     assert [each.hash for each in sides if not each.is_followed] == [lost[0].certificate.hash().hex()]
 
 
-@pytest.mark.variation
 def test_a_vault_with_a_conflict_is_not_ready_to_sign_and_is_counted(keyed, ann):
     def read():
         Node.objects.update(last_seen_at=timezone.now())
@@ -115,7 +113,6 @@ def test_a_vault_with_a_conflict_is_not_ready_to_sign_and_is_counted(keyed, ann)
     assert read() == ("0 of 1", 1)
 
 
-@pytest.mark.variation
 def test_a_freeze_is_lifted_only_after_the_settlement(keyed, olga):
     fork_policy(keyed)
     signer = keyed.signers[0]

@@ -28,7 +28,6 @@ from vaults.services import HolderChoice
 
 __all__ = ["signing_group", "team"]
 
-pytestmark = [pytest.mark.slow]
 
 TIERS = [{"above": {"ETH": "0.5"}, "approvals": 3}]
 
@@ -56,7 +55,6 @@ def replace_first_holder(keyed):
     replace_holder(actor=SYSTEM, holder=holder, new_tss_node_id=new.node_id)
 
 
-@pytest.mark.variation
 @pytest.mark.paired
 @pytest.mark.parametrize("has_approved", [False, True])
 def test_a_request_says_why_a_replaced_holder_does_not_count(team, has_approved):
@@ -84,7 +82,6 @@ def test_a_holder_whose_node_cannot_sign_is_not_asked_to_approve(team):
     assert "approve or reject it" not in shown
 
 
-@pytest.mark.variation
 @pytest.mark.paired
 def test_a_payment_waits_for_an_absent_holder_after_a_restore_from_an_outdated_kit(team):
     team.save_kit("Carol")
@@ -100,7 +97,6 @@ def test_a_payment_waits_for_an_absent_holder_after_a_restore_from_an_outdated_k
     assert (team.run(request), team.run(later)) == ("Succeeded", "Succeeded")
 
 
-@pytest.mark.variation
 @pytest.mark.paired
 def test_a_vault_is_not_ready_if_its_signers_cannot_meet_a_spending_tier(team):
     succeed_with_consent(team.real, "PolicyChange", policy={"spending": TIERS})
@@ -117,7 +113,6 @@ def test_a_vault_is_not_ready_if_its_signers_cannot_meet_a_spending_tier(team):
     assert "Large payments blocked." in team.read()
 
 
-@pytest.mark.variation
 @pytest.mark.paired
 @pytest.mark.parametrize(("holders", "label"), [(3, "Rotation needed."), (2, "Cannot sign now.")])
 def test_a_ban_that_has_failed_a_payment_is_shown_until_the_rotation(team, holders, label):
@@ -155,13 +150,14 @@ def test_a_node_reports_a_ban_before_any_payment_fails(team):
     assert "Holder being replaced." in team.read()
 
 
+@pytest.mark.core
 def test_a_group_shows_the_approvals_that_the_policy_requires(keyed, ann):
     change_policy(keyed, required_approvals=3)
     assert "3 of 3 needed" in words(page(ann, "vault_holders", keyed.vault.id))
     assert "3 of 3 needed" in words(open_group(ann, keyed.group))
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_new_signing_group_is_explained_with_the_tiers_and_the_other_groups(keyed, signing_group, olga):
     change_policy(keyed, spending=TIERS)
     form = {"key_share_holder_group_type": "SigningGroup", "threshold": 2}
@@ -183,7 +179,6 @@ def test_a_promotion_says_if_the_old_main_group_takes_over_the_payments(
     assert "must name its group" not in shown
 
 
-@pytest.mark.variation
 def test_old_backups_are_kept_after_their_group_has_been_retired(keyed, signing_group, ann):
     rotation = keyed.succeeded(type="Refresh")
     apply_change(keyed, signing_group, type="RoleChange", original_main="retired")
@@ -201,7 +196,6 @@ def test_an_erased_group_s_holders_save_their_other_shares_first(keyed, signing_
         assert "must first save a new backup" in words(shown)
 
 
-@pytest.mark.variation
 def test_a_node_whose_replacement_a_settlement_has_dropped_can_rotate_its_share(keyed, olga):
     (new,), (old, *others) = keyed.join("Gina"), keyed.signers[:3]
     with lost_changes() as lost:
@@ -221,6 +215,8 @@ def test_a_node_whose_replacement_a_settlement_has_dropped_can_rotate_its_share(
     assert "can never receive a share" not in words(olga.get(reverse("desk:refresh", args=[keyed.vault.id])))
 
 
+@pytest.mark.core
+@pytest.mark.released
 def test_the_upgrade_stops_counting_a_replaced_node_in_waiting_requests(keyed):
     request = keyed.request(type="Sign", batch=BATCH)
     replace_first_holder(keyed)

@@ -1,5 +1,6 @@
 """The console names the nodes that prevent a proved key or hold a change back, and retires unused nodes."""
 
+import pytest
 from django.urls import reverse
 
 from tests.quorate.dashboard.browsing import page, words
@@ -21,6 +22,7 @@ def test_the_form_the_preview_and_the_request_name_an_old_node(coordinator, ada)
     assert named in page(ada, "request", TssRequest.objects.get().pk).text
 
 
+@pytest.mark.core
 def test_only_an_administrator_retires_a_node_and_only_an_unused_one(coordinator, ada, olga):
     [spare] = coordinator.join("Dora")
     unused, used = (reverse("desk:retire_node", args=[x.node_id]) for x in (spare, coordinator.signers[0]))

@@ -89,6 +89,7 @@ def test_enough_erasures_of_a_later_set_end_the_alert(keyed):
         assert count_overdue(9) == expected
 
 
+@pytest.mark.core
 def test_a_set_that_nobody_was_told_to_erase_is_not_overdue(keyed):
     Node.objects.update(last_seen_at=timezone.now())
     ShareSet.objects.update(active=False)

@@ -15,7 +15,7 @@ from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import TssRequest
 from vaults.models import Node
 
-pytestmark = [pytest.mark.slow, pytest.mark.long_story, pytest.mark.django_db]
+pytestmark = [pytest.mark.story, pytest.mark.django_db]
 
 
 @pytest.fixture(scope="module")

@@ -28,7 +28,7 @@ from wire.votes.freeze import SignedFreeze
 
 __all__ = ["team"]
 
-pytestmark = [pytest.mark.slow, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 TIER = [{"above": {"ETH": "0.5"}, "approvals": 3}]
 
@@ -117,6 +117,7 @@ def test_r14_the_option_needs_new_nodes(three):
         three.ask("PolicyChange", policy={"requester_votes": True})
 
 
+@pytest.mark.core
 def test_r14_the_requesters_node_asks_for_no_approval_and_does_not_repeat_one(three):
     (three.real.folder / "Alice/policy.toml").write_text(ASK_POLICY)
     three.offline, alice = {"Bob", "Carol"}, three.real.nodes["Alice"]

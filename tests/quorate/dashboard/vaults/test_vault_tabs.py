@@ -64,6 +64,7 @@ def test_after_a_recovery_the_tabs_show_the_replacement(keyed, recovery_group, a
         assert ">Holder B<" not in response.text
 
 
+@pytest.mark.core
 def test_old_vault_urls_still_show_addresses_and_the_loss_simulation(keyed, ann):
     address, lost = "m/84/0/0/0/5", "With 1 holder lost"
     gone = keyed.signers[0].node_id
@@ -78,6 +79,7 @@ def test_old_vault_urls_still_show_addresses_and_the_loss_simulation(keyed, ann)
     assert lost in both
 
 
+@pytest.mark.core
 def test_the_policy_is_stated_in_plain_words(keyed, ann):
     payees = [
         {"name": f"Supplier {n}", "chain": "chain 1", "address": evm_checksum_address(bytes([n]) * 20)}
@@ -169,6 +171,7 @@ def test_query_count_of_the_tabs_does_not_grow_with_the_requests(keyed, ann):
     assert "All open requests" in words(page(ann, "vault", keyed.vault.id))
 
 
+@pytest.mark.core
 def test_vaults_are_found_by_name(coordinator, ann):
     def found(name):
         return [line["vault"] for line in ann.get(reverse("admin:vaults"), {"name": name}).context["lines"]]

@@ -24,6 +24,7 @@ def state(pipeline, index):
     addresses.state_first_free_index(actor=SYSTEM, vault=pipeline.coordinator.vault, index=index)
 
 
+@pytest.mark.core
 def test_each_external_id_gets_one_address_from_index_100_on(pipeline):
     first, second = allocate(pipeline, label="Ann").json, allocate(pipeline, "customer-2").json
     listed = pipeline.api.get(f"{pipeline.path}/addresses", "chain=eth&from=100&count=2").json["addresses"]
@@ -37,6 +38,7 @@ def test_each_external_id_gets_one_address_from_index_100_on(pipeline):
         assert pipeline.api.get(f"{pipeline.path}/addresses/allocated", query).json["data"] == rows
 
 
+@pytest.mark.core
 def test_invalid_input_uses_no_index(pipeline):
     for name, value in (("label", "a\u202eb"), ("label", "x" * 101), ("external_id", ""), ("index", 7)):
         assert allocate(pipeline, **{name: value}).error == (400, 2006, name)
@@ -57,6 +59,7 @@ def test_concurrent_requests_get_different_indexes_unless_they_share_an_id(pipel
     assert sorted(indexes[::2]) == list(range(100, 108))
 
 
+@pytest.mark.released
 def test_a_vault_of_an_earlier_release_allocates_only_from_a_stated_index_and_watches_those_before(pipeline):
     AddressCounter.objects.all().delete()
     assert "must state the first free index" in allocate(pipeline).json["error_message"]
@@ -85,6 +88,7 @@ def test_an_older_copy_of_the_database_allocates_nothing_until_a_higher_index_is
     assert allocate(pipeline, "next").json["index"] == 102
 
 
+@pytest.mark.core
 def test_another_database_allocates_nothing_until_the_operator_resumes(pipeline, monkeypatch):
     monkeypatch.setattr(restore_guard, "database_identity", lambda: "a promoted standby")
     assert allocate(pipeline).error[:2] == (400, 2029)

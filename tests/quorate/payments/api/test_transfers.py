@@ -36,6 +36,7 @@ INVALID = [
 ]
 
 
+@pytest.mark.core
 def test_invalid_input_is_refused_by_name_and_changes_nothing(pipeline):
     for name, value in INVALID:
         assert (value, pipeline.post(**{name: value}).error) == (value, (400, 2006, name))
@@ -45,6 +46,7 @@ def test_invalid_input_is_refused_by_name_and_changes_nothing(pipeline):
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
+@pytest.mark.core
 def test_a_token_transfer_is_built_from_the_address_book(pipeline):
     pipeline.chain.base_fee = 50 * GWEI
     reply = pipeline.post(asset="usdc", amount="12.50", to=RECIPIENT.lower())
@@ -175,6 +177,7 @@ def test_each_filter_of_the_transfer_list_selects_the_matching_transfers(pipelin
     assert pipeline.api.get("/transfers", "state=Done").error == (400, 2006, "state")
 
 
+@pytest.mark.core
 def test_a_misspelt_query_parameter_is_refused(pipeline):
     vault = pipeline.coordinator.vault.pk
     for path, name in (
@@ -203,6 +206,7 @@ def test_balances_show_queued_amounts_and_a_failing_chain_does_not_hide_the_othe
     assert (five["assets"], "it serves chain 1" in five["error"]) == ([], True)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "error", [("execution reverted", 3), ("invalid opcode: INVALID",), ("execution aborted (timeout = 5s)",)]
 )

@@ -37,6 +37,7 @@ def upload(site, digest, **changes):
     return not carol.transport.report_signed({"digests": [digest], "request": texts | changes})
 
 
+@pytest.mark.core
 def test_only_the_coordinators_own_note_is_evidence_and_only_once(site):
     site.back_up()
     first, second = (site.pipeline.newest_request(site.pipeline.create(external_id=id)) for id in "ab")
@@ -57,6 +58,7 @@ def test_only_the_coordinators_own_note_is_evidence_and_only_once(site):
     assert site.states() == {"a": "held", "b": "held"}, "a false report must not cause a payment"
 
 
+@pytest.mark.core
 def test_a_lost_checkpoint_is_evidence_but_a_false_alarm_is_not(site):
     kept, carol = audit.checkpoint(), site.nodes["Carol"]
     alarm = WitnessStatement(WENT_BACK, kept, kept, carol.identity.node_id, 1).signed_by(carol.identity.sign)
@@ -104,6 +106,7 @@ def test_later_commits_do_not_hide_lost_ones_and_streams_cross_the_gap(site):
     assert [each.data["transfer_id"] for each in batch.events] == [str(transfer.pk)]
 
 
+@pytest.mark.core
 def test_a_failover_is_no_evidence_and_a_move_is_unless_the_mark_agrees(site, monkeypatch):
     def becomes(identity):
         monkeypatch.setattr(restore_guard, "database_identity", lambda: identity)
@@ -176,6 +179,7 @@ def test_the_holders_of_a_lost_signing_group_must_answer_too(site):
     assert site.states() == {"lost": "Confirmed"}
 
 
+@pytest.mark.core
 def test_signing_stops_but_a_freeze_and_a_change_of_shares_work(site):
     request = site.pipeline.newest_request(site.pipeline.create())
     site.holders.step(request)
@@ -192,6 +196,7 @@ def test_signing_stops_but_a_freeze_and_a_change_of_shares_work(site):
     assert select_active_freezes(site.vault).exists()
 
 
+@pytest.mark.core
 def test_the_command_names_old_nodes_and_audits_its_reason(site, capsys):
     Node.objects.filter(name="Bob").update(software="0.5.0")
     call_command("restored", "enter")

@@ -1,7 +1,7 @@
 """Tests of a generated attacker on a vault's history: it must not take over, erase or stop the vault.
 
-`bin/test` runs a short search with a fixed seed, and takes one rule out. `bin/campaign hostile-coordinator`
-runs the long search, and takes each rule out.
+`bin/test --all` runs a short search with a fixed seed, and takes one rule out. `bin/campaign
+hostile-coordinator` runs the long search, and takes each rule out.
 """
 
 import logging
@@ -26,7 +26,7 @@ from tests.signers.hostile.model import Violation
 from tests.signers.hostile.search import MINUTES, SEED, Fix, Search, as_parameters
 from tests.signers.world import VAULT
 
-pytestmark = [pytest.mark.slow, pytest.mark.django_db]
+pytestmark = pytest.mark.django_db
 
 
 @pytest.fixture(scope="module")
@@ -120,7 +120,6 @@ def test_a_vault_continues_once_the_operator_accepts_a_main_group_whose_id_was_r
         assert scene.counts["vaults continued by the real coordinator"] == 1
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
 def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
     scene: Scene, name: str
@@ -167,7 +166,6 @@ def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_paus
         assert not scene.world.nodes["e"].policy_sync.has_more
 
 
-@pytest.mark.variation
 def test_r39_a_node_reports_a_rival_change_whose_approver_it_has_revoked(scene: Scene) -> None:
     steps.change_policy(scene, 0, "now", Conduct(told=""))
     steps.go_back(scene, 1)
@@ -184,7 +182,6 @@ def test_each_way_of_delivery_reaches_a_node(scene: Scene, way: str) -> None:
     assert scene.observe("g").policy == scene.view.policy
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("fix", ["pause", "signed backups"])
 def test_the_oracle_notices_an_erasure_that_should_have_waited(scene: Scene, monkeypatch, fix: str) -> None:
     if fix == "pause":
@@ -218,7 +215,6 @@ def test_a_short_search_of_an_unproved_vault_finds_no_violation(make_search) -> 
     assert search.counts["forgeries shown, not proved"], str(search)
 
 
-@pytest.mark.variation
 def test_a_vault_continues_after_withheld_approvals(make_search, both_kinds) -> None:
     search = make_search(1)
     search.run_batch("withheld approvals", 5)
@@ -229,8 +225,8 @@ def test_a_vault_continues_after_withheld_approvals(make_search, both_kinds) -> 
     "name",
     [
         "vote proofs",
-        pytest.param("dealer and receiver proofs", marks=pytest.mark.variation),
-        pytest.param("own approval", marks=pytest.mark.variation),
+        "dealer and receiver proofs",
+        "own approval",
     ],
 )
 def test_a_short_search_finds_the_fault_without_its_fix(make_search, monkeypatch, name: str) -> None:

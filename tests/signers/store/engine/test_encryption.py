@@ -29,6 +29,7 @@ def data_key() -> DataKey:
     return DataKey(bytes(range(32)))
 
 
+@pytest.mark.core
 def test_a_sealed_record_opens_to_its_plaintext(data_key: DataKey) -> None:
     assert data_key.open(PLACE, data_key.seal(PLACE, b"secret")) == b"secret"
 
@@ -65,6 +66,7 @@ def test_a_header_rewritten_to_fit_does_not_authenticate(data_key: DataKey) -> N
     assert refusal_code(NodeError, data_key.open, elsewhere, forged) == "sealed_corrupt"
 
 
+@pytest.mark.core
 def test_every_flipped_byte_is_noticed(data_key: DataKey) -> None:
     record = data_key.seal(PLACE, b"secret")
     for at in range(len(record)):
@@ -79,6 +81,7 @@ def test_truncated_and_extended_records_are_malformed(data_key: DataKey) -> None
         assert refusal_code(NodeError, data_key.open, PLACE, damaged) == "sealed_malformed"
 
 
+@pytest.mark.core
 def test_the_wrong_password_has_a_code_of_its_own() -> None:
     keyring = Keyring.create(SECRET, cost=CHEAP)
     assert (
@@ -93,6 +96,7 @@ def test_the_wrong_key_file_has_a_code_of_its_own() -> None:
     assert refusal_code(NodeError, keyring.unlock, UnlockSecret("key-file", b"b" * 32)) == "wrong_key_file"
 
 
+@pytest.mark.core
 def test_a_damaged_keyring_is_reported_as_corrupt_and_not_as_a_wrong_password() -> None:
     keyring = Keyring.create(SECRET, cost=CHEAP)
     damaged = replace(keyring, sealed_key=keyring.sealed_key[:-1] + bytes([keyring.sealed_key[-1] ^ 1]))
@@ -106,11 +110,13 @@ def test_the_default_cost_is_argon2id_moderate_and_is_stored(real_password_costs
     assert Keyring.create(SECRET, cost=CHEAP).cost == CHEAP
 
 
+@pytest.mark.core
 def test_a_short_password_is_refused() -> None:
     assert refusal_code(NodeError, encryption.parse_password, "eleven char") == "password_too_short"
     assert encryption.parse_password("twelve chars").kind == "password"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o660, 0o777])
 def test_a_key_or_password_file_that_others_can_read_is_refused(tmp_path: Path, mode: int) -> None:
     path = tmp_path / "key"
@@ -143,6 +149,7 @@ def test_changing_the_unlock_secret_keeps_the_node_identity(world: World) -> Non
     assert identity.node_id == world.node_id("a")
 
 
+@pytest.mark.core
 def test_secrets_are_not_in_repr(data_key: DataKey) -> None:
     assert "horse" not in repr(SECRET)
     assert repr(data_key) == "DataKey(...)"
@@ -160,8 +167,6 @@ def copy_share(world: World, **changes: str) -> str:
     return refusal_code(NodeError, world.nodes["a"].keys)
 
 
-@pytest.mark.many
-@pytest.mark.slow
 @pytest.mark.parametrize("column", ["vault_id", "group_id", "domain", "session_id"])
 def test_a_share_moved_in_the_database_does_not_open(world: World, column: str) -> None:
     assert copy_share(world, **{column: "moved"}) == f"sealed_for_another_{column}"
@@ -183,7 +188,6 @@ def test_a_share_copied_to_another_node_does_not_open(world: World) -> None:
     assert code == "sealed_for_another_node_id"
 
 
-@pytest.mark.slow
 def test_a_certificate_of_another_key_is_noticed(make_world: object) -> None:
     first, second = make_world("a", "b"), make_world("a", "b")  # type: ignore[operator]
     first.keygen()
@@ -193,7 +197,6 @@ def test_a_certificate_of_another_key_is_noticed(make_world: object) -> None:
     assert refusal_code(NodeError, first.nodes["a"].keys) == "bad_share_set"
 
 
-@pytest.mark.slow
 def test_a_share_opens_only_with_a_verified_certificate_of_its_own_set(world: World) -> None:
     world.keygen()
     node, (record,) = world.nodes["a"], world.store("a").shares.final()

@@ -52,6 +52,7 @@ def test_key_command_arguments_get_no_shell_expansion(tmp_path: Path) -> None:
     assert seen.read_text() == "$HOME;*`id`"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("command", "code", "says"),
     [
@@ -83,7 +84,6 @@ def test_each_key_command_failure_is_explained_without_quoting_the_key(
     assert says in message
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["sleep 60 & wait", "cat /dev/zero >&2", "exec >&- 2>&-; sleep 60"])
 def test_a_key_command_that_hangs_is_killed_with_its_children(
     monkeypatch: pytest.MonkeyPatch, command: str, tmp_path: Path
@@ -104,7 +104,6 @@ def run(folder: Path, *arguments: str) -> Result:
     return CliRunner().invoke(main, ["--state", str(folder), *arguments])
 
 
-@pytest.mark.slow
 def test_init_unlock_and_change_password_accept_a_key_command(tmp_path: Path, key_program: str) -> None:
     folder = tmp_path / "node"
     assert run(folder, "--key-command", key_program, "init").exit_code == 0
@@ -123,7 +122,6 @@ def test_init_unlock_and_change_password_accept_a_key_command(tmp_path: Path, ke
     assert "wrong_key_file" in run(folder, "--key-command", key_program, "keys").output
 
 
-@pytest.mark.slow
 def test_init_creates_no_node_if_the_key_command_fails(tmp_path: Path) -> None:
     assert "key_command_failed" in run(tmp_path / "node", "--key-command", "false", "init").output
     assert "not_initialised" in run(tmp_path / "node", "info").output

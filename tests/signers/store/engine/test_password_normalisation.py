@@ -61,6 +61,7 @@ def test_a_new_password_file_that_is_not_utf8_is_refused(tmp_path: Path, encodin
     assert caught.value.code == "wrong_password"
 
 
+@pytest.mark.released
 @pytest.mark.parametrize(
     ("text", "encoding"),
     [
@@ -105,7 +106,6 @@ def test_the_recovery_program_normalizes_passwords_as_nodes_do(text: str) -> Non
         assert quorate_recover.password_forms(text) == forms
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("backup", "password"),
     [

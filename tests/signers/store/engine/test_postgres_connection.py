@@ -8,9 +8,8 @@ from signers.store.engine.postgres import open_postgres
 from tests.services.databases import temporary_database
 from tests.services.tcp_link import link_to
 
-pytestmark = pytest.mark.slow
 
-
+@pytest.mark.core
 def test_a_silent_connection_fails_one_query_and_is_replaced(tmp_path):
     with temporary_database() as direct, link_to(direct) as (link, url):
         database = open_postgres(f"{url}?options=-c%20statement_timeout%3D15s", tmp_path)

@@ -56,6 +56,7 @@ def applied_steps(database: NodeDatabase) -> list[int]:
     return [number for (number,) in database.rows("SELECT number FROM schema_steps ORDER BY number")]
 
 
+@pytest.mark.released
 def test_migrating_a_store_without_recorded_steps_keeps_its_data(database: NodeDatabase) -> None:
     """0.1.0 wrote none down, and made the tables of each program when that first ran."""
     for statement in STEPS[0].statements[:5]:
@@ -67,6 +68,7 @@ def test_migrating_a_store_without_recorded_steps_keeps_its_data(database: NodeD
     assert database.rows("SELECT * FROM api_uses") == []
 
 
+@pytest.mark.released
 def test_r35_amounts_beyond_the_databases_integer_range_are_stored_exactly(database: NodeDatabase) -> None:
     migrate(database)
     payments, now = SpendingLog(database), 10 * DAY_MS
@@ -80,6 +82,7 @@ def test_r35_amounts_beyond_the_databases_integer_range_are_stored_exactly(datab
     assert database.rows("SELECT digest FROM payments") == [("e",)]
 
 
+@pytest.mark.released
 def test_r35_signed_requests_expire_and_the_first_binding_stays(database: NodeDatabase) -> None:
     migrate(database)
     kept, first = SignedRequestStore(database), SignedRequestRecord("d", "m", 10, "", "key", "inv-17", "paid")
@@ -92,6 +95,7 @@ def test_r35_signed_requests_expire_and_the_first_binding_stays(database: NodeDa
     assert (kept.get("d"), kept.binding(first)) == (None, ExternalIdBinding("paid", "1"))
 
 
+@pytest.mark.released
 def test_r5_introductions_are_kept_only_while_their_request_is_stored(
     database: NodeDatabase,
 ) -> None:
@@ -122,6 +126,7 @@ def test_r5_introductions_are_kept_only_while_their_request_is_stored(
     assert kept.introducers_by_node() == {}
 
 
+@pytest.mark.released
 def test_delivery_is_recorded_in_the_columns_that_the_released_version_reads(database: NodeDatabase) -> None:
     """So it is delivered by whichever of the two runs next."""
     migrate(database, STEPS[:1])
@@ -151,6 +156,7 @@ def test_delivery_is_recorded_in_the_columns_that_the_released_version_reads(dat
     assert [each.kind for each in unsent.of_kinds(kinds)] == [REFUSAL, DECISION]
 
 
+@pytest.mark.released
 def test_a_failed_migration_step_is_rolled_back_and_can_be_repeated(database: NodeDatabase) -> None:
     broken = SchemaStep("0.9.0", (*CHANGING.statements, "INSERT INTO missing VALUES (1)"), False)
     with pytest.raises(Exception, match="missing"):
@@ -162,6 +168,7 @@ def test_a_failed_migration_step_is_rolled_back_and_can_be_repeated(database: No
     assert database.rows("SELECT title FROM things") == [("kept",)]
 
 
+@pytest.mark.released
 def test_concurrent_migrations_apply_each_step_once(
     connect: Callable[[], NodeDatabase], database: NodeDatabase
 ) -> None:
@@ -177,6 +184,7 @@ def test_concurrent_migrations_apply_each_step_once(
     assert database.rows("SELECT title FROM things") == [("kept",)]
 
 
+@pytest.mark.released
 def test_older_software_refuses_a_store_with_an_incompatible_migration(database: NodeDatabase) -> None:
     migrate(database, (FIRST, ADDING, CHANGING))
     with pytest.raises(NodeError, match=r"by Quorate 0\.9\.0, .*: install 0\.9\.0 or later") as refused:
@@ -185,6 +193,7 @@ def test_older_software_refuses_a_store_with_an_incompatible_migration(database:
     assert applied_steps(database) == [1, 2, 3]
 
 
+@pytest.mark.released
 def test_older_software_accepts_a_store_with_only_additive_migrations(database: NodeDatabase) -> None:
     migrate(database, (FIRST, ADDING))
     migrate(database, (FIRST,))
@@ -192,6 +201,7 @@ def test_older_software_accepts_a_store_with_only_additive_migrations(database: 
     assert applied_steps(database) == [1, 2, 3]
 
 
+@pytest.mark.released
 def test_the_error_for_a_too_new_store_names_the_version_that_upgraded_it(tmp_path: Path) -> None:
     folder = tmp_path / "n1"
     assert run(folder, "init").exit_code == 0

@@ -14,8 +14,6 @@ from tests.signers.tampering import sync_until_ceremony_ends, sync_until_round
 from tests.signers.world import World
 from wire.ceremonies.envelope import ROUND_MESSAGE
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(keyed: World) -> World:

@@ -115,6 +115,7 @@ def test_a_changed_log_is_reported_once(world: World, bad: ShownCheckpoint, verd
     assert sync_checkpoint(world, make_checkpoint(5, 7))["seen"] == 7
 
 
+@pytest.mark.core
 def test_the_audit_commands_show_the_checkpoint_and_alarms_and_can_forget_them(world: World) -> None:
     sync_checkpoint(world, make_checkpoint(0, 5))
     state = ("--state", str(world.state("alice")))
@@ -155,6 +156,7 @@ def test_an_altered_checkpoint_is_refused(field: str) -> None:
         parse_checkpoint(canonical_bytes(value))
 
 
+@pytest.mark.core
 def test_an_alarm_without_its_earlier_checkpoint_is_refused() -> None:
     word = WitnessStatement(
         verdict=FORK, checkpoint=make_checkpoint(0, 5).checkpoint, earlier=None, node_id="n", time=1

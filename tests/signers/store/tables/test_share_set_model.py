@@ -14,8 +14,6 @@ from signers.store.tables import share_set_rules
 from signers.store.tables.share_set_rules import ACTIVATED, FINAL, HeldShareSet
 from tests.signers.share_set_model import SIGNED_ACTIVATED, Model
 
-pytestmark = pytest.mark.slow
-
 EVERYBODY = frozenset("abl")
 
 
@@ -37,14 +35,13 @@ def all_honest() -> Model:
     return Model(("a", "b", "c"), frozenset(), frozenset("abc"), (frozenset("abc"), frozenset("abc")))
 
 
-@pytest.mark.many
 @pytest.mark.parametrize(
     ("make", "at_least"),
     [
         (one_liar, 800),
         (other_members, 1000),
         (all_honest, 7000),
-        pytest.param(three_attempts, 10_000, marks=pytest.mark.long_story),
+        pytest.param(three_attempts, 10_000, marks=pytest.mark.story),
     ],
 )
 def test_r26_no_reachable_state_loses_the_key_or_makes_two_sets_final(
@@ -103,7 +100,6 @@ def _activates_whatever_it_prepared(held: Any, session_id: str) -> bool:
     return True
 
 
-@pytest.mark.many
 @pytest.mark.parametrize(
     ("make", "rule", "weakened", "promise"),
     [

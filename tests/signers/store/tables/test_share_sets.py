@@ -30,8 +30,6 @@ from wire.ceremonies.envelope import Envelope
 from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import canonical_bytes
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(keyed: World) -> World:
@@ -155,7 +153,6 @@ def test_r26_a_prepared_session_keeps_waiting_past_the_deadline_and_can_finish(
     assert states(world, "a") == [FINAL]
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("round", [2, 3])
 def test_r26_a_prepared_session_finishes_despite_a_restart_and_a_reported_failure(
     world: World, round: int
@@ -316,7 +313,6 @@ def undecided_group(world: World, round: int) -> None:
     assert session_states(world, "a") == session_states(world, "b") == ["waiting"]
 
 
-@pytest.mark.variation
 def test_r26_a_pure_dealer_that_activated_an_undecided_set_refuses_to_deal_another(
     make_world: Callable[..., World],
 ) -> None:
@@ -331,7 +327,6 @@ def test_r26_a_pure_dealer_that_activated_an_undecided_set_refuses_to_deal_anoth
     assert world.epochs("signing-1") == {}
 
 
-@pytest.mark.variation
 def test_r26_a_pure_dealer_deals_again_once_the_earlier_set_is_abandoned(
     make_world: Callable[..., World],
 ) -> None:

@@ -89,7 +89,6 @@ def test_a_stale_total_is_ignored_until_the_next_write_repairs_it(store, stateme
     assert (payment(8) in store.payments.last_24_hours("v", NOW, "")) == (next_write == "add")
 
 
-@pytest.mark.slow
 def test_a_payment_without_conflict_keys_counts_on_postgres(tmp_path):
     """Unlike SQLite, Postgres refuses an empty list after IN."""
     with temporary_database() as url, closing(NodeStore(open_database(tmp_path / "store", url))) as store:

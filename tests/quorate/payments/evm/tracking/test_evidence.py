@@ -58,7 +58,6 @@ def test_a_payment_is_confirmed_when_its_logs_arrive_late(pipeline, logs):
     assert read_gauge("quorate_transfers_unsettled") == {"1": 0, "5": 0}
 
 
-@pytest.mark.variation
 def test_logs_from_a_second_provider_confirm_a_token_transfer(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     change_receipts(pipeline, logs=[])
@@ -75,7 +74,6 @@ def test_logs_from_another_block_do_not_confirm_a_token_transfer(pipeline):
     assert summary(pipeline, transfer) == ("Mined", "Mined", None)
 
 
-@pytest.mark.variation
 def test_logs_that_vanish_do_not_undo_a_payment(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     mine(pipeline)
@@ -84,7 +82,6 @@ def test_logs_that_vanish_do_not_undo_a_payment(pipeline):
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
 
 
-@pytest.mark.variation
 def test_during_an_upgrade_only_final_evidence_is_stored(pipeline, beside_0_3_0):
     transfer = pipeline.broadcast(asset="USDC")
     mine(pipeline)
@@ -93,7 +90,6 @@ def test_during_an_upgrade_only_final_evidence_is_stored(pipeline, beside_0_3_0)
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
 
 
-@pytest.mark.variation
 def test_the_warning_returns_after_an_older_worker_has_cleared_it(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     change_receipts(pipeline, logs=[])
@@ -103,7 +99,6 @@ def test_the_warning_returns_after_an_older_worker_has_cleared_it(pipeline):
     assert "Do not pay again" in pipeline.get(transfer)["state_reason"]
 
 
-@pytest.mark.variation
 def test_only_a_transfer_event_that_matches_the_payment_confirms_it(pipeline):
     transfer, sender = pipeline.broadcast(asset="USDC"), pipeline.sender
     right = transfer_log(TOKEN, sender, RECIPIENT, 10**6)
@@ -135,7 +130,6 @@ def test_a_token_with_a_transfer_fee_shows_what_arrived(pipeline):
     assert pipeline.get(transfer)["state_reason"].startswith("Only 98 of 100 USDC arrived")
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("tracer", TRACERS)
 def test_a_trace_shows_that_a_token_returned_false(pipeline, tracer):
     transfer = pipeline.broadcast(asset="USDC")
@@ -148,7 +142,6 @@ def test_a_trace_shows_that_a_token_returned_false(pipeline, tracer):
     assert transfer.state_reason.startswith("The token returned false.")
 
 
-@pytest.mark.variation
 def test_only_a_trace_of_the_call_that_returned_false_is_evidence(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     pipeline.chain.token_accepts, pipeline.chain.tracers = False, TRACERS[:1]
@@ -177,7 +170,7 @@ def test_a_transfer_event_confirms_the_payment_even_if_the_token_returned_false(
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
 
 
-@pytest.mark.variation
+@pytest.mark.released
 @pytest.mark.parametrize(
     ("stored", "accepts", "state"), [("Reverted", True, "Confirmed"), ("Confirmed", False, "Mined")]
 )
@@ -190,7 +183,6 @@ def test_an_outcome_that_release_0_3_0_recorded_is_judged_again(pipeline, stored
     assert (pipeline.state(transfer), transfer.outcome) == (state, state)
 
 
-@pytest.mark.variation
 def test_no_state_becomes_final_without_a_fresh_receipt(pipeline):
     transfer = pipeline.broadcast()
     change_receipts(pipeline, status="0x0")
@@ -213,7 +205,6 @@ def test_a_failure_that_another_provider_denies_is_an_unknown_outcome(pipeline):
     assert "another that it succeeded" in pipeline.get(transfer)["state_reason"]
 
 
-@pytest.mark.variation
 def test_a_failure_after_the_event_was_seen_is_an_unknown_outcome(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     mine(pipeline)
@@ -237,7 +228,6 @@ def test_a_reorg_discards_the_evidence(pipeline):
     assert summary(pipeline, transfer) == ("Mined", "Mined", None)
 
 
-@pytest.mark.variation
 def test_unknown_outcomes_hold_up_no_later_transfer(pipeline, monkeypatch):
     monkeypatch.setattr(inclusion, "STEP_SIZE", 1)
     unknown, later = pipeline.broadcast(asset="USDC"), pipeline.broadcast()
@@ -270,7 +260,6 @@ def test_a_log_that_cannot_be_read_does_not_hide_the_receipt(pipeline):
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
 
 
-@pytest.mark.variation
 def test_a_url_that_hangs_is_not_awaited_for_each_unknown_outcome(pipeline):
     awaited = []
 
@@ -287,7 +276,6 @@ def test_a_url_that_hangs_is_not_awaited_for_each_unknown_outcome(pipeline):
     assert len(awaited) == len(["receipt", *TRACERS])
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("pruned", ["receipt", "block"])
 def test_pruned_history_holds_up_no_later_transfer(pipeline, monkeypatch, pruned):
     def prune(_, parameters):
@@ -304,7 +292,6 @@ def test_pruned_history_holds_up_no_later_transfer(pipeline, monkeypatch, pruned
     assert (pipeline.state(old), pipeline.state(later)) == ("Mined", "Confirmed")
 
 
-@pytest.mark.variation
 def test_a_reorg_of_an_unknown_outcome_is_noticed_behind_a_later_transfer(pipeline):
     first, chain = pipeline.broadcast(asset="USDC"), pipeline.chain
     pipeline.broadcast(asset="USDC")
@@ -318,7 +305,6 @@ def test_a_reorg_of_an_unknown_outcome_is_noticed_behind_a_later_transfer(pipeli
     assert pipeline.get(first)["block_hash"] == chain.blocks[1].hash
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(
     "change", [{"blockHash": None}, {"blockHash": f"0x{'1' * 64}"}], ids=["none", "stale"]
 )

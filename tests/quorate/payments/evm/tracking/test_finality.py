@@ -38,7 +38,6 @@ def test_finality_follows_the_configured_depth(pipeline, monkeypatch):
     assert pipeline.state(transfer) == "Confirmed"
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("refusal", REFUSALS)
 def test_a_chain_without_finality_needs_64_blocks_and_30_minutes(pipeline, refusal):
     transfer, pipeline.chain.intercept = pipeline.broadcast(), refuse_finalized(REFUSALS[refusal])
@@ -60,7 +59,6 @@ def test_one_refusal_does_not_start_the_fallback(pipeline):
     assert pipeline.state(transfer) == "Mined"
 
 
-@pytest.mark.variation
 def test_a_chain_that_had_a_final_block_never_gets_the_fallback(pipeline):
     transfer = pipeline.broadcast()
     age_chain(pipeline, blocks=1, seconds=0)
@@ -69,7 +67,6 @@ def test_a_chain_that_had_a_final_block_never_gets_the_fallback(pipeline):
     assert pipeline.state(transfer) == "Mined"
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("second", [None, 502], ids=["has finality", "is down"])
 def test_the_fallback_needs_the_refusal_of_every_provider(pipeline, second):
     transfer, pipeline.chain.intercept = pipeline.broadcast(), refuse_finalized()
@@ -78,7 +75,6 @@ def test_the_fallback_needs_the_refusal_of_every_provider(pipeline, second):
     assert pipeline.state(transfer) == "Mined"
 
 
-@pytest.mark.variation
 def test_a_transfer_that_does_not_become_final_gets_a_reason_and_a_metric(pipeline, monkeypatch):
     transfer = pipeline.broadcast()
     age_chain(pipeline, blocks=1, seconds=0)
@@ -93,7 +89,6 @@ def test_a_transfer_that_does_not_become_final_gets_a_reason_and_a_metric(pipeli
     assert read_gauge("quorate_transfers_not_final")["1"] == 0
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("is_fork", "state"), [(True, "Mined"), (False, "Confirmed")])
 def test_finality_from_another_url_is_ignored_if_that_url_is_on_a_fork(pipeline, is_fork, state):
     transfer, chain = pipeline.broadcast(), pipeline.chain
@@ -109,7 +104,6 @@ def test_finality_from_another_url_is_ignored_if_that_url_is_on_a_fork(pipeline,
     assert (shown["state"], "disagree about block 1" in str(shown["provider_error"])) == (state, is_fork)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("age", "state"), [(60, "Mined"), (7200, "Confirmed")])
 def test_finality_is_read_from_another_url_if_the_final_block_of_the_first_is_stale(pipeline, age, state):
     transfer, chain = pipeline.broadcast(), pipeline.chain

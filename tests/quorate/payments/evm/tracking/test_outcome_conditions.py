@@ -71,6 +71,7 @@ def test_the_outcome_follows_from_all_evidence_about_the_same_block(receipt, oth
     assert judge(Provider(others), transfer(**columns), receipt) == verdict
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("frames", "outcome"),
     [
@@ -92,6 +93,7 @@ def test_a_second_judgement_needs_a_receipt_and_ignores_what_another_transaction
     )
 
 
+@pytest.mark.core
 def test_a_configured_depth_counts_the_head_and_overrides_the_provider(db, monkeypatch):
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_CONFIRMATIONS", {1: 3})
     assert in_final_block(Provider(finalized=FINALIZED), HEAD) == Q(block_number__lte=98)
@@ -104,6 +106,7 @@ def test_no_block_is_final_on_a_chain_that_has_stopped_finalising(db):
     assert not ChainFinality.objects.get(chain_id=5).has_finalized_block
 
 
+@pytest.mark.core
 def test_from_the_third_refusal_on_a_final_block_needs_depth_and_age(db):
     nothing = Q(block_number__lte=-1)
     fallback = Q(block_number__lte=37, mined_at__lte=HEAD.time - timedelta(minutes=30))

@@ -24,6 +24,7 @@ from wire.signing.transfer_request import EvmCall
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
 
 
+@pytest.mark.core
 def test_a_transfer_goes_from_approval_to_a_final_block(pipeline):
     transfer = pipeline.broadcast()
     pipeline.chain.mine()
@@ -84,7 +85,6 @@ def test_a_broadcast_with_an_unknown_outcome_leaves_the_transfer_signed(pipeline
     assert Account.objects.get().provider_error == ""
 
 
-@pytest.mark.variation
 def test_a_failing_broadcast_does_not_stop_the_tracking_of_mined_transfers(pipeline):
     first, second = pipeline.broadcast(), pipeline.create()
     pipeline.sign(second)
@@ -106,7 +106,7 @@ def test_failing_receipts_do_not_stop_broadcasts(pipeline):
     assert (pipeline.state(first), pipeline.state(second)) == ("Broadcast", "Broadcast")
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_refused_transaction_stays_open_and_is_sent_again(pipeline):
     def refuse(method, _):
         if method == "eth_sendRawTransaction":
@@ -132,7 +132,6 @@ def test_a_dropped_transaction_is_broadcast_again_and_keeps_its_nonce(pipeline):
     assert (pipeline.state(first), pipeline.payment_events()) == ("Confirmed", ["sent", "mined"])
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize(("dropped", "sends"), [(True, 2), (False, 1)])
 def test_the_transactions_behind_a_dropped_one_do_not_wait_for_their_backoff(pipeline, dropped, sends):
     first, _ = pipeline.broadcast(), pipeline.broadcast()
@@ -174,7 +173,6 @@ def test_a_reorg_is_reported_and_the_transfers_are_paid_once(pipeline):
     assert pipeline.chain.paid_to(RECIPIENT) == 2 * ETHER
 
 
-@pytest.mark.variation
 def test_a_missing_receipt_does_not_mean_that_the_transfer_was_replaced(pipeline):
     transfer = pipeline.broadcast()
     pipeline.chain.intercept = lambda method, _: (
@@ -199,7 +197,7 @@ def test_a_foreign_transaction_replaces_the_transfer_only_when_its_block_is_fina
     assert (shown["state"], shown["replaced_by_hash"], shown["fee_paid"]) == ("Replaced", foreign.hash, None)
 
 
-@pytest.mark.variation
+@pytest.mark.core
 def test_a_signature_that_only_a_holder_completed_is_found_on_the_chain(pipeline):
     transfer = pipeline.create()
     pipeline.fail(final=True)
@@ -212,7 +210,6 @@ def test_a_signature_that_only_a_holder_completed_is_found_on_the_chain(pipeline
     assert (pipeline.state(filler), pipeline.newest_request(filler).state) == ("Replaced", "Cancelled")
 
 
-@pytest.mark.variation
 def test_a_transfer_that_failed_during_signing_is_final_only_when_its_nonce_is_used(pipeline):
     transfer = pipeline.create()
     pipeline.fail(final=True)
@@ -238,7 +235,6 @@ def test_a_replacement_uses_the_same_nonce(pipeline, action, state, paid):
     assert mined.fields.tip == GWEI * 5 // 4
 
 
-@pytest.mark.variation
 def test_a_cancellation_that_loses_leaves_the_transfer_paid(pipeline):
     transfer = pipeline.broadcast()
     pipeline.api.post(f"/transfers/{transfer.pk}/cancel")
@@ -247,7 +243,6 @@ def test_a_cancellation_that_loses_leaves_the_transfer_paid(pipeline):
     assert pipeline.api.post(f"/transfers/{transfer.pk}/cancel", {}).error[:2] == (400, 2029)
 
 
-@pytest.mark.variation
 def test_a_cancellation_made_through_the_sign_request_cancels_its_transfer(pipeline):
     transfer = pipeline.broadcast()
     replace_request(actor=pipeline.coordinator.actor, request=pipeline.newest_request(), call_off=True)
@@ -286,7 +281,6 @@ def refuse_broadcasts(pipeline, is_refused):
     pipeline.chain.intercept = intercept
 
 
-@pytest.mark.variation
 def test_a_refused_transfer_can_be_cancelled_and_only_then_counts_as_refused(pipeline):
     refuse_broadcasts(pipeline, lambda fields: fields.gas > 21_000)
     transfer = pipeline.create(gas=20_000_000)
@@ -302,7 +296,6 @@ def test_a_refused_transfer_can_be_cancelled_and_only_then_counts_as_refused(pip
     )
 
 
-@pytest.mark.variation
 def test_the_original_is_sent_again_if_its_speed_up_is_refused(pipeline):
     transfer = pipeline.broadcast()
     original = transfer.transaction_hash
@@ -316,7 +309,6 @@ def test_the_original_is_sent_again_if_its_speed_up_is_refused(pipeline):
     assert (pipeline.state(transfer), transfer.transaction_hash) == ("Confirmed", original)
 
 
-@pytest.mark.variation
 def test_pruned_state_keeps_one_transfer_open_but_not_the_others(pipeline):
     first, second, chain = pipeline.broadcast(), pipeline.broadcast(), pipeline.chain
     chain.send_foreign(pipeline.sender, 0, EvmCall(bytes(range(20)), 5, b""))
@@ -329,7 +321,6 @@ def test_pruned_state_keeps_one_transfer_open_but_not_the_others(pipeline):
     assert "may have been paid" in first.state_reason
 
 
-@pytest.mark.variation
 def test_a_signature_from_a_late_retry_is_collected(pipeline):
     transfer = pipeline.create()
     request = pipeline.fail()
@@ -373,7 +364,6 @@ def test_a_speed_up_that_the_balance_cannot_cover_is_refused(pipeline):
     assert pipeline.api.post(f"/transfers/{transfer.pk}/cancel", {}).status == 201
 
 
-@pytest.mark.variation
 def test_the_request_of_a_speed_up_is_cancelled_once_the_original_is_mined(pipeline):
     transfer = pipeline.broadcast()
     assert pipeline.api.post(f"/transfers/{transfer.pk}/speed_up", {}).status == 201
@@ -396,7 +386,6 @@ def test_an_unknown_transaction_type_is_not_taken_for_a_known_transaction(pipeli
     assert pipeline.state(transfer) == "Confirmed"
 
 
-@pytest.mark.variation
 def test_an_error_for_the_receipt_of_a_replaced_transaction_holds_up_nothing(pipeline):
     def refuse(method, parameters):
         if method == "eth_getTransactionReceipt" and not chain.eth_getTransactionReceipt(*parameters):
@@ -436,6 +425,7 @@ def test_two_workers_report_an_accepted_transaction_once(pipeline):
     assert (Attempt.objects.get().broadcast_at, pipeline.payment_events()) == (first.broadcast_at, ["sent"])
 
 
+@pytest.mark.core
 def test_an_unsigned_transfer_can_be_cancelled_while_the_provider_is_down(pipeline):
     transfer = pipeline.create()
     pipeline.chain.intercept = lambda *_: httpx2.Response(502)
@@ -453,6 +443,7 @@ def test_a_transaction_that_a_reorg_moves_to_the_same_height_is_judged_again(pip
     assert (pipeline.state(transfer), transfer.outcome) == ("Mined", "Reverted")
 
 
+@pytest.mark.released
 def test_a_migrated_attempt_gets_its_bytes_and_keeps_the_time_of_its_signature(pipeline):
     attempts = pipeline.broadcast().attempts
     before = attempts.values("signed", "signed_at").get()
