@@ -25,6 +25,7 @@ from playwright.sync_api import (
 from playwright.sync_api import TimeoutError as PlaywrightTimeoutError
 
 from bin._bootstrap import ROOT
+from tests.network_guard import CHROMIUM_ARGUMENT
 from tests.services import accessibility, programs
 
 _ARGUMENTS = (
@@ -36,6 +37,7 @@ _ARGUMENTS = (
     "--disable-component-update",
     "--disable-sync",
     "--disable-dev-shm-usage",
+    CHROMIUM_ARGUMENT,
 )
 # Playwright's default of 5 seconds would make every assertion depend on the machine's load.
 expect.set_options(timeout=60_000)

@@ -5,6 +5,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from tests.network_guard import sitecustomize
 from tests.services import programs
 
 # Python sleeps until a time on the monotonic clock, which fails under libfaketime.
@@ -18,7 +19,8 @@ class Clock:
         folder = Path(tempfile.mkdtemp(prefix="quorate-clock-"))
         atexit.register(shutil.rmtree, folder, ignore_errors=True)
         folder.chmod(0o755)  # servers run as somebody else
-        (folder / "sitecustomize.py").write_text(_SLEEP)
+        # Python imports only one file of this name, so this file also has the network guard.
+        (folder / "sitecustomize.py").write_text(Path(sitecustomize.__file__).read_text() + _SLEEP)
         self._file = folder / "clock"
         self.set(0)
 
