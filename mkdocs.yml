@@ -187,3 +187,4 @@ nav:
       - development/bitcoin.md
       - development/database-access.md
       - development/testing.md
+      - development/campaigns.md
