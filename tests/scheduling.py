@@ -27,7 +27,7 @@ _LONG = (
     "tests/tss/test_query_cost.py",
     "tests/quorate/dashboard/test_query_cost.py",
 )
-# These tests mostly wait. They come next, while the live tests and the checks can still use the idle processor.
+# These tests mostly wait. They come next, while other tests and the checks can use the idle processor.
 _WAITING = (
     "tests/foundation/",
     "tests/signers/rooms/",
