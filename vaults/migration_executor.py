@@ -104,7 +104,7 @@ class _LazyOperation(Operation):
             return
         if name := _find_only_model(operation):
             from_state, to_state = (_PartialState(each, (app_label, name)) for each in (from_state, to_state))
-        if isinstance(operation, migrations.AddField | migrations.AlterField):
+        if not isinstance(operation, migrations.CreateModel):
             # SQLite's editor sorts columns by the age of their fields, so the new field must be built last.
             _ = from_state.apps
         operation.database_forwards(app_label, schema_editor, from_state, to_state)
@@ -160,4 +160,6 @@ def _keep_primary_key(model: ModelState) -> ModelState:
     """Return a copy of the model without its other fields, which is enough as the target of a foreign key."""
     reduced = model.clone()
     reduced.fields = {name: field for name, field in model.fields.items() if field.primary_key}
+    # Django resolves this option's field as soon as it builds the class.
+    reduced.options.pop("order_with_respect_to", None)
     return reduced

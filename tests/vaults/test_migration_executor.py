@@ -14,6 +14,7 @@ from django.core.management.commands import migrate
 from django.db import connection, migrations, models
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.state import ModelState, ProjectState
+from django.db.utils import ConnectionHandler
 
 from quickstart.processes import ROOT
 from tests.services.databases import temporary_database
@@ -66,6 +67,7 @@ def databases(request, tmp_path):
         ]
 
 
+@pytest.mark.released
 def test_the_statements_the_schema_and_the_rows_are_those_of_djangos_migrate(databases):
     expected, actual = databases
     statements = expected.migrate("django")
@@ -94,15 +96,19 @@ def refer_to(name, kind=models.ForeignKey, **options):
     return name.lower(), kind(f"shop.{name}", models.CASCADE, **options)
 
 
-def apply(operations):
-    """Apply the operations as one migration, and return the columns of the tables that they create."""
+def migrate_on(database, operations):
     migration = migrations.Migration("0001_initial", "shop")
     migration.operations = operations
-    executor = FastExecutor(connection)
+    executor = FastExecutor(database)
     executor.loader.graph = type(executor.loader.graph)()
     executor.loader.graph.add_node(("shop", migration.name), migration)
     executor.loader.replacements = {}
     executor.migrate([], [(migration, False)], ProjectState())
+
+
+def apply(operations):
+    """Apply the operations as one migration, and return the columns of the tables that they create."""
+    migrate_on(connection, operations)
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT table_name || '.' || column_name, character_maximum_length"
@@ -147,6 +153,24 @@ def test_a_model_can_inherit_from_another_and_refer_to_a_field_that_is_not_uniqu
         ],
     )
     assert (columns["shop_c.a_id"], columns["shop_c.b_id"]) == (7, 5)
+
+
+@pytest.mark.django_db
+def test_a_model_can_refer_to_an_ordered_model():
+    ordered = create("B", key(), refer_to("A"), options={"order_with_respect_to": "a"})
+    assert apply([create("A", key()), ordered, create("C", key(), refer_to("B"))])["shop_c.b_id"] == 5
+
+
+@pytest.mark.django_db
+def test_a_column_that_a_nested_operation_adds_is_the_last_on_sqlite():
+    added = migrations.AddField("A", "count", models.IntegerField(default=1))
+    settings = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
+    with closing(ConnectionHandler(settings)["default"]) as database:
+        migrate_on(database, [create("A", key()), migrations.SeparateDatabaseAndState([added], [added])])
+        assert [row[1] for row in database.connection.execute("PRAGMA table_info(shop_a)")] == [
+            "code",
+            "count",
+        ]
 
 
 def test_djangos_command_gets_its_own_executor_back():
