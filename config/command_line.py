@@ -1,7 +1,5 @@
 """The entry point for management commands, which reports a database failure in one line."""
 
-import atexit
-import gc
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -22,8 +20,6 @@ def main(arguments: list[str]) -> None:
     """Run a management command. `arguments` has the same form as `sys.argv`."""
     if len(arguments) > 1 and (advice := _UNSUPPORTED.get(arguments[1])):
         sys.exit(f"Error: Quorate does not support the command {arguments[1]}. {advice}")
-    # Without this, Python would spend a tenth of a short command's time on freeing classes at the exit.
-    atexit.register(gc.freeze)
     # `without_pool` loads the settings, so Django would read these two options too late.
     parser = CommandParser(add_help=False, allow_abbrev=False, called_from_command_line=True)
     parser.add_argument("--settings")
