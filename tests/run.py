@@ -1,7 +1,7 @@
 """Run the checks and the tests, on real Postgres and Redis.
 
-Without arguments, the command runs the tests marked core and every check except the type check. With pytest
-arguments or --changed, it runs every selected test that is neither a story nor a campaign, and --all adds the
+Without arguments, the command runs the tests marked core and every check except the type check. With a path,
+-k, -m or --changed, it runs every selected test that is neither a story nor a campaign, and --all adds the
 stories. All stages run even if one fails, and the exit status is 0 if all of them passed.
 """
 
@@ -80,13 +80,9 @@ def main(arguments: list[str]) -> int:
         print("bin/test: interrupted", file=sys.stderr)
         return 130
     if options.record_durations:
-        kinds = KINDS if options.all else (CORE,)
-        files = selection.files if options.all else durations.files
-        share = _CORES / _count_workers(selection)
-        durations.record(files, kinds, ((each.file, each.kind, each.seconds * share) for each in tests))
-        durations.save()
+        _record(durations, selection, tests, is_complete=all(each.passed for each in stages.values()))
     notes = [shared_files.explain(missing) if missing else shared_files.ORIGIN, *durations.warnings()]
-    if selection.markers == "core":
+    if selection.markers == "core" and not options.chosen:
         left = durations.count_tests() - len(tests)
         notes.append(f"About {left:,} more tests were left to bin/test --all.")
     if options.fill is not None:
@@ -194,11 +190,20 @@ def _select(options: argparse.Namespace, durations: Durations) -> Selection:
         return selections.core(durations, options.part)
     if options.quick:
         return selections.core(durations, "node", "coordinator")
-    if options.chosen:
-        return selections.named(durations, stories=bool(options.all or options.campaign))
+    if any(map(_selects_tests, options.chosen)):
+        has_stories = options.all or options.campaign
+        return (
+            selections.everything(durations.files) if has_stories else selections.without_stories(durations)
+        )
     if options.campaign:
         return selections.stories(durations, long=options.campaign == "long-stories")
     return selections.everything(durations.files) if options.all else selections.core(durations)
+
+
+def _selects_tests(argument: str) -> bool:
+    """Return whether a pytest argument selects tests, unlike an option such as -x."""
+    path = (ROOT / argument.partition("::")[0]).resolve()
+    return argument.startswith(("-k", "-m", "--lf", "--last-failed")) or path.is_relative_to(ROOT / "tests")
 
 
 def _commit() -> str:
@@ -236,7 +241,7 @@ def _lanes(options: argparse.Namespace, selection: Selection, env: dict[str, str
     workers = (f"--numprocesses={_count_workers(selection)}", "--no-loadscope-reorder")
     first.append(Stage("pytest", [*_pytest("postgres", selection, env), *workers, *options.chosen], env))
     if (embedded := selection.on_sqlite()).files:
-        beside.append(_on_sqlite(embedded, env))
+        beside.append(_on_sqlite(embedded, options.chosen, env))
     return [Lane(first), Lane(beside, quiet=True)]
 
 
@@ -276,7 +281,7 @@ def _pytest(name: str, selection: Selection, env: dict[str, str]) -> list[str]:
     return ["-m", "pytest", "-m", selection.markers, f"--only-files={files}", f"--results={results}"]
 
 
-def _on_sqlite(selection: Selection, env: dict[str, str]) -> Stage:
+def _on_sqlite(selection: Selection, chosen: list[str], env: dict[str, str]) -> Stage:
     """Return the stage that runs tests on SQLite. They start any other service that they need themselves."""
     own = env | {
         "DJANGO_SETTINGS_MODULE": EMBEDDED_SETTINGS,
@@ -285,7 +290,24 @@ def _on_sqlite(selection: Selection, env: dict[str, str]) -> Stage:
     del own["DATABASE_URL"], own["REDIS_URL"]
     own.pop(DUMP_VARIABLE, None)
     # The selection may have only files in which no test has both of its markers.
-    return Stage("pytest, embedded settings", _pytest("sqlite", selection, env), own, (0, _NO_TESTS))
+    return Stage(
+        "pytest, embedded settings", [*_pytest("sqlite", selection, env), *chosen], own, (0, _NO_TESTS)
+    )
+
+
+def _record(durations: Durations, selection: Selection, tests: list[Result], *, is_complete: bool) -> None:
+    """Save the tests' durations. After a failed run, a file without results keeps its record."""
+    if selection.markers == "core":
+        kinds, files = (CORE,), durations.files
+    else:
+        kinds, files = KINDS, selection.files
+    if not is_complete:
+        files = list({each.file for each in tests if each.kind != EMBEDDED})
+    share = _CORES / _count_workers(selection)
+    durations.record(
+        files, kinds, ((each.file, each.kind, each.seconds * share) for each in tests if each.file in files)
+    )
+    durations.save()
 
 
 def _report(

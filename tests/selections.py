@@ -47,10 +47,8 @@ def everything(files: list[str]) -> Selection:
     return Selection(files, "not campaign", _EMBEDDED, _STORY_CLIENTS)
 
 
-def named(durations: Durations, *, stories: bool) -> Selection:
-    """Select the tests among which the pytest arguments choose."""
-    if stories:
-        return Selection(durations.files, "not campaign", clients=_STORY_CLIENTS)
+def without_stories(durations: Durations) -> Selection:
+    """Select the tests among which pytest arguments choose."""
     return Selection(durations.files, "not campaign and not story", clients=_CLIENTS)
 
 

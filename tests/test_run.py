@@ -11,7 +11,7 @@ import yaml
 from grimp.exceptions import SourceSyntaxError
 
 from product import ROOT
-from tests import changed, run
+from tests import changed, run, selections
 from tests.durations import Durations
 from tests.lanes import StageResult
 from tests.run_plugin import Result, read_results
@@ -97,6 +97,26 @@ def test_the_pieces_of_a_run_have_each_of_its_files_once(whole, pieces):
 )
 def test_each_run_has_its_checks(stages_of, arguments, checks):
     assert [name for name in stages_of(arguments) if not name.startswith(("pytest", "environ"))] == checks
+
+
+@pytest.mark.parametrize("command", ["", "--all", "--stories", "--long-stories"])
+def test_only_a_pytest_argument_that_selects_tests_changes_the_selection(command, stages_of):
+    def select(arguments):
+        return run._select(run._parse(f"{command} {arguments}".split()), Durations.load())
+
+    assert select("-x -v --tb long") == select("")
+    for arguments in ("-k name", "tests/mpc", "./tests/test_run.py::test_it", "--lf"):
+        assert select(arguments).markers == ("not campaign" if command else "not campaign and not story")
+    if command:
+        assert stages_of(f"{command} -k name")["pytest, embedded settings"].arguments[-2:] == ["-k", "name"]
+
+
+def test_a_run_that_broke_off_keeps_the_durations_of_the_files_that_it_did_not_reach():
+    recorded = Durations(["a.py", "b.py"], {name: {"other": [1, 50]} for name in ("a.py", "b.py")})
+    recorded.save = Mock()
+    tests = [Result("a.py", "other", "failed", 0), Result("b.py", "embedded", "passed", 1)]
+    run._record(recorded, selections.everything(recorded.files), tests, is_complete=False)
+    assert (recorded.seconds(["a.py"]), recorded.seconds(["b.py"])) == (0, 50)
 
 
 def test_the_hosted_workflow_runs_the_checks_and_every_part():

@@ -10,6 +10,7 @@ from product import ROOT
 from tests.interface.compatibility import SNAPSHOT, broken
 
 
+@pytest.mark.released
 def test_the_public_interface_matches_its_snapshot(tmp_path):
     # A fresh process, because other tests patch modules and register tasks of their own.
     offered = subprocess.run(

@@ -98,6 +98,7 @@ def test_a_template_is_deleted_after_the_last_event_that_uses_it(keyed, emitted,
     assert json.loads(read_data(event)) == data
 
 
+@pytest.mark.released
 def test_a_rollback_stores_the_complete_data_again(keyed, emitted):
     sign(keyed)
     expected = [read_data(event) for event, _ in emitted]

@@ -2,6 +2,7 @@
 
 from importlib import import_module
 
+import pytest
 from django.apps import apps
 
 from tests.tss.request_helpers import replace_holder
@@ -26,6 +27,7 @@ def test_a_replacement_does_not_take_the_name_of_a_remaining_holder(keyed, recov
     assert names_in_the_api(keyed.group) == ["Holder A", "holder c 2", "Holder C"]
 
 
+@pytest.mark.released
 def test_a_replacement_has_its_own_name_also_if_an_older_release_recovered_the_group(keyed, recovery_group):
     (dave,) = keyed.join("Dave")
     request = recover(keyed, recovery_group, keyed.signers[1], dave)

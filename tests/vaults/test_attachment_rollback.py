@@ -17,6 +17,7 @@ from wire.signing.transfer_request import EvmCall
 LARGE = AddressBook(many_recipients(101))
 
 
+@pytest.mark.released
 @pytest.mark.parametrize("name", ["0003_policy_attachment", "0004_response_body_once"])
 def test_a_rollback_refuses_to_delete_an_address_book_that_is_in_force(db, name):
     # A rollback reverses the last operation first.

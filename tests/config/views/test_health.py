@@ -171,6 +171,7 @@ def metric_value(name: str, **labels: str) -> float:
     return scrape_metrics()[name, frozenset(labels.items())]
 
 
+@pytest.mark.core
 def test_metrics_match_the_stored_requests_nodes_and_audit_events(coordinator: SimulatedCoordinator) -> None:
     coordinator.succeeded()
     audit.checkpoint()

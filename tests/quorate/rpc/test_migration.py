@@ -56,6 +56,7 @@ def test_migrated_open_payments_complete_and_their_repeats_are_still_deduplicate
     assert sorted(pipeline.payment_events()) == ["mined"] * 4 + ["sent"] * 4
 
 
+@pytest.mark.released
 @pytest.mark.parametrize(
     "columns", [{"error": ""}, {"sent_at": None, "look_at": None, "error": "underpriced"}]
 )
@@ -75,6 +76,7 @@ def test_a_payment_that_was_dropped_or_refused_is_not_sent_and_yields_its_nonce(
     assert pipeline.state(old) == "Replaced"
 
 
+@pytest.mark.released
 def test_an_old_payment_and_its_cancellation_become_one_final_transfer(pipeline, send):
     send(1)
     request = pipeline.sign()
@@ -98,6 +100,7 @@ def test_an_old_payment_and_its_cancellation_become_one_final_transfer(pipeline,
     assert [each.cancels for each in transfer.attempts.all()] == [False, True]
 
 
+@pytest.mark.released
 @pytest.mark.core
 def test_a_compacted_payment_stays_reverted_if_a_rollback_is_given_up(pipeline, send):
     send(1)

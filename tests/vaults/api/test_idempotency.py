@@ -138,6 +138,7 @@ def test_keys_are_forgotten_after_a_day(tenant: Tenant) -> None:
     assert not SignedRequest.objects.exists()
 
 
+@pytest.mark.released
 @pytest.mark.parametrize("kept_s", [1, 86_400])
 def test_a_response_is_stored_once_in_the_row_that_is_kept_longest(tenant, settings, kept_s):
     settings.QUORATE = settings.QUORATE | {"IDEMPOTENCY_S": kept_s}

@@ -9,6 +9,7 @@ export function launch() {
     "--disable-gpu",
     "--disable-quic",
     "--disable-component-update",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.*",
     ...(process.getuid() ? [] : ["--no-sandbox"]),
   ];
   const options = name === "firefox" ? { browser: "firefox" } : { args };

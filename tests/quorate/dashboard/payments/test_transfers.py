@@ -252,6 +252,7 @@ def test_transfers_are_visible_only_in_their_organisation(pipeline):
         assert page(rob, name, transfer.pk).status_code == 404
 
 
+@pytest.mark.core
 def test_a_batch_has_one_approval_and_pays_once(pipeline, olga):
     preview = upload(pipeline, olga, PAYOUT)
     assert "ETH 1.5 100 0 USDC 20 1,000 0" in words(preview)

@@ -25,6 +25,7 @@ __all__ = ["team"]
 pytestmark = pytest.mark.paired
 
 
+@pytest.mark.released
 @pytest.mark.parametrize("by_api", [False, True])
 def test_a_replaced_node_approves_in_no_group(team, by_api):
     signing = team.add_group("Alice", "Bob")

@@ -113,6 +113,7 @@ def test_a_vault_is_not_ready_if_its_signers_cannot_meet_a_spending_tier(team):
     assert "Large payments blocked." in team.read()
 
 
+@pytest.mark.released
 @pytest.mark.paired
 @pytest.mark.parametrize(("holders", "label"), [(3, "Rotation needed."), (2, "Cannot sign now.")])
 def test_a_ban_that_has_failed_a_payment_is_shown_until_the_rotation(team, holders, label):
