@@ -1,6 +1,7 @@
 """The demo's end-user wallet: an environment, a user with a token, and a key shared by user and service."""
 
 import json
+import re
 import secrets
 import shlex
 import subprocess
@@ -156,16 +157,19 @@ class DemoWalletService:
     def add_second_store(self) -> None:
         """Give the signer a second store, unless it has one. Outside a demo, that needs another disk."""
         rules = self._node.folder / "wallets.toml"
-        if "second_store" in rules.read_text():
-            return
         folder = self._second_store.absolute()
+        text, line = rules.read_text(), f"second_store = {json.dumps(str(folder), ensure_ascii=False)}"
+        if "second_store" in text:
+            # The store is in the demo's state folder, so its path changes when that folder is moved.
+            named = re.search(r'^second_store = "(.*)"$', text, re.MULTILINE)
+            if named and folder.is_dir() and not (Path(named[1]).is_absolute() and Path(named[1]).exists()):
+                write_atomically(rules, text.replace(named[0], line))
+            return
         password = folder.with_suffix(".password")
         password.touch(mode=0o600)
         password.write_text(f"{secrets.token_hex(12)}\n")
         self._node.run_command("wallet-store", "init", str(folder), "--backup-password-file", str(password))
-        write_atomically(
-            rules, f"second_store = {json.dumps(str(folder), ensure_ascii=False)}\n{rules.read_text()}"
-        )
+        write_atomically(rules, f"{line}\n{text}")
 
     def token(self, environment_id: str) -> str:
         """Return a new token for the demo's user."""
