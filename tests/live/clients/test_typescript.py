@@ -39,11 +39,12 @@ def test_the_manuals_examples_sign_and_pay(project, exchange):
     for index in (0, 3):
         exchange.deposit_ether(evm_address(exchange.xpub, index), 10**18)
     exchange.deposit_tokens(evm_address(exchange.xpub, 0), 250_500_000)
-    before = exchange.chain.balance(PAYEE)
+    ether, tokens = exchange.chain.balance(PAYEE), exchange.token_balance(PAYEE)
     source = "\n".join(docs_code_blocks("api/typescript-client.md", "typescript", {}))
     printed = run(*project.add_script("manual.ts", source), folder=project.folder, **exchange.environment)
     exchange.chain.wait_for_success(printed.split()[-1])
-    assert (exchange.chain.balance(PAYEE) - before, exchange.token_balance(PAYEE)) == (10**16, 250_500_000)
+    assert exchange.chain.balance(PAYEE) - ether == 10**16
+    assert exchange.token_balance(PAYEE) - tokens == 250_500_000
 
 
 def test_r35_nodes_verify_requests_and_replacements_from_the_typescript_client(project, exchange):
