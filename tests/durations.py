@@ -78,8 +78,9 @@ class Durations:
         for number in sorted(parts, key=lambda each: hashlib.sha256(f"{commit} {each}".encode()).digest()):
             files = {file for each in (*chosen, number) for file in parts[each]}
             costs = [self.seconds(unit, (OTHER, EMBEDDED)) for unit in units if unit[0] in files]
-            # One work unit cannot be shared between workers.
-            if max([sum(costs) / _CORES, *costs]) <= seconds * _PLANNED_SHARE:
+            # One work unit runs in one worker, and there is one more worker than there are cores.
+            longest = max(costs, default=0) * (_CORES + 1) / _CORES
+            if max(sum(costs) / _CORES, longest) <= seconds * _PLANNED_SHARE:
                 chosen.append(number)
         return sorted(chosen)
 

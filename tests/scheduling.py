@@ -10,6 +10,9 @@ LIVE = "tests/live/"
 _RACES = "tests/tss/test_races.py"
 # The tests that take minutes come first, so that only short tests are left at the end.
 _LONG = (
+    "tests/live/test_upgrade.py",
+    "tests/live/test_rolling_upgrade.py",
+    "tests/live/console",
     "tests/live/quickstart",
     "tests/live/chaos",
     "tests/live/wallets",
@@ -56,9 +59,7 @@ def sort_key(test: str) -> int:
 
 
 class Scheduling(LoadScopeScheduling):
-    """A scheduler that gives the live tests, which mostly wait, to one worker and CPU-bound tests to the
-    others.
-    """
+    """A scheduler whose last worker prefers the CPU-bound tests, while the others prefer the live tests."""
 
     def _split_scope(self, nodeid: str) -> str:
         return work_unit_of(nodeid)
@@ -68,7 +69,7 @@ class Scheduling(LoadScopeScheduling):
         assigned = self.assigned_work[node]
         for finished in [scope for scope, tests in assigned.items() if all(tests.values())]:
             del assigned[finished]
-        live = self.nodes.index(node) == 0
+        live = self.nodes.index(node) < max(1, len(self.nodes) - 1)
         if (scope := _first(self.workqueue, live)) is not None:
             self.workqueue.move_to_end(scope, last=False)
         super()._assign_work_unit(node)

@@ -34,7 +34,7 @@ def test_the_commit_chooses_parts_that_fit_and_every_part_gets_its_turn():
 
 def test_a_part_is_not_chosen_if_one_worker_could_not_finish_its_longest_unit():
     recorded = Durations(FILES[:1], {FILES[0]: {"other": [1, 500], "required": [1, 9000]}})
-    assert (1 in recorded.choose_parts("commit", 600), 1 in recorded.choose_parts("commit", 800)) == (
+    assert (1 in recorded.choose_parts("commit", 1000), 1 in recorded.choose_parts("commit", 1100)) == (
         False,
         True,
     )

@@ -62,11 +62,8 @@ def test_the_parts_together_are_exactly_the_tests_that_are_not_campaigns(collect
     unlimited = list_tests(["-m", "pytest", "-m", "not campaign"], os.environ)
     assert sorted(test for stage, test in whole if stage == "pytest") == sorted(unlimited)
     assert len(whole) > len(unlimited) > 10_000
-
-
-@pytest.mark.story
-def test_ci_with_enough_time_runs_every_test_once(collect):
-    assert collect("", "--required", "--fill 1000000") == collect("--all")
+    # With enough time, the three commands of CI also run every test once.
+    assert collect("", "--required", "--fill 1000000") == whole
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ def test_the_demo_locks_the_anvil_of_the_tests():
     assert locked_anvil(installer.PROJECT) == locked_anvil(ROOT / "tests/live/differential") != {}
 
 
+@pytest.mark.core
 def test_a_failed_installation_is_reported_and_leaves_the_demo_without_a_chain(tmp_path, monkeypatch):
     monkeypatch.setattr(installer, "installed_path", lambda: tmp_path / "cache" / "anvil")
     monkeypatch.setenv("PATH", environment()["PATH"])

@@ -62,7 +62,6 @@ def second_run(finished_demo: tuple[Path, str]) -> Iterator[SecondRun]:
         yield SecondRun(process, read_until(process, "Running until Ctrl-C"), before)
 
 
-@pytest.mark.core
 def test_the_first_run_completes_every_step_with_the_same_root_keys(finished_demo: tuple[Path, str]) -> None:
     state, output = finished_demo
     data = read_state_file(state)
@@ -166,7 +165,6 @@ def shell(command: str) -> Any:
     return json.loads(done.stdout)
 
 
-@pytest.mark.core
 def test_the_state_file_and_folder_are_accessible_only_to_their_owner(
     finished_demo: tuple[Path, str],
 ) -> None:

@@ -46,6 +46,7 @@ def opened_link(lines):
         at.check()
 
 
+@pytest.mark.core
 def test_each_step_prints_one_line_and_the_ending_with_the_link_at_most_six(first_run):
     # Only the first demo in a checkout installs anvil.
     lines = [line for line in first_run[1] if "Installing anvil" not in line]
