@@ -56,6 +56,7 @@ def list_tests(arguments, environment):
 
 
 @pytest.mark.story
+@pytest.mark.timeout(1800)
 def test_the_parts_together_are_exactly_the_tests_that_are_not_campaigns(collect):
     whole = collect("--all")
     assert collect("--part 1,3/3", "--all --part 2/3") == whole
