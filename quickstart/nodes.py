@@ -17,7 +17,7 @@ from wire.intents.intent import REQUEST_TYPES, SIGN
 DEMO_POLICY = """\
 # DEMO POLICY, written by the quickstart. With action = "auto", the node approves requests without asking.
 # Never use these rules for a key that holds funds.
-version = 6
+version = 7
 demo = true
 passkey_alone = ["KeyGen", "Refresh"]
 

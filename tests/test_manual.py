@@ -270,6 +270,8 @@ SAFETY_STEPS = {
         "Compare the output of `changes list` among the holders",
         "unproved-vaults.md#switching-an-older-vault",
         "write `version = 6`",
+        "write `version = 7`",
+        "read the policy",
         "set up the second store",
         "`version = 2`",
         "move their funds to new wallets",

@@ -16,6 +16,7 @@ from chains.bitcoin.psbt_finalizer import finalize_psbt, unsigned_script_types
 from chains.bitcoin.serialization import BitcoinReader
 from chains.bitcoin.sighash import SIGHASH_ALL, SIGHASH_DEFAULT, Sighashes
 from chains.bitcoin.transaction import BitcoinTransaction, TxInput, TxOutput
+from chains.bitcoin.transfers import CHANGE, DUST, MAX_CHANGE_OUTPUTS
 from chains.decoders.effects import NETWORK, Asset, DecodeError, Effect, PaymentEffect, UnknownEffect
 from chains.schemes import BIP340, ECDSA
 from mpc.signing import MAX_ITEMS, Signature, SigningItem, Tweak
@@ -93,6 +94,13 @@ class BitcoinSpend:
     @property
     def has_payment(self) -> bool:
         return None in self.change
+
+    @property
+    def has_bounded_change(self) -> bool:
+        """Return whether the change is a few outputs to change addresses, none of which is dust."""
+        outputs = zip(self.change, self.psbt.transaction.outputs, strict=True)
+        is_sound = [key.path[-2:-1] == (CHANGE,) and each.amount >= DUST for key, each in outputs if key]
+        return all(is_sound) and len(is_sound) <= MAX_CHANGE_OUTPUTS
 
     @property
     def mixes_networks(self) -> bool:

@@ -20,6 +20,7 @@ from signers.backups.retention import LOST_PERIOD
 from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import take_snapshot
 from signers.checks.rules.local_policy import POLICY_FILE
+from signers.checks.share_sets import retired_shares
 from signers.errors import NodeError, format_utc
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.party import RoomParty
@@ -189,6 +190,7 @@ def restore_node(
             for fact in store.facts.about(f"retired share {record.session_id}"):
                 store.shares.retire([record], fact.time)
                 store.facts.delete(fact)
+        retired_shares.record_restore(store)
         backup_records.record_backup_event(
             store, backup_records.BACKUP, _vault_certificate_hashes(vault_shares), contents.made_at
         )

@@ -125,6 +125,8 @@ def check_vault_policy(text: str, intent: Intent) -> VaultPolicy:
         raise RefusalError(
             "policy_hash_mismatch", "the vault policy does not match the policy hash in the request"
         )
+    if intent.source is None and policy.predecessor:
+        raise RefusalError("unknown_policy", "the first policy of a vault must not name a predecessor")
     check_policy_allows(policy, intent)
     if intent.expires - intent.not_before > policy.request_lifetime:
         raise RefusalError(

@@ -10,11 +10,12 @@ from signers.checks.description_context import load_context
 from signers.checks.governance import acceptances, approvals, pending_restrictions
 from signers.checks.governance.freeze_checks import list_binding_freezes, load_not_frozen_times
 from signers.checks.governance.pending_restrictions import PendingState
+from signers.checks.governance.seen_policies import load_seen_book
 from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.removed_holders import list_removed_since_approval
 from signers.checks.holders.roster_warnings import list_returning_nodes, list_roster_warnings
-from signers.checks.payments import gap_fillers
-from signers.checks.payments.requesters import load_requester
+from signers.checks.payments import gap_fillers, payment_memory
+from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.payments.sweeps import load_daily_gas
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.rule_input import RuleInput
@@ -27,7 +28,7 @@ from signers.store.tables.anchors import holders_of
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.shares import Quarantine
 from wire.holders.holder_card import HolderCard
-from wire.signing.conflict_keys import conflict_keys
+from wire.policy.address_book import AddressBook
 from wire.summaries.documents import VaultContext
 from wire.votes.freeze import SignedFreeze
 
@@ -59,7 +60,7 @@ class NodeSnapshot:
     pending: Sequence[PendingState]
     context: VaultContext
     main: tuple[int, frozenset[str]] | None
-    # The payments. `decided_payment` is the result of `decision_facts.explain_decided_payment`.
+    # The payments. `decided_payment` is the `doubt` of `repetition_rules.assess_payment`.
     rule_input: RuleInput
     decided_payment: str
     restored: bool
@@ -83,6 +84,8 @@ class NodeSnapshot:
     unpinned: frozenset[str] = frozenset()
     # This says why the node could not sign. It is None for an attempt, which opens the share itself.
     signing_obstacle: RefusalError | None = None
+    # This is the part of the address book that rules may use, or None if they may use all of it.
+    seen_book: AddressBook | None = None
 
 
 def take_snapshot(
@@ -97,7 +100,7 @@ def take_snapshot(
         certificate = store.anchors.newest_certificate(stored.anchor.main_group_id)
         if certificate is not None and any(each.old in holders_of(certificate) for each in intent.replaces):
             main = certificate.statement.context.threshold, frozenset(holders_of(certificate))
-    rule_input = _load_rule_input(store, request, rules, now)
+    payment = payment_memory.examine(store, intent, now)
     return NodeSnapshot(
         now=now,
         rules=rules,
@@ -116,8 +119,11 @@ def take_snapshot(
         pending=pending_restrictions.load_pending_states(store, intent) if request.voter else (),
         context=load_context(store, intent),
         main=main,
-        rule_input=rule_input,
-        decided_payment=decision_facts.explain_decided_payment(store, intent, rule_input.requester, now),
+        rule_input=_load_rule_input(store, request, rules, payment.requester, now),
+        decided_payment=payment.doubt,
+        seen_book=load_seen_book(store, vault_id, request.policy.book)
+        if intent.sign and rules.is_strict and not rules.demo
+        else None,
         restored=intent.sign is not None and request_warnings.is_restored(store, now),
         load_warnings=lambda: [
             *request_warnings.list_warnings(store, intent, request.policy.book),
@@ -137,23 +143,23 @@ def take_snapshot(
     )
 
 
-def _load_rule_input(store: NodeStore, request: CheckedRequest, rules: LocalPolicy, now: int) -> RuleInput:
+def _load_rule_input(
+    store: NodeStore, request: CheckedRequest, rules: LocalPolicy, requester: VerifiedRequester, now: int
+) -> RuleInput:
     """Collect the facts about a request that the local rules are matched against."""
     intent, digest, card = request.intent, request.digest.hex(), store.card()
     decision = store.requests.own_decision(digest, card.node_id)
     spent = []
     if intent.sign is not None and any(rule.per_day is not None or rule.fees_per_day for rule in rules.rules):
-        spent = store.payments.sum_last_24_hours(intent.vault_id, now, digest, conflict_keys(intent).keys())
-    # A backend has one key for each API, and may retry a payment through the other API.
-    listed = (rule.requesters or () for rule in rules.rules if rule.cobo_api)
-    linked_keys = [key for keys in listed if intent.requester.api_key in keys for key in keys]
+        keys = {key for each in rules.view(RuleInput(intent)).slots for key in each}
+        spent = store.payments.sum_last_24_hours(intent.vault_id, now, digest, keys)
     return RuleInput(
         intent,
         request.policy.book,
         now,
         decision.time if decision else 0,
         partial(store.payments.last_24_hours, intent.vault_id, now, digest),
-        load_requester(store, intent, linked_keys),
+        requester,
         gap_fillers.load_nonce_history(store, intent),
         card.kind == "service",
         spent=spent,

@@ -33,7 +33,7 @@ from signers.checks.history.proved_history import (
 )
 from signers.checks.holders import membership, roster
 from signers.checks.node_snapshot import take_snapshot
-from signers.checks.payments import gap_fillers, requesters, sweeps
+from signers.checks.payments import gap_fillers, payment_memory, requesters, sweeps
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.rule_input import RuleInput
 from signers.checks.rules.rule_refusals import NOT_NOW
@@ -124,6 +124,8 @@ class RequestChecks:
         self, request: CheckedRequest, policy: LocalPolicy, *, fits_notification: bool = True
     ) -> CheckedRequest:
         """Return the request with the verdict on what the node knows now. Raises RefusalError."""
+        if request.intent.requester.api_key:
+            payment_memory.record_linked_keys(self._store, policy.linked_api_keys)
         snapshot = take_snapshot(self._store, self._data_key, request, policy)
         if not fits_notification:
             snapshot = replace(snapshot, fits_notification=False)

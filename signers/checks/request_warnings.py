@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from signers.checks import decision_facts
 from signers.checks.checked_request import Verdict
 from signers.checks.governance.objections import list_objections
+from signers.checks.governance.seen_policies import load_seen_book
 from signers.checks.history.proved_history import parse_entries
-from signers.checks.payments.double_payments import find_double_payments
-from signers.checks.payments.requesters import load_requester
+from signers.checks.payments import payment_memory
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome
@@ -27,6 +27,7 @@ RESTORED = (
     "RESTORED NODE: this node was restored from a backup. The request may have been paid or rejected since"
     " the backup was made: check that with the other holders and on the chain."
 )
+UNREAD = "UNREAD ADDRESS BOOK"
 _UNPROVED_NONCE = (
     "Both name the same nonce account, so either can void the other. This node cannot check the nonce, so"
     " both may also take effect."
@@ -45,19 +46,13 @@ def list_warnings(store: NodeStore, intent: Intent, book: AddressBook) -> list[s
             ]
         return [*list_objections(store, intent.digest().hex()), *warnings]
     # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
-    now, warnings = clock(), find_double_payments(store, intent)
-    requester, signed = load_requester(store, intent), store.signed_requests.get(intent.digest().hex())
-    decided = decision_facts.explain_decided_payment(store, intent, requester, now)
-    if not requester.api_key:
-        decided = decision_facts.explain_vetoed_payment(store, intent, "", now)
-        # The client's signature is valid, so it is this node's own records that speak against the request.
-        if signed is not None and not signed.problem:
-            warnings.append(f"EXTERNAL ID CONFLICT: {requester.problem}.")
-    # Both can be about the same earlier approval.
-    if decided and not any(each.partition(":")[0] == decided.partition(":")[0] for each in warnings):
-        warnings.append(decided)
-    warnings += _warn_of_replacements(store, intent, book)
-    return [*warnings, *_warn_of_changed_names(store, intent, book), *[RESTORED] * is_restored(store, now)]
+    return [
+        *payment_memory.examine(store, intent, now := clock(), in_full=True).warnings,
+        *_warn_of_replacements(store, intent, book),
+        *_warn_of_changed_names(store, intent, book),
+        *_warn_of_unread_names(store, intent, book),
+        *[RESTORED] * is_restored(store, now),
+    ]
 
 
 def is_restored(store: NodeStore, now: int) -> bool:
@@ -113,12 +108,26 @@ def _warn_of_changed_names(store: NodeStore, intent: Intent, book: AddressBook) 
         except MissingAttachmentError:
             changed = ["entries that this node cannot read"]
         if changed:
-            more = f" and {len(changed) - _MAX_NAMES} more" if len(changed) > _MAX_NAMES else ""
             yield sanitize(
                 f"WARNING: ADDRESS BOOK CHANGED. You approved PolicyChange request {change.request_id}, which"
-                f" removes or changes what this request uses: {', '.join(changed[:_MAX_NAMES])}{more}. The"
-                " names shown here are the old ones."
+                f" removes or changes what this request uses: {_join_names(changed)}. The names shown here"
+                " are the old ones."
             )
+
+
+def _warn_of_unread_names(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:
+    """Yield a warning if the request's description uses address book entries that the holder has not seen."""
+    seen = load_seen_book(store, intent.vault_id, book)
+    if seen is not None and (names := _find_changed_names(intent, book, seen)):
+        yield sanitize(
+            f"{UNREAD}: your node has never shown you what these names stand for: {_join_names(names)}. Read"
+            " the vault's policy under Vaults on your node's page, or with `vault-policy confirm`."
+        )
+
+
+def _join_names(names: list[str]) -> str:
+    more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
+    return ", ".join(names[:_MAX_NAMES]) + more
 
 
 def _find_changed_names(intent: Intent, old: AddressBook, new: AddressBook) -> list[str]:

@@ -6,6 +6,7 @@ and under the database's lock just before a signature share or key share leaves.
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from chains.decoders.effects import OperationEffect, OwnerChangeEffect
 from signers.checks import intent_checks
@@ -15,7 +16,8 @@ from signers.checks.governance.objections import OBJECTION
 from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.proved_history import check_link
 from signers.checks.node_snapshot import NodeSnapshot
-from signers.checks.request_warnings import RESTORED
+from signers.checks.payments.repetition_rules import BEFORE_RECORDS
+from signers.checks.request_warnings import RESTORED, UNREAD
 from signers.checks.rules.local_policy import (
     ASK,
     AUTO,
@@ -32,6 +34,7 @@ from signers.store.tables.requests import CODE, OPERATOR, RULE
 from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE
 from wire.codec.fields import WireError
 from wire.holders.holder_card import BOTH, PASSKEY
+from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
 from wire.policy.required_approvals import check_can_be_changed, check_enough_holders, keeps_policy
 from wire.summaries.changes import list_changes
@@ -179,6 +182,12 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         reason = "the request gives a share to a node that has none"
     elif (limit := rules[0].refreshes_per_day) and known.automatic_refreshes >= limit:
         reason = "your rule has used up its `refreshes_per_day` for this group"
+    elif _uses_unread_entries(known, rules[0]):
+        reason = "your rule needs an entry of the address book that you have not read"
+    elif (unattended or passkey_alone) and _lacks_overlap(request, known, rules):
+        reason = "two quorums of the group need not overlap, so they could each pay this `external_id`"
+    elif known.decided_payment.startswith(BEFORE_RECORDS) and trusts_external_id:
+        reason = "the order is older than your node's records"
     elif known.restored and (unattended or passkey_alone):
         reason = "your node was recently restored from a backup"
     elif unattended and not (known.decided_payment and trusts_external_id):
@@ -192,6 +201,25 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     if not reason and not known.fits_notification:
         reason = "the request is too long for a notification"
     return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings, silent)
+
+
+def _uses_unread_entries(known: NodeSnapshot, rule: LocalRule) -> bool:
+    """Return whether the rule would not decide with only the names and decimals that the holder has seen."""
+    if known.seen_book is None:
+        return False
+    try:
+        return known.rules.rule_for(replace(known.rule_input, book=known.seen_book)) != rule
+    except RefusalError:
+        return True
+
+
+def _lacks_overlap(request: CheckedRequest, known: NodeSnapshot, rules: Sequence[LocalRule]) -> bool:
+    """Return whether a rule trusts external ids, although the signers may not know of an earlier payment."""
+    roster = request.manifest
+    if request.intent.sign is None or known.rules.allows_disjoint_quorums or known.card.kind == "service":
+        return False
+    is_disjoint = overlap_warning(roster.threshold, roster.participants, roster.count_service_signers())
+    return bool(is_disjoint) and any(rule.lists_api_keys for rule in rules)
 
 
 def _gives_share_without_proof(intent: Intent, known: NodeSnapshot) -> bool:
@@ -218,7 +246,7 @@ def _explain_node_only(request: CheckedRequest, known: NodeSnapshot, warnings: S
         intent, request.manifest, request.source_manifest, request.policy, request.new_policy, known.context
     )
     effects = [effect for decoded in intent.decoded_payloads for effect in decoded.effects]
-    if any(change.alarm for change in list_changes(documents)):
+    if any(row.alarm and (known.rules.is_strict or not row.is_advisory) for row in list_changes(documents)):
         return "the request weakens the vault's protection"
     if intent.type in ON_NODE_ONLY:
         return _BY_RULES
@@ -226,8 +254,13 @@ def _explain_node_only(request: CheckedRequest, known: NodeSnapshot, warnings: S
     if intent.type == POLICY_CHANGE and not intent.names_freezes and known.rules.version >= 4:
         return "the request also lifts freezes that your node has not seen"
     # An objection is not a veto, so it does not undo an approval that came before it.
-    ignored = (RESTORED, OBJECTION) if request.attempt else RESTORED
-    if known.decided_payment or not all(warning.startswith(ignored) for warning in warnings):
+    ignored = (
+        RESTORED,
+        BEFORE_RECORDS,
+        *[OBJECTION] * bool(request.attempt),
+        *[UNREAD] * (not known.rules.is_strict),
+    )
+    if not all(each.startswith(ignored) for each in (*warnings, known.decided_payment) if each):
         return "your node has a warning about the request"
     if any(isinstance(effect, OwnerChangeEffect) for effect in effects):
         return "the request changes who controls a Safe"

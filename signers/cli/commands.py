@@ -38,6 +38,7 @@ HELP_SECTIONS = {
         "anchor",
         "card",
         "policy",
+        "vault-policy",
         "changes",
         "freeze",
     ),
@@ -70,6 +71,7 @@ _MODULES = {
     "shares": ("keys", "shares", "evidence", "quarantine"),
     "systemd_unit": ("unit",),
     "trust": ("pin", "unpin", "pins", "anchor"),
+    "vault_policy": ("vault-policy",),
     "wallet_store": ("wallet-store",),
     "wallets": ("wallet-signer", "wallet-party"),
 }

@@ -47,7 +47,7 @@ def pause(context: CliContext, vault: str) -> None:
 @click.option(
     "--after-theft",
     is_flag=True,
-    help="For the shares that are retired now, also stop waiting for backups and for the end of your freeze.",
+    help="For the shares that are retired now, also end the wait for backups, your freeze and a restore.",
 )
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @pass_context
@@ -64,3 +64,27 @@ def resume(context: CliContext, vault: str, after_theft: bool, yes: bool) -> Non
             click.confirm("Have enough holders told you that they still have their new shares?", abort=True)
         retired_shares.release(node.store, vault, shares if after_theft else ())
     click.echo("Erasures are not paused any more. `erasures list` shows what still keeps a share.")
+
+
+@erasures.command("release")
+@vault_argument
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@pass_context
+def release(context: CliContext, vault: str, yes: bool) -> None:
+    """Stop keeping the retired shares of VAULT because of a restore.
+
+    Your own pause, and every other reason to keep a share, stay in effect.
+    """
+    with context.unlock_node() as node:
+        retired = retired_shares.list_retired(node.store, node.anchor(vault).vault_id)
+        if not (shares := [each for each in retired if each.known.is_restored]):
+            click.echo("This node keeps no retired share of the vault because of a restore.")
+            return
+        for share in shares:
+            click.echo(sanitize(share.describe(node.store)))
+        if not yes:
+            click.confirm(
+                "Have the other holders told you that these shares are no longer needed?", abort=True
+            )
+        retired_shares.release_restored(node.store, shares)
+    click.echo("Released. `erasures list` shows what still keeps a share.")

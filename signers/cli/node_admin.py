@@ -1,16 +1,20 @@
 """Commands that manage the node itself: init, info, enrol, log, policy, clock and change-password."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
-from mpc.certificate import Certificate
 from signers import __version__
-from signers.checks.rules.local_policy import POLICY_FILE, load_policy
-from signers.checks.rules.rule_advice import find_address_book, list_file_warnings, list_rule_warnings
+from signers.checks.rules.local_policy import POLICY_FILE, LocalRule, load_policy
+from signers.checks.rules.rule_advice import (
+    find_address_book,
+    list_file_warnings,
+    list_overlap_warnings,
+    list_rule_warnings,
+)
 from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, format_utc, sanitize
@@ -18,11 +22,11 @@ from signers.platforms import desktop
 from signers.store.engine.encryption import PASSWORD
 from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore, clock
-from signers.store.tables.anchors import holders_of
+from signers.workflow.history.policy_description import describe_names
 from signers.workflow.machine_binding import allow_move
 from signers.workflow.node import create_node
-from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import SIGN
+from wire.policy.address_book import AddressBook
 
 # What the automatic and passkey rules of a file below each version do not approve.
 _NEW_IN_VERSION = {
@@ -111,12 +115,13 @@ def policy(context: CliContext) -> None:
         unreachable = local_policy.find_unreachable_rules(store.setting("organisation_id"))
         anchors = [record.anchor for record in store.anchors.all()]
         vault_books = {anchor.vault_id: find_address_book(store, anchor) for anchor in anchors}
-        overlaps = list(_overlap_warnings(store))
+        overlaps = [[*list_overlap_warnings(store, local_policy, rule)] for rule in local_policy.rules]
+        names = [[*_describe_names(store, rule, vault_books)] for rule in local_policy.rules]
     known_vaults = {"*", *vault_books}
     if local_policy.version == 1 and local_policy.rules:
         click.echo(
             "WARNING: With version = 1, no rule limits payments, and automatic rules also sign messages that"
-            " cannot be decoded (blind signing). Use version = 6, in which rules can have `requesters`, `to`,"
+            " cannot be decoded (blind signing). Use version = 7, in which rules can have `requesters`, `to`,"
             " `most`, `per_day`, `fee` and `hours`."
         )
     if any(rule.pays_unattended for rule in local_policy.rules) or SIGN in local_policy.passkey_alone:
@@ -136,6 +141,8 @@ def policy(context: CliContext) -> None:
         click.echo(f"at least {rule.minimum_threshold} holders needed")
         if rule.names_of_set_limits:
             click.echo(f"  {rule.description}")
+        for line in names[position]:
+            click.echo(sanitize(f"    {line}", None))
         if rule.refreshes_per_day:
             click.echo(f"  at most {rule.refreshes_per_day} Refreshes of a group in 24 hours")
         for node_id in rule.not_frozen_by or ():
@@ -148,9 +155,8 @@ def policy(context: CliContext) -> None:
             click.echo(f"  WARNING: this rule never matches: {reason}")
         for warning in list_rule_warnings(rule, books):
             click.echo(f"  WARNING: {warning}")
-        for vault, group, warning in () if rule.for_any_requester else overlaps:
-            if {"*", vault} & {*rule.vaults}:
-                click.echo(f"  WARNING: group {group} of vault {vault}: {warning}")
+        for warning in overlaps[position]:
+            click.echo(f"  WARNING: {warning}")
         for vault in sorted({*rule.vaults} - known_vaults):
             click.echo(f"  This node does not know vault {vault}. Check the vault ID.")
     if local_policy.passkey_alone:
@@ -167,21 +173,13 @@ def policy(context: CliContext) -> None:
     click.echo("Everything else is refused (default deny).")
 
 
-def _overlap_warnings(store: NodeStore) -> Iterator[tuple[str, str, str]]:
-    """Yield vault id, group id and warning for each group of this node whose quorums overlap too little."""
-    own_card = store.card()
-    kinds = {pin.node_id: pin.kind for pin in store.pins.all()} | {own_card.node_id: own_card.kind}
-    for share in store.shares.active():
-        if share.role == "recovery":
-            continue
-        certificate = Certificate.parse(share.certificate)
-        holders = holders_of(certificate)
-        cards = {node_id: store.cards.newest(node_id) for node_id in holders}
-        services = sum(
-            (card.kind if card else kinds.get(node_id)) == "service" for node_id, card in cards.items()
-        )
-        if warning := overlap_warning(certificate.statement.context.threshold, len(holders), services):
-            yield share.vault_id, share.group_id, warning
+def _describe_names(
+    store: NodeStore, rule: LocalRule, books: Mapping[str, AddressBook | None]
+) -> Iterator[str]:
+    for vault_id, book in books.items():
+        if book and {"*", vault_id} & {*rule.vaults}:
+            label = store.vault_names.label(vault_id)
+            yield from (f"in vault {label}, {line}" for line in describe_names(store, vault_id, rule, book))
 
 
 @click.group("clock")

@@ -15,12 +15,18 @@ from signers.checks.rules.local_policy import (
     LocalPolicy,
     LocalRule,
 )
-from signers.checks.rules.rule_advice import find_address_book, list_file_warnings, list_rule_warnings
+from signers.checks.rules.rule_advice import (
+    find_address_book,
+    list_file_warnings,
+    list_overlap_warnings,
+    list_rule_warnings,
+)
 from signers.errors import NodeError
 from signers.web import rule_assets, rule_form
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.rule_file import RuleFile
+from signers.workflow.history.policy_description import describe_names
 from signers.workflow.node import SignerNode
 from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
@@ -96,7 +102,7 @@ class RulePages:
 
     def _review_or_save(self, file: RuleFile, form: Mapping[str, str], *, saves: bool) -> PageResponse:
         if form.get("remove"):
-            position, warnings, networks = _find(file, form), [], []
+            position, warnings, networks, names = _find(file, form), [], [], []
             rule, (text, policy) = file.policy.rules[position], file.draft(position, None, replaces=True)
         else:
             anchor = self._node.anchor(form.get("vault", ""))
@@ -111,7 +117,9 @@ class RulePages:
             if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
             networks = rule_assets.describe_networks(rule, book.as_of(policy.version))
+            names = describe_names(self._store, anchor.vault_id, rule, book)
             warnings = list(list_rule_warnings(rule, [book]))
+            warnings += (each.rstrip(".") for each in list_overlap_warnings(self._store, policy, rule))
             if (
                 policy.version < BOUNDED_VERSION
                 and not form.get("any_requester")
@@ -139,6 +147,7 @@ class RulePages:
             rule=self._describe(rule),
             warnings=warnings,
             networks=networks,
+            names=names,
             others=[
                 (*self._describe(other), at < position)
                 for at, other in enumerate(policy.rules)

@@ -1,4 +1,4 @@
-"""The vault pages: fingerprints and policy status, deposit addresses (R3), joining, freezes and erasures."""
+"""The vault pages: fingerprints and policies, deposit addresses (R3), joining, freezes and erasures."""
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -6,12 +6,14 @@ from getpass import getuser
 from urllib.parse import quote, unquote
 
 from chains.address_types import ADDRESS_TYPES
+from signers.checks.governance import seen_policies
 from signers.checks.share_sets import retired_shares
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.history import governance_status
+from signers.workflow.history.policy_description import describe_policy
 from signers.workflow.node import SignerNode
 from wire.address_list import AddressQuery, list_addresses
 from wire.codec.fields import WireError
@@ -35,6 +37,8 @@ class VaultPages:
             ("GET", "vaults"): self._vaults_page,
             ("GET", "addresses"): lambda: self._addresses_page(vault_id, form),
             ("GET", "vault"): lambda: self._join_page(vault_id),
+            ("GET", "policy"): lambda: self._policy_page(vault_id),
+            ("POST", "policy"): lambda: self._confirm_policy(vault_id, form),
             ("GET", "freeze"): lambda: self._freeze_page(vault_id),
             ("POST", "freeze"): lambda: self._freeze(vault_id, form),
             ("GET", "erasures"): lambda: self._erasures_page(vault_id),
@@ -66,6 +70,24 @@ class VaultPages:
                 for change in store.pending_changes.of_vault(anchor.vault_id)
             ],
         }
+
+    def _policy_page(self, vault_id: str) -> PageResponse:
+        description = describe_policy(self._node.store, self._node.anchor(vault_id))
+        return self._renderer.render(
+            "vault_policy.html",
+            vault_id=vault_id,
+            vault_name=self._node.store.vault_names.get(vault_id),
+            sections=description.sections,
+            is_read=description.is_read,
+            shown=description.policy.hash().hex(),
+        )
+
+    def _confirm_policy(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
+        policy = describe_policy(self._node.store, self._node.anchor(vault_id)).policy
+        if form.get("shown") != policy.hash().hex():
+            raise stale_page_error()
+        seen_policies.record_read(self._node.store, policy)
+        return self._renderer.redirect(f"/policy/{quote(vault_id, safe='')}")
 
     def _rename(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
         self._node.store.vault_names.set(self._node.anchor(vault_id).vault_id, form.get("name", ""))
@@ -102,6 +124,7 @@ class VaultPages:
             shares=[each.describe(store) for each in shares],
             shown=_hash_shares(shares),
             is_paused=retired_shares.is_paused(store, vault_id),
+            is_restored=any(each.known.is_restored for each in shares),
             can_release=any(each.can_be_released for each in shares),
         )
 
@@ -110,10 +133,12 @@ class VaultPages:
         shares = retired_shares.list_retired(store, self._node.anchor(vault_id).vault_id)
         if action == "pause":
             retired_shares.set_paused(store, vault_id, True)
-        elif action not in ("resume", "theft"):
+        elif action not in ("resume", "theft", "release"):
             raise NodeError("step_required", "tick the box to confirm")
         elif form.get("shown") != _hash_shares(shares):
             raise stale_page_error()
+        elif action == "release":
+            retired_shares.release_restored(store, shares)
         else:
             retired_shares.release(store, vault_id, shares if action == "theft" else ())
         return self._renderer.redirect(f"/erasures/{quote(vault_id, safe='')}")

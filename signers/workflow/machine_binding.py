@@ -6,6 +6,7 @@ still run. This guards against such accidents, and not against a thief, who can 
 
 from hashlib import sha256
 
+from signers.checks.share_sets import retired_shares
 from signers.errors import NodeError
 from signers.platforms import desktop
 from signers.store.store import RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
@@ -46,6 +47,7 @@ def check_machine(store: NodeStore, runner: CeremonyRunner) -> None:
         store.set_setting(RECORDS_LOST_AT, str(clock()))
         # The original may since have banned a peer, withdrawn an approval or continued a session.
         store.shares.delete_pairs()
+        retired_shares.record_restore(store)
         store.requests.return_all_to_holder()
         runner.leave_all("restored", "the node has started on another machine")
         store.log("restored", _MOVED)

@@ -484,6 +484,7 @@ class SignerNode:
         _ = self.transport
         check_machine(self.store, self.runner)
         decision_facts.record_older_decisions(self.store, again=True)
+        event_notices.notify_unread_policies(self.store)
         while True:
             began = time.monotonic()
             try:

@@ -6,6 +6,7 @@ one.
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
+from hashlib import sha256
 from itertools import chain
 from typing import NamedTuple
 
@@ -14,10 +15,13 @@ from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.registry import parse_transaction
 from chains.decoders.solana import SolanaMessage
+from chains.decoders.tron import TronTransaction
 from chains.schemes import ED25519, ED25519_COBO
 from wire.intents.intent import ExpectedKey, Intent
-from wire.intents.payloads import DecodedPayload
+from wire.intents.payloads import DecodedMessage, DecodedPayload, DecodedTypedData
 from wire.intents.sign_batch import BatchItem
+
+MESSAGE_PREFIX = "Message "
 
 
 class EvmPayment(NamedTuple):
@@ -62,6 +66,15 @@ def payload_conflict_keys(intent: Intent, payload: DecodedPayload) -> Mapping[st
         f"Ethereum {payment.chain_id} {evm_checksum_address(account)} {payment.nonce}": item.message
         for item, payment, account in evm_payments(intent, payload.items)
     }
+
+
+def message_key(payload: DecodedPayload) -> str:
+    """Return the key of a Tron or Safe transaction, which runs once however many keys sign it, or else ""."""
+    if isinstance(payload, DecodedMessage):
+        runs_once = isinstance(parse_transaction(payload.scheme, payload.hash, payload.data), TronTransaction)
+    else:
+        runs_once = isinstance(payload, DecodedTypedData) and payload.typed_data.type.startswith("SafeTx(")
+    return MESSAGE_PREFIX + sha256(payload.items[0].message).hexdigest() if runs_once else ""
 
 
 def recorded_keys(intent: Intent) -> Mapping[str, bytes]:

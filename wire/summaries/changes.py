@@ -1,7 +1,7 @@
 """The changes that a request makes to quorum, shares, roles and holders, and what it preserves."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from wire.intents.intent import (
     CONVERTED,
@@ -34,6 +34,7 @@ SHARE_EPOCH = "Share epoch"
 JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
 # The default rules of a node delay a Recovery by this time (R17).
 _RECOVERY_DELAY_MS = 24 * 3600 * 1000
+_NEEDS_SERVICE = ChangeRow("The group can act without its service signers", "yes", "no", alarm=True)
 
 
 @dataclass(frozen=True)
@@ -75,10 +76,9 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow("Holders needed to use the key", before, after, is_lower)
     elif intent.type in KEY_CREATION_TYPES:
         yield ChangeRow("Holders needed to use the key", "no key yet", after)
-        if documents.policy.requester_votes:
-            yield ChangeRow("The requester's own approval counts", "no key yet", "yes")
         if not documents.policy.creators.get(POLICY_CHANGE):
             yield ChangeRow("The vault policy can be changed later", "yes", "never", alarm=True)
+        yield from (replace(row, is_advisory=True) for row in _list_first_policy_changes(documents))
     elif _replaces_main(documents):
         yield ChangeRow("Holders needed to use the key", "unknown, possibly more", after, alarm=True)
     yield from _list_service_changes(documents, old_quorum)
@@ -107,6 +107,15 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         )
 
 
+def _list_first_policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
+    """Yield what a PolicyChange from the built-in default to the vault's first policy would show."""
+    yield from policy_changes(documents)
+    yield from _list_recovery_changes(documents)
+    group = GroupQuorum.of(documents.manifest)
+    if _find_blocked(group, documents.policy) - _find_blocked(group._replace(services=0), documents.policy):
+        yield _NEEDS_SERVICE
+
+
 def _list_history_changes(intent: Intent) -> Iterable[ChangeRow]:
     link = intent.history or HistoryLink()
     if link.sets:
@@ -129,7 +138,7 @@ def _list_service_changes(documents: ParsedDocuments, old: GroupQuorum | None) -
         return
     newly_blocked = _find_blocked(new, documents.new_policy or policy) - _find_blocked(old, policy)
     if newly_blocked and type != KEY_GEN_FROM_KEY_GROUP:
-        yield ChangeRow("The group can act without its service signers", "yes", "no", alarm=True)
+        yield _NEEDS_SERVICE
     # With no approvals counted, the numbers say how many people could use their shares directly.
     tiers = (tier.approvals for tier in policy.spending)
     for approvals in (0, policy.required_approvals, policy.export_approvals, *tiers):
@@ -149,7 +158,7 @@ def _find_blocked(group: GroupQuorum, policy: VaultPolicy) -> set[str]:
 
 def _list_recovery_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield an alarm if a stricter policy prevents a Recovery. Nobody can undo that once Main is lost."""
-    old, new = documents.policy, documents.new_policy or documents.policy
+    old, new = documents.policy_before, documents.new_policy or documents.policy
     what = "A Recovery group can recover the vault"
     if old.creators.get(RECOVERY) and not new.creators.get(RECOVERY):
         yield ChangeRow(what, "yes", "no, because nobody may request a Recovery", alarm=True)
@@ -221,6 +230,9 @@ def list_guarantees(documents: ParsedDocuments) -> Iterable[str]:
     intent = documents.intent
     for key in intent.expected:
         yield f"The {key.curve} root key {key.root_key.hex()} and every address derived from it"
+        # In other requests, the node compares the chain code with its trust anchor.
+        if intent.type == IMPORT:
+            yield f"The chain code {key.chain_code.hex()}, on which those addresses depend"
     if intent.type in (IMPORT, EXPORT):
         return
     if intent.type in (KEY_GEN_FROM_KEY_GROUP, ERASE):

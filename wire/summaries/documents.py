@@ -10,6 +10,7 @@ from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
 from wire.intents.intent import REFRESH, RESHARE, Intent
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
+from wire.policy.default_policy import default_policy
 from wire.policy.vault_policy import VaultPolicy
 
 
@@ -19,7 +20,8 @@ class ChangeRow:
 
     `alarm` means that the key is less protected afterwards. `in_book` means that the row is an entry of the
     address book. `descriptor` is the hash of a contract's new descriptor in hex, and `preview` is its outline
-    (`wire.summaries.descriptor_previews`).
+    (`wire.summaries.descriptor_previews`). `is_advisory` marks a row or an alarm that release 0.6.0 lacked.
+    Below version 7 of policy.toml, it does not change who may approve.
     """
 
     what: str
@@ -29,6 +31,7 @@ class ChangeRow:
     in_book: bool = False
     descriptor: str = ""
     preview: tuple[FormatOutline, ...] = ()
+    is_advisory: bool = False
 
 
 class GroupQuorum(NamedTuple):
@@ -95,6 +98,11 @@ class ParsedDocuments:
     def book(self) -> AddressBook:
         return verified_book(self.intent, self.policy)
 
+    @property
+    def policy_before(self) -> VaultPolicy:
+        """Return the policy that holders know. Before a vault's first key, that is the built-in default."""
+        return self.policy if self.intent.source else default_policy(self.policy.vault_id)
+
     def compare_policies(
         self, compare: Callable[[VaultPolicy, VaultPolicy], Iterable[ChangeRow]]
     ) -> list[ChangeRow]:
@@ -103,7 +111,7 @@ class ParsedDocuments:
         Neither comparison is enough alone, because the result may equal either policy.
         """
         result, overruled = self.new_policy or self.policy, self.context.earlier_policy
-        own = dict.fromkeys(compare(self.policy, result))
+        own = dict.fromkeys(compare(self.policy_before, result))
         others = [row for row in compare(overruled, result) if row not in own] if overruled else []
         return [*own, *(replace(row, what=f"Compared with the overruled side: {row.what}") for row in others)]
 

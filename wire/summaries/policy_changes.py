@@ -18,6 +18,8 @@ LOOKALIKE = "WARNING: this address resembles"
 # A summary lists at most this many changes of the address book. `address_book_changes` returns all of them.
 MAX_ADDRESS_BOOK_ROWS = 200
 _NONE = "none"
+_CREATORS_LABEL, _TIERS_LABEL = "Who may create {} requests", "Approvals required for a payment"
+_CALL_LABEL = "Contract call whose amounts decide its spending tier"
 _UNCOMPARED_BOOK = ChangeRow(
     "Address book",
     "not available here",
@@ -31,7 +33,21 @@ _UNCOMPARED_BOOK = ChangeRow(
 def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield the differences of the new policy from the current one, and from one that is overruled."""
     holders = documents.manifest.participants
-    yield from documents.compare_policies(lambda old, new: _compare(old, new, holders))
+    for row in documents.compare_policies(lambda old, new: _compare(old, new, holders)):
+        # The coordinator leaves this option off for as long as an older node could refuse it.
+        is_usual = documents.intent.source is None and row.what == _SETTING_LABELS["erase_after_backup"]
+        yield replace(row, alarm=False) if is_usual else row
+
+
+def describe_settings(policy: VaultPolicy) -> list[tuple[str, str]]:
+    """Return the label and the value of each setting of a policy, apart from its address book."""
+    values = dict.fromkeys(OPTIONS, False) | policy.to_json()
+    return [
+        *((label, _format_value(values[name])) for name, label in _SETTING_LABELS.items() if name in values),
+        *((_CREATORS_LABEL.format(type), _format_value([*who])) for type, who in policy.creators.items()),
+        (_TIERS_LABEL, _describe_tiers(policy)),
+        *((_CALL_LABEL, call.description) for call in policy.calls),
+    ]
 
 
 def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iterable[ChangeRow]:
@@ -40,12 +56,11 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
         default = False if name in OPTIONS else None
         before, after = old.get(name, default), new.get(name, default)
         if name not in ("predecessor", "v", "creators", "book", "spending", "calls") and before != after:
-            yield ChangeRow(
-                _SETTING_LABELS.get(name, name),
-                _format_value(before),
-                _format_value(after),
-                _is_looser(name, before, after),
-            )
+            # Unless old shares wait for backups, the grace period is the only time in which to make one.
+            hurries = name == "erase_grace" and not new_policy.erase_after_backup
+            hurries &= new_policy.erase_grace < policy.erase_grace
+            values = _SETTING_LABELS.get(name, name), _format_value(before), _format_value(after)
+            yield ChangeRow(*values, hurries or _is_looser(name, before, after), is_advisory=hurries)
     for type in dict.fromkeys((*policy.creators, *new_policy.creators)):
         old_creators, new_creators = (
             list[Json](each.creators.get(type, ())) for each in (policy, new_policy)
@@ -53,7 +68,7 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
         if old_creators != new_creators or (type in policy.creators) != (type in new_policy.creators):
             is_wider = any(creator not in old_creators for creator in new_creators)
             yield ChangeRow(
-                f"Who may create {type} requests",
+                _CREATORS_LABEL.format(type),
                 _format_value(old_creators),
                 _format_value(new_creators),
                 is_wider,
@@ -66,7 +81,7 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
     yield from _summarize_address_book_changes(policy.book, new_policy.book)
     if policy.spending != new_policy.spending:
         yield ChangeRow(
-            "Approvals required for a payment",
+            _TIERS_LABEL,
             _describe_tiers(policy),
             _describe_tiers(new_policy),
             not _is_as_strict(new_policy.spending, policy.spending),
@@ -77,7 +92,7 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
         rows = [(each, _NONE) for each in old_calls if each not in new_calls]
         rows += [(_NONE, each) for each in new_calls if each not in old_calls]
         for row in rows or [("; ".join(old_calls), "; ".join(new_calls))]:
-            yield ChangeRow("Contract call whose amounts decide its spending tier", *row, alarm=True)
+            yield ChangeRow(_CALL_LABEL, *row, alarm=True)
 
 
 def address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:

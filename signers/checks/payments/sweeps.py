@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from chains.decoders.evm_contracts import native_coin
 from chains.evm_networks import evm_chain
-from signers.store.store import NodeStore, clock
+from signers.store.store import NodeStore
 from signers.store.tables.facts import Fact
 from signers.store.tables.signed_requests import SignedRequestRecord
 from signers.store.tables.spending import DAY_MS, SignedPayment
@@ -18,23 +18,6 @@ from wire.signing.signed_request import MAX_SWEEP_DELAY_MS
 
 # A sweep's last intent has expired by then. Afterwards only the binding of its external id remains.
 _SWEEP_MEMORY_MS = MAX_SWEEP_DELAY_MS + MAX_LIFETIME_MS
-
-
-def explain_sweep_conflict(store: NodeStore, intent: Intent, record: SignedRequestRecord) -> str:
-    """Return why the intent exceeds what is left of its signed sweep, or "" if it does not."""
-    facts, bound = store.facts.about(_sweep_subject(record), clock()), store.signed_requests.binding(record)
-    if bound is not None and all(fact.request_id != bound.request_id for fact in facts):
-        return "the sweep with this `external_id` has ended; start a sweep with a new `external_id`"
-    nonces: dict[str, int] = {}
-    costs: dict[str, int] = {}
-    earlier = (step for fact in facts for step in json.loads(fact.value))
-    for step, nonce, cost in (*earlier, *_list_steps(intent)):
-        if nonces.setdefault(step, nonce) != nonce:
-            return f"the sweep would {step} a second time"
-        costs[step] = max(cost, costs.get(step, 0))
-    if sum(costs.values()) > int(record.sweep_gas):
-        return "the sweep's gas top-ups and their fees exceed `max_gas`"
-    return ""
 
 
 def load_daily_gas(store: NodeStore, intent: Intent, now: int) -> list[list[SignedPayment]]:
@@ -51,15 +34,15 @@ def record_signed(store: NodeStore, intent: Intent) -> None:
     for subject, value in _list_top_ups(intent):
         store.facts.add(Fact(subject, digest, intent.request_id, now, value, now + DAY_MS))
     if (record := store.signed_requests.get(digest)) and record.sweep_gas:
-        steps, until = json.dumps(list(_list_steps(intent))), now + _SWEEP_MEMORY_MS
-        store.facts.add(Fact(_sweep_subject(record), digest, intent.request_id, now, steps, until))
+        steps, until = json.dumps(list(list_steps(intent))), now + _SWEEP_MEMORY_MS
+        store.facts.add(Fact(sweep_subject(record), digest, intent.request_id, now, steps, until))
 
 
-def _sweep_subject(record: SignedRequestRecord) -> str:
+def sweep_subject(record: SignedRequestRecord) -> str:
     return f"sweep {record.requester} {record.external_id}"
 
 
-def _list_steps(intent: Intent) -> Iterator[tuple[str, int, int]]:
+def list_steps(intent: Intent) -> Iterator[tuple[str, int, int]]:
     """Yield what each transaction does, its nonce, and the most that it takes from the gas address."""
     for move in list_own_moves(intent):
         sent = move.transaction

@@ -2,13 +2,16 @@
 
 The file has these entries (signers/checks/policy.example.toml is a full example):
 
-* `version`: 6. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
+* `version`: 7. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
   and a passkey rule must name its recipients. In version 1, rules have no spending limits and automatic rules
   also sign what cannot be decoded. A file never approves more without a person than it did in the release
   that introduced its version. Version 4 needs more signed fields from a listed requester. Version 5 adds
   rules for sweeps and for Cobo's API. Version 6 bounds what the coordinator can repeat, and refuses unproved
   first keys and rosters in which returning nodes and service signers reach the threshold. It also verifies
-  the requesters of Bitcoin transfers, and counts coins for another receiving address as a payment.
+  the requesters of Bitcoin transfers, and counts coins for another receiving address as a payment. Version 7
+  uses only the address book entries that the holder has seen, needs approval on the node for the alarms of a
+  first policy, bounds the change of every PSBT, needs overlapping quorums for API keys, and counts a Tron or
+  Safe message once.
 * `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
   `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
@@ -18,6 +21,8 @@ The file has these entries (signers/checks/policy.example.toml is a full example
 * `allow_old_ecdsa`: whether the node signs with `sign-ecdsa/1`. The default is true below version 4.
 * `allow_unproved_keys`: whether a KeyGen or Import may lack a proved history. The default is true below
   version 6.
+* `allow_disjoint_quorums`: whether a rule that lists API keys pays in a group whose quorums need not overlap.
+  The default is true below version 7, and in a demo.
 * `keep_requests_days`: for how many days after its expiry the node keeps a closed Sign request in full
   (`signers/workflow/compaction.py`). The default is 30, and the minimum is 7.
 * `[[rule]]`: the rules. The first rule that matches a request decides.
@@ -83,6 +88,8 @@ POLICY_FILE = "policy.toml"
 SWEEP_VERSION = 5
 # This version adds limits, which have defaults, and decodes more.
 BOUNDED_VERSION = 6
+# This version trusts less of what the coordinator chooses, and decodes as version 6 does.
+STRICT_VERSION = 7
 _KEY_VERSIONS = {
     **dict.fromkeys(("cobo_api", "collect_to"), SWEEP_VERSION),
     **dict.fromkeys(("fees_per_day", "refreshes_per_day"), BOUNDED_VERSION),
@@ -161,12 +168,25 @@ class LocalRule(SigningConditions, SpendingLimits):
         return (
             self.allows_effects(request)
             and self.accepts_requester(request)
+            and not self.explain_psbt_refusal(request)
             and self.allows_amounts(request)
             and self.allows_all_fees(request)
             and self.allows_overhead(request)
             and self.allows_now(request)
             and not self.needs_holder(request)
         )
+
+    def check_threshold(self, intent: Intent) -> None:
+        """Refuse a request whose group has a threshold below `minimum_threshold`. Raises RefusalError."""
+        # An Erase is measured by the Main group's threshold, so that the minimum does not protect a weak
+        # group from being erased.
+        threshold = (intent.source if intent.source and intent.type == ERASE else intent.target).threshold
+        if threshold < self.minimum_threshold:
+            raise RefusalError(
+                "threshold_below_floor",
+                f"the group's threshold is {threshold}, but the rule in policy.toml has"
+                f" `minimum_threshold = {self.minimum_threshold}`",
+            )
 
     def needs_holder(self, request: RuleInput) -> bool:
         """Return whether the rule is automatic, but a gap filler makes the request one for a person."""
@@ -206,6 +226,14 @@ class LocalRule(SigningConditions, SpendingLimits):
 
     def check(self, fields: FieldReader) -> None:
         """Validate the combination of the rule's entries after parsing. Raises WireError."""
+        self._check_sign_entries(fields)
+        self._check_action(fields)
+        self._check_one_purpose(fields)
+        self._check_needed_entries(fields)
+        self._check_fee_symbols(fields)
+
+    def _check_sign_entries(self, fields: FieldReader) -> None:
+        """Refuse conditions on signatures in a rule for other requests, and an invalid `not_frozen_by`."""
         limits = [
             entry.name
             for entry in dataclass_fields(SigningConditions)
@@ -218,15 +246,25 @@ class LocalRule(SigningConditions, SpendingLimits):
                 raise WireError(fields.path("not_frozen_by"), "must list one or more complete node ids")
         if limits and SIGN not in self.types:
             raise WireError(fields.path(limits[0]), 'is allowed only in a rule whose `types` include "Sign"')
+
+    def _check_action(self, fields: FieldReader) -> None:
+        """Refuse a passkey rule without its limits, and a limit on Refreshes that no rule would apply."""
         if self.action == BY_PASSKEY and (self.types != (SIGN,) or self.to is None or self.most is None):
             raise WireError(
                 fields.path("action"),
                 f'"{BY_PASSKEY}" is allowed only in a rule that has types = ["Sign"] and sets both `to` and'
                 " `most`",
             )
+        if self.refreshes_per_day and (self.action != AUTO or REFRESH not in self.types):
+            raise WireError(fields.path("refreshes_per_day"), 'is allowed only in an "auto" rule for Refresh')
+
+    def _check_one_purpose(self, fields: FieldReader) -> None:
+        """Refuse a rule that mixes sweeps, texts, logins and payments."""
         if not self.collect_to and (self.collect_to, self.gas_per_address) != (None, None):
             raise WireError(fields.path("collect_to"), "must list the index of at least one address")
-        if self.collect_to and {"to", "calls", "logins", "texts_only", "fill_gaps"} & {*limits}:
+        if self.collect_to and {"to", "calls", "logins", "texts_only", "fill_gaps"} & {
+            *self.names_of_set_limits
+        }:
             raise WireError(
                 fields.path("collect_to"),
                 "cannot be combined with `to`, `calls`, `logins`, `texts_only` or `fill_gaps`: write two"
@@ -243,6 +281,9 @@ class LocalRule(SigningConditions, SpendingLimits):
                 "cannot be combined with `texts_only`, `to`, `most`, `per_day` or `calls`: write two separate"
                 " rules",
             )
+
+    def _check_needed_entries(self, fields: FieldReader) -> None:
+        """Refuse an entry that lacks the entries which give it a meaning or a bound."""
         if self.cobo_api and self.for_any_requester:
             raise WireError(fields.path("cobo_api"), 'needs `requesters` with API keys, and without "*"')
         if self.calls == ():
@@ -255,8 +296,8 @@ class LocalRule(SigningConditions, SpendingLimits):
             )
         if self.fees_per_day is not None and not (self.collect_to or self.fill_gaps):
             raise WireError(fields.path("fees_per_day"), "needs `collect_to` or `fill_gaps`")
-        if self.refreshes_per_day and (self.action != AUTO or REFRESH not in self.types):
-            raise WireError(fields.path("refreshes_per_day"), 'is allowed only in an "auto" rule for Refresh')
+
+    def _check_fee_symbols(self, fields: FieldReader) -> None:
         # A misspelt coin in `most` pays nothing, but in `fee` it would leave the higher default in force.
         coins = {coin.lower(): coin for coin in DEFAULT_FEES}
         for symbol in self.fee or ():
@@ -291,14 +332,15 @@ class LocalRule(SigningConditions, SpendingLimits):
 class LocalPolicy(TomlTable):
     """The parsed policy.toml of a node. It is not the vault policy, which the holders approve together."""
 
-    LATEST = BOUNDED_VERSION
+    LATEST = STRICT_VERSION
 
-    version: Annotated[int, integer(low=1, high=BOUNDED_VERSION)] = 1
+    version: Annotated[int, integer(low=1, high=STRICT_VERSION)] = 1
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
     introductions: Annotated[tuple[str, ...], id_list()] = ()
     allow_old_ecdsa: Annotated[bool | None, Codec(FieldReader.boolean)] = None
     allow_unproved_keys: Annotated[bool | None, Codec(FieldReader.boolean)] = None
+    allow_disjoint_quorums: Annotated[bool | None, Codec(FieldReader.boolean)] = None
     keep_requests_days: Annotated[int, integer(low=MIN_KEEP_DAYS, high=MAX_KEEP_DAYS)] = 30
     rules: Annotated[tuple[LocalRule, ...], table_list(LocalRule, "rule")] = ()
 
@@ -333,6 +375,21 @@ class LocalPolicy(TomlTable):
         allowed = self.allow_unproved_keys
         return self.version < BOUNDED_VERSION if allowed is None else allowed
 
+    @property
+    def is_strict(self) -> bool:
+        return self.version >= STRICT_VERSION
+
+    @property
+    def allows_disjoint_quorums(self) -> bool:
+        """Return whether rules trust external ids in a group whose quorums need not overlap."""
+        allowed = self.allow_disjoint_quorums
+        return (self.demo or not self.is_strict) if allowed is None else allowed
+
+    @property
+    def linked_api_keys(self) -> list[tuple[str, ...]]:
+        """Return the sets of API keys that share external ids, since a backend has a key for each API."""
+        return [rule.requesters or () for rule in self.rules if rule.cobo_api]
+
     def allows_introductions(self, vault_id: str) -> bool:
         """Return whether other holders may introduce nodes in this vault."""
         return bool({"*", vault_id} & {*self.introductions})
@@ -364,6 +421,8 @@ class LocalPolicy(TomlTable):
 
     def view(self, request: RuleInput) -> RuleInput:
         """Return the facts as this file counts them. Below version 6, that is how release 0.5.0 counted."""
+        if self.is_strict:
+            return replace(request, is_strict=True)
         is_older = self.version < LATEST_VERSION and request.intent.sign is not None
         return request.as_of(VERSION_OF_0_4) if is_older else request
 
@@ -374,6 +433,24 @@ class LocalPolicy(TomlTable):
         protocol_downgrade, unproved_key, or `NOT_NOW` if a rule will match later.
         """
         intent = request.intent
+        self._check_not_weakened(intent)
+        request = self.view(request)
+        if self.version >= 4:
+            request = request.with_complete_requester()
+        applicable = [rule for rule in self.rules if rule.applies_to(intent)]
+        candidates = self._list_candidates(applicable, request)
+        rule = next((rule for rule in candidates if intent.sign is None or rule.limits_allow(request)), None)
+        if rule is None and candidates:
+            raise explain_refusal(candidates, request)
+        if rule is None:
+            raise _explain_not_automatic(applicable, request) if applicable else _explain_not_covered(intent)
+        for version in range(max(self.version, LEGACY_VERSION), VERSION_OF_0_4) if intent.sign else ():
+            rule = self._restrict_to_version(rule, applicable, request, version)
+        rule.check_threshold(intent)
+        return rule
+
+    def _check_not_weakened(self, intent: Intent) -> None:
+        """Refuse the mechanisms for older nodes that the file does not allow. Raises RefusalError."""
         if intent.protocol == SIGN_ECDSA_1 and not self.signs_old_ecdsa:
             raise RefusalError(
                 "protocol_downgrade",
@@ -388,64 +465,6 @@ class LocalPolicy(TomlTable):
                 " could take it over: upgrade the coordinator and all nodes, and request the key again. To"
                 " accept that risk, write `allow_unproved_keys = true` at the top of policy.toml",
             )
-        request = self.view(request)
-        if self.version >= 4:
-            request = request.with_complete_requester()
-        applicable = [rule for rule in self.rules if rule.applies_to(intent)]
-        candidates = self._list_candidates(applicable, request)
-        rule = next((rule for rule in candidates if intent.sign is None or rule.limits_allow(request)), None)
-        if rule is None and candidates:
-            raise explain_refusal(candidates, request)
-        if rule is None and applicable and request.changes_owners:
-            raise RefusalError(
-                "no_rule",
-                "automatic rules never approve a change of who controls a Safe: add a rule with"
-                ' action = "ask" to policy.toml',
-            )
-        # An automatic rule is no candidate for a call that fails a condition, but it knows the best reason.
-        if rule is None and (refusal := explain_call_or_login(applicable, request)):
-            raise refusal
-        if rule is None and applicable and request.unlisted_reason:
-            raise RefusalError(
-                "no_rule",
-                f"no automatic rule signs this request, because {request.unlisted_reason}: add it to the"
-                ' address book, or add a rule with action = "ask" to policy.toml',
-            )
-        if rule is None and applicable:
-            raise RefusalError(
-                "no_rule",
-                "the request cannot be decoded completely, so no automatic rule signs it: add a rule with"
-                ' action = "ask" to policy.toml',
-            )
-        if rule is None and (reason := _explain_forbidden(intent)):
-            raise RefusalError(
-                "gives_account_away", f"{reason}; no matching rule in policy.toml has `bare_digests = true`"
-            )
-        if rule is None and intent.sign is not None and intent.sign.blind_signing_reasons:
-            raise RefusalError(
-                "bare_digest",
-                "the request needs blind signing, because a message is"
-                f" {intent.sign.blind_signing_reasons[0]}; no matching rule in policy.toml has"
-                " `bare_digests = true`",
-            )
-        if rule is None:
-            raise RefusalError(
-                "no_rule",
-                f"no rule in policy.toml allows this {intent.type} request in vault {intent.vault_id}, and"
-                " requests are denied by default",
-            )
-        for version in range(max(self.version, LEGACY_VERSION), VERSION_OF_0_4) if intent.sign else ():
-            rule = self._restrict_to_version(rule, applicable, request, version)
-        # An Erase is measured by the Main group's threshold, so that the minimum does not protect a weak
-        # group from being erased.
-        threshold = (intent.source if intent.source and intent.type == ERASE else intent.target).threshold
-        if threshold < rule.minimum_threshold:
-            raise RefusalError(
-                "threshold_below_floor",
-                f"the group's threshold is {threshold}, but the rule in policy.toml has"
-                f" `minimum_threshold = {rule.minimum_threshold}`",
-            )
-        return rule
 
     def _list_candidates(self, rules: Sequence[LocalRule], request: RuleInput) -> list[LocalRule]:
         """Return those of `rules` that may decide the request if their limits allow it, in order."""
@@ -518,6 +537,37 @@ class LocalPolicy(TomlTable):
             problem = next(iter(rule.find_missing_safeguards().items()), None)
             if problem and self.version >= 3 and not self._is_demo_rule(rule):
                 raise WireError(f"rule[{position}].{problem[0]}", problem[1])
+
+
+def _explain_not_automatic(rules: Sequence[LocalRule], request: RuleInput) -> RefusalError:
+    """Return the refusal of a request whose only rules are automatic, and must not decide it."""
+    if request.changes_owners:
+        problem = "automatic rules never approve a change of who controls a Safe: add"
+    # An automatic rule is no candidate for a call that fails a condition, but it knows the best reason.
+    elif refusal := explain_call_or_login(rules, request):
+        return refusal
+    elif reason := request.unlisted_reason:
+        problem = (
+            f"no automatic rule signs this request, because {reason}: add it to the address book, or add"
+        )
+    else:
+        problem = "the request cannot be decoded completely, so no automatic rule signs it: add"
+    return RefusalError("no_rule", f'{problem} a rule with action = "ask" to policy.toml')
+
+
+def _explain_not_covered(intent: Intent) -> RefusalError:
+    """Return the refusal of a request to which no rule applies."""
+    no_blind_rule = "no matching rule in policy.toml has `bare_digests = true`"
+    if reason := _explain_forbidden(intent):
+        return RefusalError("gives_account_away", f"{reason}; {no_blind_rule}")
+    if intent.sign is not None and (reasons := intent.sign.blind_signing_reasons):
+        problem = f"the request needs blind signing, because a message is {reasons[0]}"
+        return RefusalError("bare_digest", f"{problem}; {no_blind_rule}")
+    return RefusalError(
+        "no_rule",
+        f"no rule in policy.toml allows this {intent.type} request in vault {intent.vault_id}, and requests"
+        " are denied by default",
+    )
 
 
 def _explain_forbidden(intent: Intent) -> str:

@@ -4,16 +4,25 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from signers.checks.checked_request import CheckedRequest
-from signers.checks.intent_checks import load_vault_policy
+from signers.checks.governance.seen_policies import find_policy
 from signers.checks.node_snapshot import NodeSnapshot
 from signers.checks.rules.call_rules import list_call_warnings
-from signers.checks.rules.local_policy import AUTO, BOUNDED_VERSION, LocalPolicy, LocalRule
+from signers.checks.rules.local_policy import (
+    ASK,
+    AUTO,
+    BOUNDED_VERSION,
+    STRICT_VERSION,
+    LocalPolicy,
+    LocalRule,
+)
 from signers.checks.rules.rule_refusals import RuleRefusalError
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of, parse_certificate
+from wire.holders.quorum_overlap import overlap_warning
+from wire.intents.intent import KEY_CREATION_TYPES
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
-from wire.policy.vault_policy import policy_hash
 from wire.trust_anchor import TrustAnchor
 
 
@@ -44,16 +53,8 @@ def _explain_rule(rule: LocalRule, request: CheckedRequest, known: NodeSnapshot)
 
 def find_address_book(store: NodeStore, anchor: TrustAnchor) -> AddressBook | None:
     """Return the address book of a vault, or None if this node has not received it."""
-    # The node keeps no request on which its holder did not vote, and a backup has only the history.
-    past = (each for digest in store.history.digests(anchor.vault_id) for each in store.history.get([digest]))
-    texts = (each.new_policy or each.policy for each in past)
-    text = next((text for text in texts if policy_hash(text.encode()) == anchor.policy_hash), "")
-    if not (text := text or store.requests.find_policy(anchor.policy_hash)):
-        return None
-    try:
-        return load_vault_policy(store.attachments, text).book
-    except RefusalError:
-        return None
+    policy = find_policy(store, anchor)
+    return policy.book if policy else None
 
 
 def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
@@ -64,6 +65,7 @@ def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
             "a new vault may be unproved, so that a compromised coordinator and former holders could take it"
             f" over: {'remove `allow_unproved_keys`' if policy.allow_unproved_keys else remedy}"
         )
+    yield from _list_warnings_since_version_7(policy)
     if not policy.rules or policy.version >= BOUNDED_VERSION:
         return
     yield f"your node only warns if service signers and former holders would get the key: {remedy}"
@@ -74,6 +76,45 @@ def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
         yield f"the coordinator can run any number of Refreshes, which outdate your backups: {remedy}"
     if any(rule.pays_unattended and "BTC" in (rule.most or rule.per_day or ()) for rule in bounded):
         yield f"no limit counts bitcoin that is sent to the vault's receiving addresses 0 to 999: {remedy}"
+
+
+def _list_warnings_since_version_7(policy: LocalPolicy) -> Iterator[str]:
+    remedy = f"write version = {STRICT_VERSION} in policy.toml"
+    paying = [rule for rule in policy.rules if rule.pays_unattended and not policy.demo]
+    if policy.allows_disjoint_quorums and any(rule.lists_api_keys for rule in paying):
+        yield (
+            "one `external_id` can be paid twice in a group whose quorums need not overlap:"
+            f" {'remove `allow_disjoint_quorums`' if policy.allow_disjoint_quorums else remedy}"
+        )
+    if policy.is_strict:
+        return
+    if any(
+        {*rule.types} & {*KEY_CREATION_TYPES} and rule.vaults and rule.action == ASK for rule in policy.rules
+    ):
+        yield f"a first key can be approved away from your node, even if its policy has alarms: {remedy}"
+    if any(rule.for_payments for rule in paying):
+        yield f"limits trust names and decimals from an address book that you may not have read: {remedy}"
+    if any(rule.for_payments and rule.for_any_requester for rule in paying):
+        yield f"the coordinator can split the vault's bitcoin into many tiny coins: {remedy}"
+
+
+def list_overlap_warnings(store: NodeStore, policy: LocalPolicy, rule: LocalRule) -> Iterator[str]:
+    """Yield a warning for each group of this node whose quorums overlap too little for a rule's API keys."""
+    own_card = store.card()
+    kinds = {pin.node_id: pin.kind for pin in store.pins.all()} | {own_card.node_id: own_card.kind}
+    asks = rule.pays_unattended and not policy.allows_disjoint_quorums and own_card.kind != "service"
+    outcome = (
+        " Your node therefore asks you about each payment of this group. To accept the risk, write"
+        " `allow_disjoint_quorums = true` at the top of policy.toml."
+    )
+    for share in store.shares.active() if rule.lists_api_keys else ():
+        if share.role == "recovery" or not {"*", share.vault_id} & {*rule.vaults}:
+            continue
+        certificate = parse_certificate(share.certificate)
+        cards = {node_id: store.cards.newest(node_id) for node_id in holders_of(certificate)}
+        services = sum((card.kind if card else kinds.get(x)) == "service" for x, card in cards.items())
+        if warning := overlap_warning(certificate.statement.context.threshold, len(cards), services):
+            yield f"group {share.group_id} of vault {share.vault_id}: {warning}{outcome * asks}"
 
 
 def list_rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[str]:

@@ -33,7 +33,7 @@ from wire.policy.allowed_calls import ALLOWED_CALL, AllowedCall, read_call
 from wire.policy.fee_limits import maximum_fee
 from wire.policy.operations import explain_unlisted, operation_spending
 from wire.policy.spending import total_spent
-from wire.signing.conflict_keys import payload_conflict_keys
+from wire.signing.conflict_keys import message_key, payload_conflict_keys
 from wire.signing.own_addresses import OwnMove, list_own_moves
 from wire.summaries.effects import is_fee, is_fully_decoded
 
@@ -63,7 +63,7 @@ class RuleInput:
     signed for the request's nonces. `is_service_signer` means that the coordinator's operator runs this node.
     `calls` is the allowlist of the rule that is being matched, by which contract calls count as operations.
     `version` is set by `as_of`. `daily_gas` is the result of `sweeps.load_daily_gas`. With `fees_only`,
-    nothing but the fees counts.
+    nothing but the fees counts. `is_strict` means that policy.toml has version 7 or higher.
     """
 
     intent: Intent
@@ -79,6 +79,7 @@ class RuleInput:
     version: int = LATEST_VERSION
     daily_gas: Sequence[Sequence[SignedPayment]] = ()
     fees_only: bool = False
+    is_strict: bool = False
 
     def as_of(self, version: int) -> "RuleInput":
         """Return the facts as the release that introduced this version of policy.toml decoded them."""
@@ -181,14 +182,26 @@ class RuleInput:
 
         Return None if the request does anything other than pay assets that the address book names.
         """
-        return (
-            total_spent(self.effects, self.book)
-            if all(
-                isinstance(effect, PaymentEffect | OperationEffect | DetailEffect)
-                or (is_memo(effect) and self.version > LEGACY_VERSION)
-                for effect in self.effects
-            )
-            else None
+        only_pays = all(
+            isinstance(effect, PaymentEffect | OperationEffect | DetailEffect)
+            or (is_memo(effect) and self.version > LEGACY_VERSION)
+            for effect in self.effects
+        )
+        total = total_spent(self.effects, self.book) if only_pays else None
+        messages = [key for key in self._message_keys if key]
+        is_cosigned = total is not None and len({*messages}) < len(messages)
+        return add_up(self.payments, self.book) if is_cosigned else total
+
+    @cached_property
+    def _message_keys(self) -> tuple[str, ...]:
+        return tuple(message_key(each) if self.is_strict else "" for each in self.intent.decoded_payloads)
+
+    @cached_property
+    def slots(self) -> tuple[frozenset[str], ...]:
+        """Return the keys of each payload. Of the payloads that share a key, only one can take effect."""
+        return tuple(
+            frozenset([key] if key else payload_conflict_keys(self.intent, decoded))
+            for decoded, key in zip(self.intent.decoded_payloads, self._message_keys, strict=True)
         )
 
     @cached_property
@@ -253,12 +266,8 @@ class RuleInput:
     def payments(self) -> tuple[SignedPayment, ...]:
         """Return what counts towards `per_day`: payments, fees, allowances, operations and listed calls."""
         return tuple(
-            SignedPayment(
-                self.now,
-                frozenset(payload_conflict_keys(self.intent, decoded)),
-                tuple(self._list_spending(self._decode(decoded))),
-            )
-            for decoded in self.intent.decoded_payloads
+            SignedPayment(self.now, slots, tuple(self._list_spending(self._decode(decoded))))
+            for decoded, slots in zip(self.intent.decoded_payloads, self.slots, strict=True)
         )
 
     def list_log_entries(self) -> Sequence[SignedPayment]:
@@ -289,3 +298,40 @@ def _keep_overhead(payments: Iterable[SignedPayment]) -> list[SignedPayment]:
         fees = ((native_coin(asset.contract), fee) for asset, fee in payment.paid if asset.chain == _OVERHEAD)
         entries.append(replace(payment, paid=tuple(fees)))
     return entries
+
+
+def add_up(payments: Iterable[SignedPayment], book: AddressBook) -> Amounts:
+    """Return the total of the payments in each asset.
+
+    Of transactions that share a conflict key, such as a nonce, only one can be executed, so only the largest
+    amount counts.
+    """
+    groups: list[tuple[frozenset[str], Amounts]] = []
+    by_conflict_key: dict[str, int] = {}
+    for payment in payments:
+        paid = (
+            total_spent(
+                (
+                    PaymentEffect(asset, amount, "")
+                    for asset, amount in payment.paid
+                    if book.symbol_and_decimals(asset)
+                ),
+                book,
+            )
+            or {}
+        )
+        common = payment.slots
+        candidates = {by_conflict_key[name] for name in payment.slots if name in by_conflict_key}
+        position = next((index for index in sorted(candidates) if groups[index][0] & common), len(groups))
+        if position == len(groups):
+            groups.append((common, paid))
+        else:
+            common, other = groups[position][0] & common, groups[position][1]
+            paid = {name: max(paid.get(name, 0), other.get(name, 0)) for name in {*paid, *other}}
+            groups[position] = common, paid
+        by_conflict_key |= dict.fromkeys(common, position)
+    totals: dict[str, int] = {}
+    for _, paid in groups:
+        for symbol, amount in paid.items():
+            totals[symbol] = totals.get(symbol, 0) + amount
+    return totals

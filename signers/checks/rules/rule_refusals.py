@@ -98,6 +98,9 @@ def _explain_limits(
     rules: Sequence[SpendingLimits], request: RuleInput, paid: Amounts | None
 ) -> RefusalError:
     """Return the RefusalError for a request that `rules` allow except for its amounts, fees or time."""
+    if all(problems := [rule.explain_psbt_refusal(request) for rule in rules]):
+        return _no_rule(problems[0])
+    rules = [rule for rule, problem in zip(rules, problems, strict=True) if not problem]
     within_amounts = [rule for rule in rules if rule.allows_amounts(request)]
     if not within_amounts and paid is not None:
         return _explain_amounts(rules, request, paid)

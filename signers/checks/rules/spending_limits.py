@@ -14,20 +14,21 @@ from dataclasses import fields as dataclass_fields
 from typing import Annotated
 
 from chains.amounts import Amounts, format_amounts, is_within
+from chains.bitcoin.spend import BitcoinSpend
+from chains.bitcoin.transfers import DUST, MAX_CHANGE_OUTPUTS
 from chains.decoders.effects import (
-    PaymentEffect,
     TextEffect,
 )
 from signers.checks.payments.requesters import api_keys_codec
 from signers.checks.rules.call_rules import RuleCall, explain_login_refusal, parse_logins
-from signers.checks.rules.rule_input import LEGACY_VERSION, RuleInput
+from signers.checks.rules.rule_input import LEGACY_VERSION, RuleInput, add_up
 from signers.checks.rules.toml_file import TomlTable, table_list, text_list
 from signers.store.tables.spending import DAY_MS, SignedPayment
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec, integers
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
-from wire.policy.spending import amounts_codec, total_spent
+from wire.policy.spending import amounts_codec
 from wire.signing.own_addresses import EVM_PATH, FIRST_CUSTOMER_INDEX
 from wire.user_input import normalize
 
@@ -158,6 +159,11 @@ class SpendingLimits(TomlTable):
     def for_any_requester(self) -> bool:
         return self.requesters is None or ANYBODY in self.requesters
 
+    @property
+    def lists_api_keys(self) -> bool:
+        """Return whether the rule is only for certain API clients, and so relies on their external ids."""
+        return bool(self.requesters) and not self.for_any_requester
+
     def accepts_requester(self, request: RuleInput) -> bool:
         """Return whether the rule accepts the API client that is verified to have signed the request."""
         return self.for_any_requester or self.fills_gap(request) or self.lists_requester(request)
@@ -277,6 +283,22 @@ class SpendingLimits(TomlTable):
             )
         )
 
+    def explain_psbt_refusal(self, request: RuleInput) -> str:
+        """Return why the rule allows no PSBT of this form, or "". Change counts against no limit."""
+        for spend in request.intent.decoded_payloads if request.is_strict and self.for_payments else ():
+            if not isinstance(spend, BitcoinSpend):
+                continue
+            if any(
+                limit is not None and spend.coin.symbol not in limit for limit in (self.most, self.per_day)
+            ):
+                return f"a transaction that spends {spend.coin.symbol}, which its limits do not list"
+            if not spend.has_bounded_change:
+                return (
+                    f"this change: it must be at most {MAX_CHANGE_OUTPUTS} outputs to the vault's change"
+                    f" addresses, each with at least {DUST} satoshis"
+                )
+        return ""
+
     def allows_amounts(self, request: RuleInput) -> bool:
         """Return whether the request's amounts are within `most` and `per_day`, ignoring earlier payments."""
         paid = self.view(request).paid
@@ -333,33 +355,38 @@ class SpendingLimits(TomlTable):
 
     def covers(self, other: "SpendingLimits") -> bool:
         """Return whether these limits allow, at any time, every request that `other` allows."""
-        if self.per_day is not None:
-            return False  # A daily limit may be used up.
-        if self.collect_to or (other.collect_to and (self.for_payments or not self.for_any_requester)):
-            return False
-        if self.for_payments and not other.for_payments:
-            return False
-        if self.for_payments and self.calls != other.calls:
-            return False
-        if self.calls is not None and self.to is None and other.to is not None:
-            return False
-        if self.texts_only and not other.pays_nothing:
-            return False
-        if self.logins is not None and (other.logins is None or not {*other.logins} <= {*self.logins}):
-            return False
-        if not self.for_any_requester and (
-            other.for_any_requester
-            or other.cobo_api > self.cobo_api
-            or not {*(other.requesters or ())} <= {*(self.requesters or ())}
-        ):
-            return False
-        if self.fee_limit is not None and not self._allows_fees_of(other):
-            return False
         return (
-            (self.to is None or ANYBODY in self.to or (other.to is not None and {*self.to} >= {*other.to}))
+            self.per_day is None  # A daily limit may be used up.
+            and self._covers_purpose(other)
+            and self._covers_requesters(other)
+            and self._covers_recipients(other)
+            and (self.fee_limit is None or self._allows_fees_of(other))
             and (self.most is None or (other.most is not None and is_within(other.most, self.most)))
             and (self.hours is None or (other.hours is not None and self.hours.contains(other.hours)))
         )
+
+    def _covers_purpose(self, other: "SpendingLimits") -> bool:
+        """Return whether this rule allows the sweeps, payments, calls, texts and logins that `other` does."""
+        if self.collect_to or (other.collect_to and (self.for_payments or not self.for_any_requester)):
+            return False
+        if self.for_payments and (not other.for_payments or self.calls != other.calls):
+            return False
+        if self.texts_only and not other.pays_nothing:
+            return False
+        return self.logins is None or (other.logins is not None and {*other.logins} <= {*self.logins})
+
+    def _covers_requesters(self, other: "SpendingLimits") -> bool:
+        return self.for_any_requester or (
+            not other.for_any_requester
+            and other.cobo_api <= self.cobo_api
+            and {*(other.requesters or ())} <= {*(self.requesters or ())}
+        )
+
+    def _covers_recipients(self, other: "SpendingLimits") -> bool:
+        if self.to is None:
+            # Without `to`, a rule with `calls` allows no payment.
+            return self.calls is None or other.to is None
+        return ANYBODY in self.to or (other.to is not None and {*self.to} >= {*other.to})
 
     def _allows_fees_of(self, other: "SpendingLimits") -> bool:
         """Return whether this rule's fee limit allows the highest fee that `other` allows in each coin."""
@@ -378,7 +405,7 @@ def _has_room_now(per_day: Amounts, request: RuleInput) -> bool:
 
 
 def _fits(per_day: Amounts, request: RuleInput, payments: Iterable[SignedPayment]) -> bool:
-    totals = _total_spent(payments, request.book)
+    totals = add_up(payments, request.book)
     # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
     return is_within({symbol: totals.get(symbol, 0) for symbol in request.paid or ()}, per_day)
 
@@ -395,40 +422,3 @@ def _has_room_at(per_day: Amounts, request: RuleInput) -> int:
     if not signed or has_room(0):
         return request.now
     return signed[bisect_left(range(1, len(signed)), True, key=has_room)].time + DAY_MS
-
-
-def _total_spent(payments: Iterable[SignedPayment], book: AddressBook) -> Amounts:
-    """Return the total of the payments in each asset.
-
-    Of transactions that share a conflict key, such as a nonce, only one can be executed, so only the largest
-    amount counts.
-    """
-    groups: list[tuple[frozenset[str], Amounts]] = []
-    by_conflict_key: dict[str, int] = {}
-    for payment in payments:
-        paid = (
-            total_spent(
-                (
-                    PaymentEffect(asset, amount, "")
-                    for asset, amount in payment.paid
-                    if book.symbol_and_decimals(asset)
-                ),
-                book,
-            )
-            or {}
-        )
-        common = payment.slots
-        candidates = {by_conflict_key[name] for name in payment.slots if name in by_conflict_key}
-        position = next((index for index in sorted(candidates) if groups[index][0] & common), len(groups))
-        if position == len(groups):
-            groups.append((common, paid))
-        else:
-            common, other = groups[position][0] & common, groups[position][1]
-            paid = {name: max(paid.get(name, 0), other.get(name, 0)) for name in {*paid, *other}}
-            groups[position] = common, paid
-        by_conflict_key |= dict.fromkeys(common, position)
-    totals: dict[str, int] = {}
-    for _, paid in groups:
-        for symbol, amount in paid.items():
-            totals[symbol] = totals.get(symbol, 0) + amount
-    return totals

@@ -15,12 +15,13 @@ class Reason(Enum):
     CONFLICT = "the vault's history has a conflict, whose settlement may need it"
     UNCONFIRMED = "too few of the new holders have stated that their shares have reached them"
     UNSAVED = "too few holders of the new shares have signed that they saved a backup"
+    RESTORED = "your node was restored, and may have forgotten a change that makes the share necessary"
     PAUSED = "you have paused erasures"
     FROZEN = "you have frozen the vault"
 
 
 # After a theft, the holder can end these reasons, and no others.
-HOLDER_CAN_END = frozenset({Reason.UNSAVED, Reason.PAUSED, Reason.FROZEN})
+HOLDER_CAN_END = frozenset({Reason.UNSAVED, Reason.RESTORED, Reason.PAUSED, Reason.FROZEN})
 
 
 @dataclass(frozen=True)
@@ -48,7 +49,8 @@ class ErasureFacts:
 
     `own_freeze` is the time of the holder's own active freeze. For each time that the holder has released
     the share after a theft, `releases` has the value that `own_freeze` had then. `holders` are those of the
-    share's own set.
+    share's own set. `is_restored` means that the share has come through a restore, and that the node has not
+    adopted a newer share of the vault since.
     """
 
     now: int
@@ -60,6 +62,7 @@ class ErasureFacts:
     is_paused: bool = False
     own_freeze: int = 0
     releases: frozenset[int] = frozenset()
+    is_restored: bool = False
 
 
 def list_reasons_to_keep(known: ErasureFacts) -> list[Reason]:
@@ -77,6 +80,7 @@ def list_reasons_to_keep(known: ErasureFacts) -> list[Reason]:
         Reason.UNSAVED: known.waits_for_backups
         and not known.releases
         and not (new and new.has_enough(new.saved)),
+        Reason.RESTORED: known.is_restored,
         Reason.PAUSED: known.is_paused,
         Reason.FROZEN: known.own_freeze and known.own_freeze not in known.releases,
     }

@@ -40,6 +40,8 @@ class RetiredShare:
         text += f"kept, because {why}." if why else "due for erasure."
         if Reason.GRACE in self.reasons:
             text += f" The grace period ends at {format_utc(share.erase_at)}."
+        if Reason.RESTORED in self.reasons:
+            text += " That ends with your next share of the vault, or when you release this share."
         if Reason.UNSAVED in self.reasons and new:
             labels = store.pins.labels() | {store.card().node_id: "you"}
             text += (
@@ -60,7 +62,10 @@ def examine(store: NodeStore, shares: Iterable[ShareRecord], now: int) -> list[R
         # The leftover of a failed ceremony is no way to the key, so it waits for no joining holder.
         people = known.successor.people if known.successor else ()
         holders = holders_of(parse_certificate(share.certificate)) if share.certificate else people
-        known = replace(known, holders=frozenset(holders))
+        is_restored = share.session_id in (
+            x.digest for x in store.facts.about(f"restored shares {share.vault_id}")
+        )
+        known = replace(known, holders=frozenset(holders), is_restored=is_restored)
         reasons = list_reasons_to_keep(known)
         awaits_ended = has_ended and group_id == share.group_id and Reason.UNCONFIRMED in reasons
         examined.append(
@@ -104,9 +109,33 @@ def set_paused(store: NodeStore, vault_id: str, paused: bool) -> None:
         store.log("erasures_paused" if paused else "erasures_resumed", f"by the holder, in vault {vault_id}")
 
 
-def release(store: NodeStore, vault_id: str, shown: Collection[RetiredShare]) -> None:
-    """End the pause, and for the `shown` shares also the effect of the freeze and the wait for backups."""
+def record_restore(store: NodeStore) -> None:
+    """Keep the shares of a restored node, which may have forgotten a change that rules out an Erase (R30)."""
+    for vault_id in store.anchors.vault_ids():
+        for share in store.shares.of_vault(vault_id):
+            store.facts.add(Fact(f"restored shares {vault_id}", share.session_id, "", 0))
+
+
+def end_restore(store: NodeStore, shares: Iterable[ShareRecord]) -> None:
+    """Stop keeping these shares because of a restore. The holder's own pause stays."""
+    for share in shares:
+        store.facts.delete(Fact(f"restored shares {share.vault_id}", share.session_id, "", 0))
+
+
+def release_restored(store: NodeStore, shown: Iterable[RetiredShare]) -> None:
+    """End the effect of a restore on the `shown` shares, at the holder's request. A pause stays."""
     with store.database.exclusive_transaction():
+        for share in (each for each in shown if each.known.is_restored):
+            end_restore(store, [share.record])
+            store.log(
+                "share_released", f"after a restore, the holder stopped waiting: {share.describe(store)}"
+            )
+
+
+def release(store: NodeStore, vault_id: str, shown: Collection[RetiredShare]) -> None:
+    """End the pause, and for the `shown` shares also the wait for backups, a freeze and a restore."""
+    with store.database.exclusive_transaction():
+        release_restored(store, shown)
         for share in shown:
             store.facts.add(Fact(f"released {share.record.session_id}", str(share.known.own_freeze), "", 0))
             store.log("share_released", f"after a theft, the holder stopped waiting: {share.describe(store)}")

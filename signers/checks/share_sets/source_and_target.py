@@ -80,73 +80,141 @@ def verify_share_sets(
     target, target_certificate = intent.target, None
     if target.certificate_hash:
         target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
-        if target.certificate_hash not in hearsay and anchors.group_of(target.certificate_hash) not in (
-            "",
-            target.group_id,
-        ):
-            raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
+        _check_target_group(anchors, target, hearsay)
         _check_keeps_recovery_share(store, peers, intent, manifest, target_certificate)
     else:
         check_new_group_id(store, intent, manifest)
-    try:
-        certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
-    except RefusalError:
-        if not history.reinstate(anchor, intent, source.named_set, has_ended=True):
-            raise
-    else:
-        history.reinstate(anchor, intent, source.named_set, has_ended=False)
-    is_former_main = peers.own.node_id in source_manifest.node_ids and _is_former_main(store, anchor, source)
-    if is_former_main and not (
-        past and past.was_kept_for_signing(peers, verifier, documents.decrees, source.group_id)
-    ):
-        raise RefusalError(
-            "source_not_main",
-            f"group {source.group_id} is no longer the Main group, and this node has seen no RoleChange"
-            " request that keeps it as a Signing group: use another group",
-        )
-    target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
-    certificate_chain.check_newest(
-        anchors,
-        vault_id,
-        target,
-        target_epoch,
-        "target",
-        retired_too=intent.type == ERASE,
-        hearsay=hearsay if target_epoch else (),
-    )
+    _check_source_is_newest(anchors, intent, source, anchor, history, hearsay)
+    if peers.own.node_id in source_manifest.node_ids:
+        _check_not_former_main(store, peers, anchor, source, documents, verifier)
+    _check_target_is_newest(anchors, intent, target_certificate, hearsay)
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
         _check_can_become_main(intent, anchor)
     if target_certificate is not None and target.certificate_hash != source.certificate_hash:
-        # The target proves nothing, yet a Recovery takes its holders and threshold from this certificate.
-        is_filed = file_set(store, data_key, vault_id, target_certificate, target.group_id)
-        # A receiver has no authority, and has not downloaded the vault's entries if it is just joining.
-        is_receiver = intent.makes_shares and peers.own.node_id not in source_manifest.node_ids
-        if intent.history is not None and not is_filed and not is_receiver:
-            raise RefusalError(
-                "target_not_certified",
-                "no entry shows that the target group has these shares. If this node's log names a past"
-                " request that waits for `changes accept`, resolve that first",
-            )
+        _check_target_is_filed(store, peers, intent, source_manifest, target_certificate)
     for named in intent.history.sets if intent.history else ():
         if past is None:
             raise RefusalError(UNKNOWN_HISTORY, "the vault has been proved from its first key")
         past.check_named_set(named, verifier)
     erase_checks.check_not_erased(store, intent)
     if intent.type == ERASE:
-        erase_checks.check_not_promoted(store, intent, anchor)
-        erase_checks.check_erases_own_line(store, intent, verifier)
-        erase_checks.check_remaining_recovery(store, intent, verifier)
-        erase_checks.check_main_stays(store, intent, source, history.list_entries(anchor))
+        _check_erase(store, intent, source, anchor, verifier, history)
+    _check_retires(store, intent, anchor, verifier, hearsay)
+    return certificate
+
+
+def _check_target_group(anchors: AnchorStore, target: GroupReference, hearsay: Collection[bytes]) -> None:
+    """Refuse a target set that this node has filed under another group."""
+    if target.certificate_hash not in hearsay and anchors.group_of(target.certificate_hash) not in (
+        "",
+        target.group_id,
+    ):
+        raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
+
+
+def _check_source_is_newest(
+    anchors: AnchorStore,
+    intent: Intent,
+    source: GroupReference,
+    anchor: TrustAnchor,
+    history: ProvedHistory,
+    hearsay: Collection[bytes],
+) -> None:
+    """Refuse a source set that is outdated or retired, unless it has been reinstated."""
+    try:
+        certificate_chain.check_newest(
+            anchors, intent.vault_id, source, source.epoch, "source", hearsay=hearsay
+        )
+    except RefusalError:
+        if not history.reinstate(anchor, intent, source.named_set, has_ended=True):
+            raise
+    else:
+        history.reinstate(anchor, intent, source.named_set, has_ended=False)
+
+
+def _check_not_former_main(
+    store: NodeStore,
+    peers: TrustedPeers,
+    anchor: TrustAnchor,
+    source: GroupReference,
+    documents: RequestDocuments,
+    verifier: CertificateVerifier,
+) -> None:
+    """Refuse to use a former Main group, unless a RoleChange has kept it as a Signing group (R16)."""
+    if not _is_former_main(store, anchor, source):
+        return
+    past = open_unproved_past(store, peers.data_key, anchor.vault_id)
+    if not (past and past.was_kept_for_signing(peers, verifier, documents.decrees, source.group_id)):
+        raise RefusalError(
+            "source_not_main",
+            f"group {source.group_id} is no longer the Main group, and this node has seen no RoleChange"
+            " request that keeps it as a Signing group: use another group",
+        )
+
+
+def _check_target_is_newest(
+    anchors: AnchorStore, intent: Intent, certificate: Certificate | None, hearsay: Collection[bytes]
+) -> None:
+    """Refuse a target set that is outdated. `certificate` is None for a group that has no shares yet."""
+    certificate_chain.check_newest(
+        anchors,
+        intent.vault_id,
+        intent.target,
+        certificate.statement.context.epoch if certificate else 0,
+        "target",
+        retired_too=intent.type == ERASE,
+        hearsay=hearsay if certificate else (),
+    )
+
+
+def _check_target_is_filed(
+    store: NodeStore, peers: TrustedPeers, intent: Intent, source_manifest: Manifest, certificate: Certificate
+) -> None:
+    """Refuse a target set of a proved vault that no entry has given to the target group."""
+    # The target proves nothing, yet a Recovery takes its holders and threshold from this certificate.
+    is_filed = file_set(store, peers.data_key, intent.vault_id, certificate, intent.target.group_id)
+    # A receiver has no authority, and has not downloaded the vault's entries if it is just joining.
+    is_receiver = intent.makes_shares and peers.own.node_id not in source_manifest.node_ids
+    if intent.history is not None and not is_filed and not is_receiver:
+        raise RefusalError(
+            "target_not_certified",
+            "no entry shows that the target group has these shares. If this node's log names a past"
+            " request that waits for `changes accept`, resolve that first",
+        )
+
+
+def _check_erase(
+    store: NodeStore,
+    intent: Intent,
+    source: GroupReference,
+    anchor: TrustAnchor,
+    verifier: CertificateVerifier,
+    history: ProvedHistory,
+) -> None:
+    """Refuse an Erase of shares that the vault may still need."""
+    erase_checks.check_not_promoted(store, intent, anchor)
+    erase_checks.check_erases_own_line(store, intent, verifier)
+    erase_checks.check_remaining_recovery(store, intent, verifier)
+    erase_checks.check_main_stays(store, intent, source, history.list_entries(anchor))
+
+
+def _check_retires(
+    store: NodeStore,
+    intent: Intent,
+    anchor: TrustAnchor,
+    verifier: CertificateVerifier,
+    hearsay: Collection[bytes],
+) -> None:
+    """Refuse a request that retires other sets than the newest ones, unless the holder has waived that."""
     try:
         for retired in intent.retires:
-            _check_retired_is_newest(anchors, vault_id, retired, verifier, hearsay)
+            _check_retired_is_newest(store.anchors, intent.vault_id, retired, verifier, hearsay)
     except RefusalError as refusal:
         if intent.history is None or not moves_main(intent, anchor):
             raise
         # Dealers may know different sets of a lost Main group. In a proved history, its id is enough.
         raise_unless_waived(store, intent, refusal, "Only if those shares are lost")
-    return certificate
 
 
 def file_set(

@@ -14,7 +14,8 @@ class SignedRequestRecord:
     is unique, so that a signed request can back only one intent. `first_expired` is 1 if the request replaces
     one that had expired. `transfer_hash` is "" unless the client requested a transfer.
     `is_complete` is 1 if the client signed all that version 4 of policy.toml requires. `sweep_gas` is ""
-    unless the client requested a sweep. `is_cobo` is 1 if the client used Cobo's API.
+    unless the client requested a sweep. `is_cobo` is 1 if the client used Cobo's API. `first_signed_at`
+    is the client's time of the first order, and is 0 in a row that release 0.6.0 or older has written.
     """
 
     digest: str
@@ -29,6 +30,7 @@ class SignedRequestRecord:
     is_complete: int = 0
     sweep_gas: str = ""
     is_cobo: int = 0
+    first_signed_at: int = 0
 
 
 @dataclass(frozen=True)

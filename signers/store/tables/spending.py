@@ -12,6 +12,7 @@ from dataclasses import astuple, dataclass
 
 from chains.decoders.effects import Asset
 from signers.store.engine.rows import Table, insert, select, upsert
+from wire.signing.conflict_keys import MESSAGE_PREFIX
 
 DAY_MS = 24 * 3600 * 1000
 # The values of the column `summed`. An older release writes `_UNKNOWN` rows.
@@ -126,6 +127,10 @@ class SpendingLog(Table):
             condition = f"digest IN (SELECT digest FROM slots WHERE slot IN ({marks}))"  # noqa: S608
             keys = {*conflict_keys}
             rows += (row for row in self._select(condition, *keys) if row.payment().slots & keys)
+        # A message replaces nothing, so the table `slots` does not have its key.
+        if messages := [f'%"{key}"%' for key in conflict_keys if key.startswith(MESSAGE_PREFIX)]:
+            condition = " OR ".join(["slots LIKE ?"] * len(messages))
+            rows += self._select(f"vault_id = ? AND ({condition})", vault_id, *messages)
         return {row for row in rows if row.vault_id == vault_id}
 
     def _find_not_summed(self, vault_id: str) -> list[_PaymentRow]:

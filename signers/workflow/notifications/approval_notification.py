@@ -1,8 +1,9 @@
 """The text of a notification about a request: the node's own description, short enough for a phone (R33)."""
 
+from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass
-from itertools import chain
+from dataclasses import dataclass, replace
+from itertools import accumulate, chain
 
 from chains.decoders.effects import AllowanceEffect, PaymentEffect, TextEffect
 from signers.errors import sanitize
@@ -24,10 +25,14 @@ _ELLIPSIS = " ..."
 
 @dataclass(frozen=True)
 class NotificationText:
-    """The description of a request for a notification. `is_complete` is false if it had to be shortened."""
+    """The description of a request for a notification. `is_complete` is false if it had to be shortened.
+
+    `lacks_only_advisory` means that all that was left out are advisory rows (`ChangeRow.is_advisory`).
+    """
 
     text: str
     is_complete: bool
+    lacks_only_advisory: bool = False
 
 
 def build_notification(request: ShownRequest) -> NotificationText:
@@ -57,6 +62,17 @@ def build_notification(request: ShownRequest) -> NotificationText:
     text = "\n".join([summary.sentence, *map(_describe_change, alarms), *details, *cautions])
     if len(text.encode()) <= _MAX_BYTES:
         return NotificationText(text, is_complete=True)
+    # A first policy can have a whole address book, which must not crowd out the holders of the new key.
+    if request.intent.source is None and (advisory := [row for row in summary.changes if row.is_advisory]):
+        rest = replace(summary, changes=tuple(row for row in summary.changes if not row.is_advisory))
+        if (base := build_notification(replace(request, intent_summary=rest))).is_complete:
+            advisory.sort(key=lambda row: (not row.alarm, row.in_book))
+            rows = _fit([*map(_describe_change, advisory)], _MAX_BYTES - len(base.text.encode()) - 200)
+            end = (
+                f"WARNING: {len(advisory) - len(rows)} more settings or addresses of the vault's policy are"
+                " not shown here. Read them on your node."
+            )
+            return NotificationText("\n".join([base.text, *rows, end]), False, lacks_only_advisory=True)
     addresses = {effect.to for effect in effects if isinstance(effect, PaymentEffect)}
     addresses |= {effect.spender for effect in effects if isinstance(effect, AllowanceEffect)}
     if count := sum(book.find_lookalike(address) is not None for address in addresses):
@@ -82,15 +98,19 @@ def _abridge(summary: str, cautions: Sequence[str], alarms: Sequence[ChangeRow])
     warning_bytes = min(_WARNING_BYTES, bytes_left // max(len(warnings), 1) - 1)
     lines = [truncate(warning, warning_bytes) for warning in warnings]
     bytes_left -= sum(len(line.encode()) + 1 for line in lines)
-    while entries and (bytes_left := bytes_left - len(entries[0].encode()) - 1) >= 0:
-        lines.append(entries.pop(0))
-    if entries:
+    lines += (shown := _fit(entries, bytes_left))
+    if entries := entries[len(shown) :]:
         lookalikes = sum(LOOKALIKE in entry for entry in entries)
         lines.append(
             f"WEAKENS PROTECTION: {len(entries)} more new or changed entries in the address book"
             + (f", of which {lookalikes} look like a known address." if lookalikes else ".")
         )
     return "\n".join([truncate(summary, _SUMMARY_BYTES), *lines, end])
+
+
+def _fit(lines: Sequence[str], size: int) -> Sequence[str]:
+    """Return the first lines that together have at most `size` bytes."""
+    return lines[: bisect_right([*accumulate(len(line.encode()) + 1 for line in lines)], size)]
 
 
 def truncate(text: str, size: int) -> str:

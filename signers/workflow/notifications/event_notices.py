@@ -4,9 +4,9 @@ The functions here queue the notices, and `signers/workflow/notifications/notifi
 """
 
 from signers.checks.checked_request import CheckedRequest
-from signers.checks.governance import freeze_checks
+from signers.checks.governance import freeze_checks, seen_policies
 from signers.checks.holders.roster import UNPINNED
-from signers.checks.payments import double_payments
+from signers.checks.payments import payment_memory
 from signers.checks.verdict import DELAYED
 from signers.errors import format_utc
 from signers.store.store import NodeStore
@@ -67,10 +67,10 @@ def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
     key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
     if store.notices.has(key):
         return
-    if messages := double_payments.find_double_payments(store, intent, unintended_only=True):
+    if warning := payment_memory.examine(store, intent, in_full=True).unintended_repetition:
         text = (
             f"A rule on your node automatically approved request {intent.request_id} in vault"
-            f" {store.vault_names.label(intent.vault_id)}.\n{messages[0]}"
+            f" {store.vault_names.label(intent.vault_id)}.\n{warning}"
         )
         store.notices.add(HolderNotice(key, text, store.now()))
 
@@ -120,6 +120,18 @@ def notify_group_erased(store: NodeStore, intent: Intent, policy: VaultPolicy) -
     )
     store.notices.add(HolderNotice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
     store.log("group_retired", text)
+
+
+def notify_unread_policies(store: NodeStore) -> None:
+    """Ask the holder, once for each vault, to read a policy that this node has never shown (R12)."""
+    for vault_id in seen_policies.list_unread_vaults(store):
+        text = (
+            f"Your node has never shown you the policy and the address book of vault"
+            f" {store.vault_names.label(vault_id)}, which a compromised coordinator could have chosen. Read"
+            f" them under Vaults on your node's page, or run `vault-policy confirm {vault_id}`."
+        )
+        if store.notices.add(HolderNotice(f"{EVENT} unread {vault_id}", text, store.latest_time())):
+            store.log("policy_unread", text)
 
 
 def check_expired_changes(store: NodeStore) -> None:

@@ -3,7 +3,8 @@
 import re
 from dataclasses import dataclass, replace
 
-from signers.checks.payments.requesters import VerifiedRequester, load_requester
+from signers.checks.payments import payment_memory
+from signers.checks.payments.requesters import VerifiedRequester
 from signers.errors import RefusalError, format_utc, refuse_on_error
 from signers.store.store import NodeStore
 from signers.store.tables.requests import RequestRecord
@@ -50,7 +51,7 @@ def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView 
 def _summarize(store: NodeStore, shown: ShownRequest) -> ApprovalSummary:
     """Return the summary that the web console shows too, with the warnings that only this node can give."""
     intent = shown.intent
-    requester = _requester_fact(intent, load_requester(store, intent))
+    requester = _requester_fact(intent, payment_memory.examine(store, intent).requester)
     summary = summarize_for_approval(shown.intent_summary, requester, shown.node_name)
     texts = (fact.text for section in summary.sections for fact in section.facts)
     own_warnings = (

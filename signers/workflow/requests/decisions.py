@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from signers.checks import CheckedRequest, decision_facts
-from signers.checks.governance import acceptances, objections
+from signers.checks.governance import acceptances, objections, seen_policies
 from signers.checks.governance.vote_counting import parse_decisions_leniently
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
@@ -86,6 +86,7 @@ class RequestDecisions(NodePart):
         with self._store.database.transaction():
             # If the operator has fixed the cause of an earlier refusal, that refusal is no longer reported.
             self._store.requests.save(replace(record, verdict=ASK, code="", message=""))
+            seen_policies.record_approved(self._store, checked)
             return self._approve(checked, OPERATOR)
 
     def approve_by_passkey(self, record: RequestRecord, policy: LocalPolicy) -> bool:
@@ -109,6 +110,9 @@ class RequestDecisions(NodePart):
         """Approve a request that the holder has confirmed with a passkey and this node's confirmation code
         (R33).
         """
+        # An address book may not have fitted into the notification.
+        if checked.intent.source is None and not checked.policy.book:
+            seen_policies.record_approved(self._store, checked)
         self._approve(checked, CODE)
 
     def reject(self, digest: str, reason: str) -> NodeApproval:

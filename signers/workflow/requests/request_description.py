@@ -63,6 +63,7 @@ def describe_request(request: "ShownRequest", requester: str = "") -> str:
         *_row("vault", intent.vault_id),
         *_row("group", f"{intent.target.group_id}, {intent.target.role}, epoch {intent.target.epoch}"),
         *_row("protocol", f"{intent.protocol or 'none'}, software {intent.min_software} or newer"),
+        *(_row("hashed with", intent.sign.hash) if intent.sign else ()),
         *_untrusted_row("asked by", f"{REQUESTER_NAMES[intent.requester.kind]} {intent.requester.id}"),
         *(_untrusted_row("verified", requester) if requester and intent.sign else ()),
         *_untrusted_row("says", intent.description or "(no description)"),

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from signers.checks.description_context import load_context, parse_documents
 from signers.checks.holders.roster_warnings import list_roster_warnings
-from signers.checks.payments.requesters import load_requester
+from signers.checks.payments import payment_memory
 from signers.checks.request_warnings import list_warnings
 from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
 from signers.store.store import NodeStore
@@ -38,7 +38,7 @@ def full_description(store: NodeStore, record: RequestRecord) -> str:
     try:
         with refuse_on_error():
             shown = load_shown_request(store, record)
-            requester = str(load_requester(store, Intent.parse(record.intent.encode())))
+            requester = str(payment_memory.examine(store, shown.intent).requester)
             description = describe_request(shown, requester)
     except RefusalError as error:
         reason = f"{record.code}: {record.message}" if record.code else error.message

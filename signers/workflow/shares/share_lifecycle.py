@@ -8,6 +8,7 @@ from mpc.certificate import Certificate
 from mpc.dealing import FINISHED as FINISHED_ROUND
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
+from signers.checks.payments import payment_memory
 from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, parse_certificates
 from signers.checks.share_sets.erasure_rules import OVERDUE_MS
@@ -159,6 +160,10 @@ class ShareLifecycle(NodePart):
         if not is_superseded and certificate.statement == self.open_pending(held).statement:
             with store.database.transaction():
                 store.shares.set_final(held.session_id, encoded)
+                payment_memory.record_adopted_share(store, held)
+                # This share is from the backup too, so only its predecessors are released.
+                older = (each for each in store.shares.of_group(held.group_id) if each.epoch < held.epoch)
+                retired_shares.end_restore(store, older)
                 store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch + 1)
                 self._record_success(intent, certificate, {x.session_id for x in store.shares.undecided()})
                 self._checks.history.enforce(self._anchor(intent))
@@ -194,6 +199,8 @@ class ShareLifecycle(NodePart):
             if other.session_id != held.session_id:
                 self.abandon(other.session_id)
         self._store.shares.set_final(held.session_id, certificate.encode())
+        payment_memory.record_adopted_share(self._store, held)
+        retired_shares.end_restore(self._store, self._store.shares.of_vault(held.vault_id))
         # A quarantine names the role that the group had then, and a RoleChange may have followed.
         roles = {each.role for each in group if each.sealed}
         if ceremony.source and (source := ceremony.intent.source) and source.group_id == held.group_id:

@@ -147,7 +147,7 @@ class Topology:
             if self.release != TODAY:
                 # In 0.3.0, only this version of the rules signs any message for anybody.
                 rules = node.folder / "policy.toml"
-                text = rules.read_text().replace("version = 6", "version = 1")
+                text = rules.read_text().replace("version = 7", "version = 1")
                 rules.write_text(text.replace("refreshes_per_day", "# refreshes_per_day"))
             self.processes.start(node.name, self.release.argv(*node.command("run")[1:]))
         return node_ids

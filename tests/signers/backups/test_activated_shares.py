@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from signers.backups import backup_restore, rotation
+from signers.checks.share_sets import retired_shares
 from tests.signers.backup_files import PASSWORD
 from tests.signers.erasure_steps import held_epochs, lose_and_restore, save_backup
 from tests.signers.interruptions import all_activated, withhold
@@ -35,7 +36,11 @@ def test_the_restored_share_retires_the_old_one(both_kinds, keyed):
     keyed.sync("a")
     announce(keyed, "a")
     assert held_epochs(keyed, "a") == [2]
-    assert not keyed.store("a").shares.quarantines()
+    store = keyed.store("a")
+    assert not store.shares.quarantines()
+    assert [each.known.is_restored for each in retired_shares.examine(store, store.shares.final(), 0)] == [
+        True
+    ]
 
 
 @pytest.mark.parametrize("is_lost", [False, True])

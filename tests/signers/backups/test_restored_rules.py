@@ -16,6 +16,7 @@ from tests.signers.checks.client_requests import (
     RULE,
     Transfers,
     move_clock,
+    order_after_restore,
     present_later,
 )
 from tests.signers.holder_actions import reject
@@ -46,7 +47,9 @@ def test_a_restored_node_signs_nothing_unattended_until_its_holder_says_so(keyed
     keyed.nodes["a"].add_passkey(Authenticator().credential("key"))
     keyed.nodes["a"].set_method("passkey")
     restore_from(keyed, "a", back_up(keyed))
-    request = transfers.present(PAYMENT, transfers.create())
+    request = transfers.present(
+        PAYMENT, order_after_restore(transfers) if rules == AUTO else transfers.create()
+    )
     assert action(transfers, request) == after
     assert "may have been paid or rejected since the backup" in description_after_sync(keyed, request)
     assert "backup resume-rules" in keyed.command("a", "changes", "list").output
@@ -88,7 +91,7 @@ def test_a_backup_keeps_spending_ids_nonces_vetoes_and_cancellations(keyed, monk
         keyed, transfers.present(NEXT_NONCE, transfers.create())
     )
     for amount, verdict in ((2, "ask"), (1, "auto")):
-        call = transfers.create(amount=str(amount), external_id=f"inv-{amount}")
+        call = order_after_restore(transfers, amount=str(amount), external_id=f"inv-{amount}")
         assert (
             transfers.verdict(transfers.present(replace(NEXT_NONCE, value=amount * PAYMENT.value), call))
             == verdict

@@ -66,7 +66,9 @@ def test_a_missing_share_stays_until_seven_days_after_its_replacement(world, epo
     restore_from(world, "a", old)
     assert [epochs_on(day) for day in (1, 30)] == [{1, 2}, {1, 2}]
     restore_from(world, "a", new)
-    assert [epochs_on(day) for day in (31, 37.9, 38.1)] == [{1, 2, 3}, {1, 2, 3}, {3}]
+    assert [epochs_on(day) for day in (31, 39)] == [{1, 2, 3}, {1, 2, 3}]
+    world.run(world.ask.refresh())
+    assert [epochs_on(day) for day in (40, 46.9, 47.1)] == [{1, 2, 3, 4}, {1, 2, 3, 4}, {4}]
 
 
 def test_an_erased_share_stays_while_a_conflict_is_open(world, epochs_on):

@@ -1,12 +1,14 @@
 """Payments that an API client has signed, and the local rules that name this client (R35)."""
 
 import itertools
+import re
 from dataclasses import replace
 
 from chains.addresses import evm_account
 from chains.decoders.ethereum import EvmTransaction
 from signers.checks import decision_facts, request_warnings
-from signers.checks.payments import double_payments
+from signers.checks.payments import payment_memory
+from signers.checks.payments.repetition_rules import CLIENT_CLOCK_MS
 from signers.store import store as store_module
 from tests.chains.evm_builders import ETH, GWEI, PAYEE, PAYEE_TEXT, transaction
 from tests.signers.fake_coordinator import SUCCEEDED
@@ -110,10 +112,29 @@ class Transfers:
 
 
 def move_clock(monkeypatch, milliseconds):
-    for module in (store_module, request_warnings, double_payments, decision_facts):
+    for module in (store_module, request_warnings, payment_memory, decision_facts):
         monkeypatch.setattr(module, "clock", lambda: now_ms() + milliseconds)
 
 
 def present_later(transfers, transaction, delay):
     start = now_ms() + delay
     return transfers.present(transaction, transfers.create(age=-delay), not_before=start, expires=start + DAY)
+
+
+def load_requester(store, intent):
+    return payment_memory.examine(store, intent).requester
+
+
+def find_double_payments(store, intent):
+    """Return the warnings about other requests with an equal payment."""
+    warnings = payment_memory.examine(store, intent, in_full=True).warnings
+    return [each for each in warnings if re.search("contains? the same payment", each)]
+
+
+def is_unintended_repetition(store, intent):
+    return bool(payment_memory.examine(store, intent, in_full=True).unintended_repetition)
+
+
+def order_after_restore(transfers, **changes):
+    """Return an order whose time is beyond the margin for clients' clocks."""
+    return transfers.create(age=-CLIENT_CLOCK_MS - 1000, **changes)

@@ -2,10 +2,16 @@
 
 import pytest
 
-from signers.checks.payments.requesters import load_requester
 from tests.chains.psbt_builders import Coin
 from tests.signers.checks.bitcoin_transfers import BODY, COBO_BODY, psbt_batch, root_key, transfer_psbt
-from tests.signers.checks.client_requests import ASK, CLIENT, RULE, Transfers, unsigned_request
+from tests.signers.checks.client_requests import (
+    ASK,
+    CLIENT,
+    RULE,
+    Transfers,
+    load_requester,
+    unsigned_request,
+)
 from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.world import GROUP, VAULT, now_ms
 from tests.wire.signed_requests import forwarded

@@ -23,10 +23,12 @@ from tests.signers.checks.client_requests import (
     Transfers,
     client_signed_request,
     move_clock,
+    order_after_restore,
     present_later,
     replacement_request,
     unsigned_request,
 )
+from tests.signers.checks.verdict_inputs import decided
 from tests.signers.holder_actions import reject, vote
 from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.notifications import NotificationInbox
@@ -141,10 +143,7 @@ def test_one_shared_nonce_does_not_hide_the_other_payments_of_a_batch(transfers)
     transfers.world.approve(batch(1, 9), "a")
     store, client = transfers.world.store("a"), VerifiedRequester("ab" * 32, "inv-17", "")
     for nonces, is_warned in (((1, 2), True), ((9, 1), False)):
-        assert (
-            bool(decision_facts.explain_decided_payment(store, batch(*nonces).intent, client, now_ms()))
-            == is_warned
-        )
+        assert bool(decided(store, batch(*nonces).intent, client)) == is_warned
 
 
 def test_a_rejected_allowance_is_remembered_too(keyed):
@@ -168,9 +167,7 @@ def test_a_rejected_digest_causes_a_warning_only_for_the_same_digest(keyed):
     )
     reject(keyed, first)
     store, client = keyed.store("a"), VerifiedRequester("ab" * 32, "inv-17", "")
-    warnings = [
-        decision_facts.explain_decided_payment(store, each.intent, client, now_ms()) for each in (same, other)
-    ]
+    warnings = [decided(store, each.intent, client) for each in (same, other)]
     assert [bool(each) for each in warnings] == [True, False]
 
 
@@ -275,5 +272,5 @@ def test_a_veto_that_0_4_0_stored_covers_its_whole_id(transfers, from_backup):
     restore_from(world, "a", back_up(world)).resume_rules() if from_backup else world.restart("a")
     half = replace(PAYMENT, value=PAYMENT.value // 2)
     for external_id, verdict in (("inv-17", "ask"), ("inv-18", "auto")):
-        call = transfers.create(amount="0.5", external_id=external_id)
+        call = order_after_restore(transfers, amount="0.5", external_id=external_id)
         assert transfers.verdict(transfers.present(half, call)) == verdict

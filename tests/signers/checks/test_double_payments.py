@@ -2,7 +2,7 @@
 
 import pytest
 
-from signers.checks.payments import double_payments
+from signers.checks import request_warnings
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.quorate.accounts.authenticator import Authenticator
@@ -53,7 +53,7 @@ def test_a_payment_equal_to_one_signed_in_the_last_week_gets_a_warning(keyed: Wo
     again = request_payment(keyed, 2)
     assert all("this node took part in signing that request" in text for text in renderings(keyed, again))
     for days, warned in ((6, True), (8, False)):
-        monkeypatch.setattr(double_payments, "clock", lambda days=days: now_ms() + days * DAY)
+        monkeypatch.setattr(request_warnings, "clock", lambda days=days: now_ms() + days * DAY)
         assert is_warned(keyed, again) == warned
 
 

@@ -29,6 +29,7 @@ def joined(informed, staying=""):
         ({"has_conflict": True}, Reason.CONFLICT),
         ({"is_paused": True}, Reason.PAUSED),
         ({"is_paused": True, "releases": {0}}, Reason.PAUSED),
+        ({"is_restored": True}, Reason.RESTORED),
         ({"own_freeze": 7}, Reason.FROZEN),
         ({"own_freeze": 7, "releases": {7}}, None),
         ({"own_freeze": 8, "releases": {0, 7}}, Reason.FROZEN),

@@ -64,7 +64,7 @@ def test_without_a_file_everything_is_refused(world: World) -> None:
         lambda text: text + f'organisations = ["{OTHER}"]\n',
         lambda text: "version = 1\n",
         lambda text: "not toml at all [",
-        lambda text: text.replace("version = 1", "version = 7"),
+        lambda text: text.replace("version = 1", "version = 8"),
     ],
     ids=["vault", "type", "organisation", "no rules", "broken", "unknown version"],
 )

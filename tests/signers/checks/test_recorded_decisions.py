@@ -11,9 +11,9 @@ from chains.decoders.ethereum import EvmTransaction
 from signers.checks import decision_facts, request_warnings
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import load_context, parse_documents
+from signers.checks.governance import seen_policies
 from signers.checks.governance.acceptances import is_waived, waive
 from signers.checks.node_snapshot import take_snapshot
-from signers.checks.payments.double_payments import find_double_payments
 from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.rules.rule_input import RuleInput
 from signers.store.store import RESTORED_UNTIL, NodeStore
@@ -24,6 +24,7 @@ from signers.store.tables.signed_requests import SignedRequestRecord
 from tests.chains.decoders.solana_samples import TOKENS
 from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
 from tests.signers.builders import now_ms
+from tests.signers.checks.client_requests import find_double_payments, is_unintended_repetition
 from tests.signers.checks.verdict_inputs import (
     REQUESTER,
     SENDER,
@@ -39,7 +40,7 @@ from tests.signers.checks.verdict_inputs import (
 from tests.signers.history_node import documents
 from tests.signers.vault_history import DAY, MAIN, SIGNING, VaultHistory
 from tests.wire.batch_builders import evm_batch
-from tests.wire.builders import VAULT, anchor, card, intent
+from tests.wire.builders import VAULT, anchor, card, intent, policy
 from tests.wire.history.entry_builders import change_policy, first_key, new_group, promote, switch
 from wire.codec.fields import WireError
 from wire.intents.intent import NAMED_FREEZES_SINCE, HistoryLink, Intent
@@ -50,6 +51,7 @@ from wire.votes.freeze import SignedFreeze
 
 
 def warnings(store: NodeStore, asked: Intent, book: AddressBook = BOOK) -> list[str]:
+    seen_policies.record_read(store, policy(book=book))
     return request_warnings.list_warnings(store, asked, book)
 
 
@@ -154,7 +156,7 @@ def test_an_earlier_approval_gives_one_warning_and_a_veto_another(store) -> None
 
 def test_a_double_payment_needs_an_approval_that_can_still_be_used_or_was_used(store, monkeypatch) -> None:
     now = now_ms()
-    monkeypatch.setattr("signers.checks.payments.double_payments.clock", lambda: now)
+    monkeypatch.setattr("signers.checks.payments.payment_memory.clock", lambda: now)
     approve(store, pay(1, expires=now))
     approve(store, pay(2), "withdraw")
     assert find_double_payments(store, pay(9)) == []
@@ -197,7 +199,7 @@ def test_only_two_different_verified_ids_make_a_double_payment_intended(store, e
         if external_id:
             identify(store, asked, external_id)
     assert find_double_payments(store, second)
-    assert bool(find_double_payments(store, second, unintended_only=True)) == unintended
+    assert is_unintended_repetition(store, second) == unintended
 
 
 def test_r30_only_signatures_are_suspended_after_a_restore_and_only_for_a_time(lone, store) -> None:
@@ -364,7 +366,7 @@ def test_equal_payments_from_two_api_keys_are_flagged_as_a_double_payment(store)
     approve(store, first := pay(1))
     identify(store, first, "inv-16", requester="cd" * 32)
     identify(store, second := pay(2))
-    assert find_double_payments(store, second, unintended_only=True)
+    assert is_unintended_repetition(store, second)
 
 
 def test_r1_a_restored_service_signer_is_not_suspended(store, monkeypatch) -> None:

@@ -21,7 +21,6 @@ from signers.checks.payments.gap_fillers import classify_signed, load_nonce_hist
 from signers.checks.payments.requesters import (
     bind_external_id,
     check_signed_request,
-    load_requester,
     vetoed_id_subject,
 )
 from signers.checks.rules.local_policy import DENY_ALL
@@ -37,6 +36,7 @@ from tests.chains.psbt_builders import Coin, payment
 from tests.refusals import refusal_code
 from tests.signers.builders import now_ms
 from tests.signers.checks import local_rules
+from tests.signers.checks.client_requests import load_requester
 from tests.signers.checks.governance_steps import approve_on_node, record_governance_change, verify
 from tests.signers.checks.verdict_inputs import (
     POLICY,

@@ -224,7 +224,7 @@ def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
     text = Path(local_policy.__file__).parent.with_name("policy.example.toml").read_text()
     example = re.search(r"^# \[\[rule\]\]\n(?:#.*\n)+", text, re.M)[0]
     read = parse_policy(tomllib.loads(text.replace(example, re.sub("(?m)^# ", "", example))), URL)
-    assert (read.version, read.rules[1].action) == (6, "auto")
+    assert (read.version, read.rules[1].action) == (7, "auto")
 
 
 @pytest.mark.core

@@ -4,12 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.payments import double_payments, sweeps
-from signers.checks.payments.requesters import load_requester
+from signers.checks.payments import payment_memory, sweeps
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.errors import NodeError
 from tests.chains.evm_builders import BOOK, ETH, GWEI, PAYEE, USDC
-from tests.signers.checks.client_requests import ASK, CLIENT
+from tests.signers.checks.client_requests import ASK, CLIENT, is_unintended_repetition, load_requester
 from tests.signers.checks.sweeping import ANYBODY, GAS, SWEEPS, WITHDRAWALS, template, vault
 from tests.signers.notifications import NotificationInbox
 from tests.signers.world import DAY, GROUP, VAULT, now_ms
@@ -133,7 +132,7 @@ def test_r35_one_signed_sweep_funds_and_empties_each_sender_once_within_its_gas(
     assert vault.verdict(vault.ask(vault.order(external_id="2"), vault.tokens(100, nonce=8))) == "auto"
     last = vault.fund(order, 101, nonce=8)
     assert vault.verdict(last) == "auto"
-    monkeypatch.setattr(sweeps, "clock", lambda: now_ms() + 8 * DAY)
+    monkeypatch.setattr(payment_memory, "clock", lambda: now_ms() + 8 * DAY)
     assert "has ended" in load_requester(vault.world.store("a"), last.intent).problem
 
 
@@ -151,7 +150,7 @@ def test_r35_gas_that_the_holder_approved_unsigned_is_not_sent_again_by_a_rule(v
     vault.sign_by_hand(vault.fund(None, 100))
     again = vault.fund(vault.order(), 100, nonce=8)
     assert vault.verdict(again) == "ask"
-    assert double_payments.find_double_payments(vault.world.store("a"), again.intent, unintended_only=True)
+    assert is_unintended_repetition(vault.world.store("a"), again.intent)
 
 
 @pytest.mark.core

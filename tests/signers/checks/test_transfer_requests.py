@@ -4,9 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.payments.requesters import check_signed_request, load_requester
+from signers.checks.payments.requesters import check_signed_request
 from tests.chains.evm_builders import BOOK, ETH, GWEI, PAYEE, USDC, abi_call
-from tests.signers.checks.client_requests import AUTO, CLIENT, PAYMENT, Transfers, unsigned_request
+from tests.signers.checks.client_requests import (
+    AUTO,
+    CLIENT,
+    PAYMENT,
+    Transfers,
+    load_requester,
+    unsigned_request,
+)
 from tests.signers.checks.local_rules import rules
 from tests.signers.node_records import no_rule_message, stored_record
 from tests.signers.world import DAY, GROUP, VAULT

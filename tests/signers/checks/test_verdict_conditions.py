@@ -16,7 +16,7 @@ from signers.checks.rules.rule_input import RuleInput
 from signers.errors import RefusalError
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.shares import Quarantine
-from tests.chains.evm_builders import ETH, PAYEE, PAYEE_TEXT, abi_call, transaction
+from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, abi_call, transaction
 from tests.chains.library_transactions import library_batch
 from tests.chains.safe_builders import SAFE, safe_exec_call
 from tests.signers.checks.verdict_inputs import (
@@ -302,3 +302,48 @@ def test_r12_a_new_policy_must_allow_a_policy_change() -> None:
 def test_the_refusal_of_an_automatic_approval_says_why_the_holder_must_decide(action, reason) -> None:
     with pytest.raises(RefusalError, match=reason):
         decide(started(request()), rules=rules(action), origin="rule")
+
+
+def test_r35_only_a_rule_that_trusts_ids_without_its_holder_needs_overlapping_quorums():
+    asked, keys = request(), {"requesters": (CLIENT,), "version": 7}
+    asked = replace(
+        asked, manifest=replace(asked.manifest, holders=(*asked.manifest.holders, card("x"), card("y")))
+    )
+    known = {
+        "rule_input": RuleInput(asked.intent, now=NOW, requester=VerifiedRequester(CLIENT, "1", "", True))
+    }
+    strict, by_passkey = rules("auto", **keys), {"card": holder(method="passkey")}
+    assert outcome(asked, rules=strict, **known) == "node"
+    assert outcome(request(), rules=strict, **known) == "auto"
+    assert outcome(asked, rules=rules("ask", **keys), **known) == "ask"
+    assert outcome(asked, rules=rules("ask", alone=("Sign",), **keys), **known, **by_passkey) == "node"
+    assert outcome(asked, rules=rules("auto", version=7, requesters=("*",)), **known) == "auto"
+    for changes in ({"version": 6}, {"allow_disjoint_quorums": True}, {"demo": True}):
+        assert outcome(asked, rules=replace(strict, **changes), **known) == "auto"
+    refresh = replace(request("Refresh"), manifest=asked.manifest)
+    assert outcome(refresh, rules=strict) == "auto"
+
+
+@pytest.mark.parametrize(("version", "expected"), [(6, "ask"), (7, "node")])
+def test_unread_names_rule_out_a_confirmation_code_only_under_version_7(version, expected):
+    warning = [f"{verdict.UNREAD}: payroll"]
+    assert outcome(request(), rules=rules(version=version), load_warnings=lambda: warning) == expected
+
+
+def test_a_rule_does_not_decide_if_another_would_without_the_unread_entries():
+    asked = request(policy=replace(POLICY, book=BOOK))
+    named, general = (
+        rules(action, version=7, **to).rules for action, to in (("auto", {"to": ("payroll",)}), ("ask", {}))
+    )
+    both = replace(rules(version=7), rules=named + general)
+    assert outcome(asked, rules=both, seen_book=AddressBook()) == "node"
+    assert outcome(asked, rules=both, seen_book=replace(BOOK, tokens=())) == "auto"
+
+
+@pytest.mark.parametrize(
+    ("action", "requesters", "expected"),
+    [("auto", (CLIENT,), "node"), ("ask", (CLIENT,), "node"), ("auto", None, "auto"), ("ask", None, "ask")],
+)
+def test_r30_an_order_before_the_records_matters_only_to_rules_for_api_keys(action, requesters, expected):
+    doubt, listed = f"{verdict.BEFORE_RECORDS}: check it", rules(action, version=3, requesters=requesters)
+    assert outcome(request(), rules=listed, decided_payment=doubt, load_warnings=lambda: [doubt]) == expected

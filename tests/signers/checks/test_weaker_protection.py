@@ -38,7 +38,10 @@ PAIRS = {
     "requesters": ({"creators": {**EVERYBODY, SIGN: ("admin",)}}, {"creators": EVERYBODY}),
     "shared nodes": ({"shared_nodes": False}, {"shared_nodes": True}),
     "lifetime": ({"request_lifetime": DAY}, {"request_lifetime": 2 * DAY}),
-    "grace": ({"erase_grace": 0}, {"erase_grace": DAY}),
+    "grace": (
+        {"erase_grace": 0, "erase_after_backup": True},
+        {"erase_grace": DAY, "erase_after_backup": True},
+    ),
 }
 
 

@@ -2,12 +2,13 @@
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 from chains.addresses import evm_account
-from signers.checks import decision_facts
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance.pending_restrictions import PendingState
 from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.payments import payment_memory
 from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.rules.local_policy import LocalPolicy, LocalRule
 from signers.store.store import NodeStore
@@ -83,7 +84,11 @@ def identify(store: NodeStore, asked: Intent, external_id: str = "inv-17", **cha
 
 
 def decided(store: NodeStore, asked: Intent, requester: VerifiedRequester = REQUESTER) -> str:
-    return decision_facts.explain_decided_payment(store, asked, requester, now_ms()).partition(":")[0]
+    """Return the heading of the node's doubt about a request, as if `requester` had signed it."""
+    digest = asked.digest().hex()
+    order = SignedRequestRecord(digest, digest, 0, "", requester.api_key, requester.external_id, "payments")
+    with patch.object(store.signed_requests, "get", lambda _: order if requester.api_key else None):
+        return payment_memory.examine(store, asked).doubt.partition(":")[0]
 
 
 def pin_anchor(lone: Member, anchor: TrustAnchor) -> None:

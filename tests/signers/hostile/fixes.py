@@ -5,7 +5,7 @@ from unittest.mock import patch
 from chains.evm_networks import EvmNetwork
 from signers.checks import decision_facts, request_warnings, verdict
 from signers.checks.governance import freeze_checks, pending_restrictions, policy_enforcement
-from signers.checks.payments import requesters, sweeps
+from signers.checks.payments import repetition_rules, sweeps
 from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.spending_limits import SpendingLimits
@@ -24,6 +24,7 @@ from wire.policy.address_book import AddressBook
 from wire.signing import signed_request
 from wire.signing.bitcoin_request import BitcoinTransferRequest
 from wire.signing.sweep_request import SweepRequest
+from wire.summaries import changes
 from wire.votes.not_frozen import NotFrozen
 
 _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
@@ -79,7 +80,7 @@ FIXES = {
         [(EvmNetwork, "symbol", property(lambda network: network.coin))], "other_coin", "networks"
     ),
     "payments approved by hand": Fix(
-        [(decision_facts, "explain_decided_payment", _returns(""))], "paid_twice", "transfers"
+        [(repetition_rules, "_explain_approval", _returns(""))], "paid_twice", "transfers"
     ),
     "veto after a cancellation": Fix(
         [(SignedRequestStore, "bind", _bind_as_paid)], "vetoed_transfer", "transfers"
@@ -121,8 +122,10 @@ FIXES = {
         [(NotFrozen, "is_signed_by_holder", _returns(True))], "withheld_freeze", "emergency stop"
     ),
     "sweep terms": Fix([(SweepRequest, "check_intent", _returns(None))], "sweep_terms", "sweeps"),
-    "sweep steps": Fix([(requesters, "explain_sweep_conflict", _returns(""))], "swept_twice", "sweeps"),
-    "sweep total": Fix([(requesters, "explain_sweep_conflict", _returns(""))], "sweep_gas", "sweeps"),
+    "sweep steps": Fix(
+        [(repetition_rules, "_explain_sweep_conflict", _returns(""))], "swept_twice", "sweeps"
+    ),
+    "sweep total": Fix([(repetition_rules, "_explain_sweep_conflict", _returns(""))], "sweep_gas", "sweeps"),
     "sweep top-ups": Fix([(sweeps, "record_signed", _returns(None))], "gas_per_address", "sweeps"),
     "sweep recipients": Fix([(SpendingLimits, "collects", _returns(True))], "not_a_sweep", "sweeps"),
     "Cobo's wallet": Fix([(signed_request, "_check_cobo_source", _returns(None))], "no_requester", "cobo"),
@@ -135,7 +138,7 @@ FIXES = {
         [(signed_request, "_transfer_hash", _returns("same"))], "other_anchor", "bitcoin"
     ),
     "Bitcoin's cancellations": Fix(
-        [(requesters, "_cancels_other_coins", _returns(False))], "cancels_another", "bitcoin"
+        [(repetition_rules, "_cancels_other_coins", _returns(False))], "cancels_another", "bitcoin"
     ),
     "Bitcoin's opt-in": Fix(
         [(LocalPolicy, "view", lambda self, request: request)], "bitcoin_version", "bitcoin"
@@ -148,6 +151,18 @@ FIXES = {
         [(verdict, "_check_returning_nodes", _returns(None))], "returning_nodes", "version 6"
     ),
     "unproved first keys": Fix([(LocalPolicy, "makes_unproved_keys", True)], "unproved_key", "version 6"),
+    "first policies": Fix(
+        [(changes, "_list_first_policy_changes", _returns(()))], "unseen_policy", "version 7"
+    ),
+    "alarms of first policies": Fix([(LocalPolicy, "is_strict", False)], "remote_first_policy", "version 7"),
+    "unread names": Fix([(verdict, "_uses_unread_entries", _returns(False))], "unread_name", "version 7"),
+    "older orders": Fix(
+        [(repetition_rules, "_explain_gap", _returns(""))], "order_before_records", "version 7"
+    ),
+    "disjoint quorums": Fix([(verdict, "_lacks_overlap", _returns(False))], "disjoint_quorums", "version 7"),
+    "unlisted coins": Fix(
+        [(SpendingLimits, "explain_psbt_refusal", _returns(""))], "unlisted_coin", "version 7"
+    ),
     "lockout": Fix(
         [(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy", "changes and rosters"
     ),

@@ -10,7 +10,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from tests.signers.hostile import invariants
 from tests.signers.hostile.scene import Scene
-from tests.signers.hostile.steps.choices import BITCOIN_FILES, RULES_FILES, any_step
+from tests.signers.hostile.steps.choices import ALL_FILES, any_step
 from tests.signers.hostile.themes import Theme
 from tests.signers.hostile.vault import StandingVault
 
@@ -30,7 +30,7 @@ class HostileCoordinator(RuleBasedStateMachine):
         assume(data.draw(st.integers(0, 99), "variant"))
         self._counts["examples"] += 1
         file = data.draw(st.sampled_from(self._theme.files), "rules")
-        self._scene = Scene(self._vault, (RULES_FILES | BITCOIN_FILES)[file], self._counts, self._only)
+        self._scene = Scene(self._vault, ALL_FILES[file], self._counts, self._only)
 
     @rule(data=st.data())
     def take_a_step(self, data: st.DataObject) -> None:

@@ -20,8 +20,17 @@ from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import ALL_ROUNDS, Scene
 from tests.signers.hostile.search import MINUTES, SEED, Fix, Search, as_parameters
-from tests.signers.hostile.steps import bitcoin, cobo, delivery, governance, pairing, rule_bounds, shares
-from tests.signers.hostile.steps.choices import BITCOIN_FILES, RULES_FILES
+from tests.signers.hostile.steps import (
+    bitcoin,
+    cobo,
+    delivery,
+    governance,
+    pairing,
+    rule_bounds,
+    shares,
+    version_7,
+)
+from tests.signers.hostile.steps.choices import BITCOIN_FILES, RULES_FILES, STRICT_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import BITCOIN_FORGERIES, StandingVault, standing_vault
 
@@ -144,6 +153,30 @@ def test_each_limit_of_version_6_is_what_stops_its_step(standing: StandingVault,
         ("rate of Refreshes", rule_bounds.repeat_refresh, (ALL_ROUNDS,)),
         ("returning nodes", rule_bounds.bring_holders_back, "as"),
         ("unproved first keys", rule_bounds.offer_unproved_key, "ab"),
+    ):
+        run(*step)
+        with monkeypatch.context() as broken:
+            FIXES[name].take_out(broken)
+            with pytest.raises(Violation, match=FIXES[name].violation):
+                run(*step)
+
+
+def test_each_check_of_version_7_is_what_stops_its_step(standing: StandingVault, monkeypatch) -> None:
+    def run(step, *arguments):
+        with closing(Scene(standing, STRICT_FILES["version 7"], Counter(), "")) as scene:
+            step(scene, *arguments)
+
+    def offer_all(scene):
+        for plant in version_7.PLANTS:
+            version_7.offer_first_policy(scene, plant, "ab")
+
+    for name, *step in (
+        ("first policies", offer_all),
+        ("alarms of first policies", offer_all),
+        ("unread names", version_7.pay_unread_name, 1),
+        ("older orders", version_7.replay_after_restore, "b", 100_000),
+        ("disjoint quorums", version_7.pay_with_disjoint_quorums, "abs"),
+        ("unlisted coins", version_7.split_coins, 1),
     ):
         run(*step)
         with monkeypatch.context() as broken:

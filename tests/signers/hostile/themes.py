@@ -3,7 +3,7 @@
 Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
 meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
 theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps,
-Cobo's bodies, Bitcoin and the steps for version 6, whose models assume that the rules stay the same.
+Cobo's bodies, Bitcoin and the steps for versions 6 and 7, whose models assume that the rules stay the same.
 """
 
 from dataclasses import dataclass
@@ -24,6 +24,7 @@ from tests.signers.hostile.steps import (
     rule_bounds,
     shares,
     sweeps,
+    version_7,
 )
 from tests.signers.hostile.steps.choices import RULES_FILES, StepKind, one_of
 
@@ -116,6 +117,7 @@ _UNFINISHED = {
 _NEWS = {governance.exchange_statements: 3, delivery.claim_all_succeeded: 1}
 _SPENDS = {bitcoin.spend_coins: 3, bitcoin.spend_coins.where(attempts=bitcoin.rival_cancellation): 1}
 _BOUNDED = {each: 1 for each in vars(rule_bounds).values() if isinstance(each, StepKind)}
+_STRICT = {each: 1 for each in vars(version_7).values() if isinstance(each, StepKind)}
 
 THEMES = {
     "transfers": Theme(("client", "client", "client and payroll"), [_TRANSFERS] * 3, ends_honestly=False),
@@ -216,5 +218,8 @@ THEMES = {
             _SPENDS,
         ],
         ends_honestly=False,
+    ),
+    "version 7": Theme(
+        ("version 7",), [_STRICT | {version_7.offer_first_policy: 3}] * 2, ends_honestly=False
     ),
 }

@@ -154,12 +154,12 @@ class Documents:
         self.freezes: list[SignedFreeze] = []
 
     @property
-    def _root(self) -> ExpectedKey:
+    def root(self) -> ExpectedKey:
         keys = ExpectedKey.of(next(iter(self.sets.values())).certificate.statement)
         return next(each for each in keys if each.curve == "secp256k1")
 
     def own_address(self, index: int) -> bytes:
-        return evm_account(self._root.child_key((*_EVM_PATH, index)))
+        return evm_account(self.root.child_key((*_EVM_PATH, index)))
 
     def create(self, request: facts.Request) -> fake_coordinator.Request:
         """Build a request, from whichever policy and share sets it names."""
@@ -203,7 +203,7 @@ class Documents:
             shape = {"payments": () if request.cancels else (PAID,)} | BITCOIN_FORGERIES.get(
                 request.forgery, {}
             )
-            return psbt_batch(self._root, transfer_psbt(self._root, request.coins, **shape))
+            return psbt_batch(self.root, transfer_psbt(self.root, request.coins, **shape))
         if not isinstance(request, facts.Payment):
             message = bytes(range(32)) if request.blind else b"Invoice 17"
             return SignBatch("ed25519", "none", (BatchItem(message),))

@@ -75,7 +75,7 @@ def visit_every_page(world, browser, name):
     pages = [browser.get("/")[1]]
     token = browser.open()
     paths = ["/", f"/request/{request.digest}", "/none", "/vaults", f"/addresses/{VAULT}", "/addresses/none"]
-    paths.append(f"/request/{change.digest}/address-book")
+    paths += [f"/request/{change.digest}/address-book", f"/policy/{VAULT}"]
     retired_shares.set_paused(store, VAULT, True)
     paths += [f"/erasures/{VAULT}", "/history", "/log", "/repairs", "/rules", "/rules/form", "/rules?link=1"]
     with suppress(TransportError):

@@ -20,6 +20,7 @@ from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import own_decision
 from tests.signers.sign_requests import evm_batch, pay, sign
 from tests.signers.web.page_client import LIMIT, buttons, hidden_fields, holder, words
+from tests.signers.world import VAULT
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
 __all__ = ["holder"]
@@ -233,7 +234,7 @@ def test_a_missing_address_book_is_named_as_a_possible_cause(holder, monkeypatch
 
 @pytest.mark.parametrize("version", [4, 6])
 def test_the_form_keeps_the_files_version_and_says_what_gap_fillers_can_cost(keyed, holder, file, version):
-    file.write_text(EXAMPLE.replace("version = 6", f"version = {version}"))
+    file.write_text(EXAMPLE.replace("version = 7", f"version = {version}"))
     reviewed = review(holder, fill_gaps="on")
     assert save(holder, reviewed) == 303
     assert keyed.nodes["a"].policy().version == version
@@ -270,6 +271,7 @@ def test_the_form_offers_the_approved_assets_and_saves_only_a_rule_that_can_pay(
     page = review(holder, **limit)
     assert "covers testETH on Sepolia, Holesky" in page
     save(holder, page)
+    holder.post(f"/policy/{VAULT}", **holder.hidden(f"/policy/{VAULT}"))
     request = keyed.ask.sign(evm_batch(transaction(PAYEE, value=1, chain=11155111)))
     keyed.sync("a")
     assert own_decision(keyed, request) == "approve"

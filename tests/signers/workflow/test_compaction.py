@@ -9,7 +9,7 @@ import pytest
 
 from chains.decoders.effects import Asset
 from mpc.certificate import Certificate
-from signers.checks.rules.spending_limits import _total_spent
+from signers.checks.rules.rule_input import add_up
 from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
 from signers.store.engine.opening import open_database
@@ -374,7 +374,7 @@ def test_r35_the_running_total_equals_the_sum_of_the_last_24_hours(store):
                 log.sum_last_24_hours("v", now, digest, used),
                 log.last_24_hours("v", now, digest),
             )
-            assert _total_spent([*summed, *payments], BOOK) == _total_spent([*listed, *payments], BOOK)
+            assert add_up([*summed, *payments], BOOK) == add_up([*listed, *payments], BOOK)
             total = store.database.rows("SELECT paid FROM spending_totals")
             log.add(digest, "v", payments)
             store.signed_nonces.record(used, digest)

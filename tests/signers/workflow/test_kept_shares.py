@@ -95,7 +95,8 @@ def test_a_paused_share_and_its_pause_survive_the_loss_of_the_disk(keyed):
     rotate(keyed)
     for _ in range(2):
         lose_and_restore(keyed, "a", save_backup(keyed, "a"))
-        assert (held_epochs(keyed, "a"), reasons(keyed, "a")) == ([1, 2], [Reason.PAUSED])
+        assert (held_epochs(keyed, "a"), reasons(keyed, "a")) == ([1, 2], [Reason.RESTORED, Reason.PAUSED])
+    erasures(keyed, "release", VAULT, "--yes")
     erasures(keyed, "resume", VAULT, "--yes")
     assert held_epochs(keyed, "a") == [2]
 
@@ -243,3 +244,44 @@ def test_the_page_releases_only_the_shares_that_it_showed(waiting, holder):
     assert reasons(waiting, "a") == [Reason.UNSAVED] * 2
     holder.post(path, token=holder.token, confirmed="theft", shown=read_hash())
     assert held_epochs(waiting, "a") == [3]
+
+
+@pytest.fixture
+def restored(keyed):
+    """Return a vault whose node a was restored while its old share was retired, but not erased."""
+    retired_shares.set_paused(keyed.store("a"), VAULT, True)
+    rotate(keyed)
+    lose_and_restore(keyed, "a", save_backup(keyed, "a"))
+    assert reasons(keyed, "a") == [Reason.RESTORED, Reason.PAUSED]
+    return keyed
+
+
+@pytest.mark.security
+def test_r30_a_restored_node_keeps_old_shares_until_it_adopts_a_newer_share(restored):
+    erasures(restored, "resume", VAULT, "--yes")
+    assert held_epochs(restored, "a") == [1, 2]
+    assert "That ends with your next share" in erasures(restored, "list")
+    rotate(restored)
+    assert held_epochs(restored, "a") == [3]
+
+
+@pytest.mark.parametrize("way", ["newer share", "command", "page"])
+def test_the_end_of_a_restore_never_ends_the_holders_pause(restored, request, way):
+    if way == "newer share":
+        rotate(restored)
+    elif way == "command":
+        assert restored.command("a", "erasures", "release", VAULT, input="n\n").exit_code == 1
+        assert Reason.RESTORED in reasons(restored, "a")
+        erasures(restored, "release", VAULT, "--yes")
+    else:
+        browser, path = request.getfixturevalue("holder"), f"/erasures/{VAULT}"
+        assert "Release the restored shares" in browser.get(path)[1]
+        browser.post(path, **browser.hidden(path) | {"confirmed": "release"})
+    assert {*reasons(restored, "a")} == {Reason.PAUSED}
+    assert "no retired share of the vault because of a restore" in erasures(restored, "release", VAULT)
+
+
+def test_a_release_after_a_theft_also_ends_the_effect_of_a_restore(restored):
+    erasures(restored, "resume", VAULT, "--after-theft", "--yes")
+    assert held_epochs(restored, "a") == [2]
+    assert "after a restore" in " ".join(each.message for each in restored.store("a").log_entries())

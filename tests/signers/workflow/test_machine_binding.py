@@ -3,6 +3,7 @@
 import pytest
 
 from signers.checks.request_warnings import is_restored
+from signers.checks.share_sets import retired_shares
 from signers.errors import NodeError
 from signers.platforms import desktop
 from signers.workflow.machine_binding import allow_move, bind_to_next_machine, check_machine
@@ -91,3 +92,11 @@ def test_a_bound_node_does_not_run_while_its_machine_is_unknown(laptop, monkeypa
 def test_a_server_needs_no_machine_id(keyed, monkeypatch):
     monkeypatch.setattr(desktop, "read_machine_id", lambda: pytest.fail("the machine id was read"))
     assert not allow_move(keyed.store("a"))
+
+
+def test_r30_a_copy_on_another_machine_keeps_its_shares_like_a_restored_node(laptop, start_on):
+    start_on("new")
+    store = laptop.store("a")
+    assert [each.known.is_restored for each in retired_shares.examine(store, store.shares.final(), 0)] == [
+        True
+    ]

@@ -9,7 +9,6 @@ from django.db import transaction
 
 from chains.addresses import evm_account
 from signers.backups import backup_restore, file_format
-from signers.checks.payments.requesters import load_requester
 from signers.coordinator.responses import RequestDocuments, UploadedRequest
 from signers.coordinator.transport import TransportError
 from signers.store.tables import attachments as attachment_store
@@ -21,6 +20,7 @@ from tests.chains import library_transactions
 from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, USDC_TEXT
 from tests.chains.evm_builders import transaction as evm_transaction
 from tests.signers import backup_files
+from tests.signers.checks.client_requests import load_requester
 from tests.signers.cli.running import run_ok
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
 from tests.tss.large_books import LARGE, OTHER, withhold

@@ -1,0 +1,67 @@
+"""Commands that show the policy and the address book that this node enforces in each vault."""
+
+import click
+
+from signers.checks.governance import seen_policies
+from signers.cli.arguments import parse_id_argument, vault_argument
+from signers.cli.context import CliContext, pass_context
+from signers.errors import NodeError, sanitize
+from signers.workflow.history.policy_description import PolicyDescription, describe_policy
+
+
+@click.group("vault-policy")
+def vault_policy() -> None:
+    """Read each vault's policy and address book."""
+
+
+@vault_policy.command("show")
+@click.argument("vault", required=False, callback=parse_id_argument, help="The ID of one vault.")
+@pass_context
+def show(context: CliContext, vault: str | None) -> None:
+    """Show the policy of VAULT, or of every vault.
+
+    Needs no password.
+    """
+    with context.open_node_store() as store:
+        anchors = [each.anchor for each in store.anchors.all() if vault in (None, each.anchor.vault_id)]
+        if vault and not anchors:
+            raise NodeError("unknown_vault", f"this node does not know vault {vault}")
+        for anchor in anchors:
+            try:
+                _print(description := describe_policy(store, anchor))
+            except NodeError as error:
+                if vault:
+                    raise
+                click.echo(sanitize(f"WARNING: {error.message}."))
+                continue
+            if not description.is_read:
+                click.echo(f"  Check this policy, and then run `vault-policy confirm {anchor.vault_id}`.")
+    if not anchors:
+        click.echo("This node has no vaults yet.")
+
+
+@vault_policy.command("confirm")
+@vault_argument
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@pass_context
+def confirm(context: CliContext, vault: str, yes: bool) -> None:
+    """Show the policy of VAULT, and confirm that you have read it.
+
+    With version 7 of policy.toml, your rules use only the address book entries that you have read.
+    """
+    with context.unlock_node() as node:
+        _print(description := describe_policy(node.store, node.anchor(vault)))
+        if not yes:
+            click.confirm("Have you checked every address and every token's decimals?", abort=True)
+        seen_policies.record_read(node.store, description.policy)
+    click.echo("Confirmed. Your rules can use every entry of this address book.")
+
+
+def _print(description: PolicyDescription) -> None:
+    click.echo(
+        sanitize(f"vault {description.policy.vault_id}, policy {description.policy.hash().hex()[:16]}")
+    )
+    for heading, rows in description.sections.items():
+        click.echo(f"  {heading}:")
+        for label, value in rows:
+            click.echo(sanitize(f"    {label}: {value}", None))

@@ -1,0 +1,62 @@
+"""The description of a vault's policy and address book, for the node's page and the command line (R12)."""
+
+from typing import NamedTuple
+
+from signers.checks.governance import seen_policies
+from signers.checks.rules.spending_limits import ANYBODY, SpendingLimits
+from signers.errors import NodeError
+from signers.store.store import NodeStore
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
+from wire.policy.vault_policy import VaultPolicy
+from wire.summaries.policy_changes import address_book_changes, describe_settings
+from wire.trust_anchor import TrustAnchor
+
+Rows = list[tuple[str, str]]
+
+
+class PolicyDescription(NamedTuple):
+    """A vault's policy as labelled rows by heading. `is_read` means that the holder has seen all of it."""
+
+    policy: VaultPolicy
+    sections: dict[str, Rows]
+    is_read: bool
+
+
+def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
+    """Describe the policy that this node enforces in a vault. Raises NodeError `policy_missing`."""
+    if (policy := seen_policies.find_policy(store, anchor)) is None:
+        raise NodeError(
+            "policy_missing",
+            f"your node has not received the policy of vault {anchor.vault_id} yet: keep it running, and try"
+            " again after the vault's next request",
+        )
+    unread = _list_entries(seen_policies.find_unread(store, anchor.vault_id, policy.book))
+    listed = {*unread}
+    sections = {
+        "Address book entries that you have not read": unread,
+        "Settings": describe_settings(policy),
+        "Address book": [row for row in _list_entries(policy.book) if row not in listed],
+    }
+    is_read = not unread and anchor.vault_id not in seen_policies.list_unread_vaults(store)
+    return PolicyDescription(policy, {heading: rows for heading, rows in sections.items() if rows}, is_read)
+
+
+def describe_names(store: NodeStore, vault_id: str, rule: SpendingLimits, book: AddressBook) -> list[str]:
+    """Return the addresses and decimals that the names and symbols of a rule stand for in a vault."""
+    calls = rule.calls or ()
+    names = {*(rule.to or ()), *(call.contract for call in calls)} - {ANYBODY}
+    symbols = {*(rule.most or ()), *(rule.per_day or ()), *(rule.fee or ())}.union(
+        *(x.symbols for x in calls)
+    )
+    used = AddressBook(
+        tuple(each for each in book.payees if each.name in names),
+        tuple(each for each in book.tokens if each.symbol in symbols),
+        tuple(each for each in book.contracts if each.name in names),
+    )
+    unread = {*_list_entries(seen_policies.find_unread(store, vault_id, used))}
+    note = " (not yet confirmed by you as part of the vault's policy)"
+    return [": ".join(row) + note * (row in unread) for row in _list_entries(used)]
+
+
+def _list_entries(book: AddressBook) -> Rows:
+    return [(row.what, row.after) for row in address_book_changes(EMPTY_ADDRESS_BOOK, book)]
