@@ -19,6 +19,9 @@ class Organisation(models.Model):
     name = models.CharField(max_length=100)
     # This says whether the service signer may hold shares of this organisation's keys.
     service_signer_enabled = models.BooleanField(default=True)
+    # This is the default of the policy option for a vault's first key. It is null until an administrator
+    # decides, if a release before 0.7.0 has created the organisation.
+    erase_after_backup = models.BooleanField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     def __str__(self) -> str:
@@ -219,6 +222,14 @@ class VaultType(models.TextChoices):
     USER_CONTROLLED = "User-Controlled"
 
 
+class BackupChoice(models.TextChoices):
+    """How a vault got its value of `erase_after_backup`. The policy cannot say, because it omits `false`."""
+
+    EXPLICIT = "explicit", "Chosen for this vault"
+    APPLIED = "applied", "Turned on by default"
+    YIELDED = "yielded", "Off, because the default could not be applied"
+
+
 class Vault(models.Model):
     """A vault: one root key per curve, and the groups that hold shares of those keys."""
 
@@ -234,6 +245,9 @@ class Vault(models.Model):
     # reflect, and is empty if the history is not proved. The conflict is true while the entries disagree.
     history_tip = models.CharField(max_length=64, blank=True, default="", db_default="")
     history_conflict = models.BooleanField(default=False, db_default=False)
+    backup_choice = models.CharField(
+        max_length=8, choices=BackupChoice.choices, blank=True, default="", db_default=""
+    )
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     class Meta:

@@ -9,7 +9,7 @@ from uuid import UUID
 from foundation.app_settings import app_settings
 from vaults.descriptor_input import extract_descriptors
 from vaults.errors import invalid, wrong_state
-from vaults.models import PolicyAttachment, Vault
+from vaults.models import BackupChoice, PolicyAttachment, Vault
 from vaults.policy_input import normalize_rules
 from wire.codec.fields import WireError
 from wire.intents.intent import ERASE, EXPORT, IMPORT, REQUEST_TYPES
@@ -113,6 +113,19 @@ def with_descriptors(
 def current_policy(vault: Vault) -> VaultPolicy:
     """Return the vault's current policy. If a restore has lost its address book, that reads as empty."""
     return _parse_current_policy(vault.policy)
+
+
+def follows_backup_default(vault: Vault) -> bool:
+    """Return whether nobody has chosen `erase_after_backup` for this vault, which has no key yet."""
+    # Release 0.6.0 records no choice, so its changes show only in the policy.
+    is_changed = current_policy(vault).erase_after_backup != (vault.backup_choice == BackupChoice.APPLIED)
+    return vault.backup_choice != BackupChoice.EXPLICIT and not is_changed
+
+
+def find_backup_default(vault: Vault) -> bool | None:
+    """Return the organisation's default of `erase_after_backup` if the vault's first key will follow it."""
+    is_open = not vault.root_keys.all() and follows_backup_default(vault)
+    return vault.organisation.erase_after_backup if is_open else None
 
 
 class _CurrentAddressBook(AttachedAddressBook):

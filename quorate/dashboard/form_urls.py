@@ -7,7 +7,15 @@ from quorate.dashboard.audit import audit_log
 from quorate.dashboard.deposits import address_forms, settlement_forms, sweep_form
 from quorate.dashboard.exports import export_form, payments_csv
 from quorate.dashboard.onboarding import vault_setup_form
-from quorate.dashboard.organisation import api_keys, invitations, members, nodes, organisation_page, webhooks
+from quorate.dashboard.organisation import (
+    api_keys,
+    invitations,
+    members,
+    nodes,
+    organisation_page,
+    vault_defaults,
+    webhooks,
+)
 from quorate.dashboard.payments import (
     bitcoin_form,
     fee_bump_forms,
@@ -41,6 +49,7 @@ urlpatterns = [
     path(f"{_ORGANISATION}set-up/", vault_setup_form.set_up_vault, name="set_up_vault"),
     path(f"{_VAULT}invited/", vault_setup_form.change_invited_holders, name="invited_holders"),
     path(f"{_VAULT}invited/cancel/", vault_setup_form.cancel_setup, name="cancel_setup"),
+    path(f"{_ORGANISATION}vault-defaults/", vault_defaults.edit_vault_defaults, name="vault_defaults"),
     path(f"{_ORGANISATION}people/", members.member_list, name="people"),
     path(f"{_ORGANISATION}people/invite/", invitations.invite, name="invite"),
     path("person/<id:member_id>/", members.edit_member, name="person"),

@@ -242,9 +242,11 @@ class Stack:
         anchor = self.nodes[holder].export_anchor(vault_id)
         in_parallel(lambda name: self.nodes[name].pin_anchor(anchor), names)
 
-    def main_key(self, name: str, members: list[str], threshold: int = 2) -> tuple[str, str]:
+    def main_key(self, name: str, members: list[str], threshold: int = 2, **policy: Any) -> tuple[str, str]:
         """Create a vault whose Main group has a key, and return the vault id and the group id."""
         vault_id = self.vault(name)
+        if policy:
+            self.api.put(f"/vaults/{vault_id}/policy", policy)
         group_id = self.group(vault_id, members, threshold)
         request = self.finished(vault_id, self.key_gen(vault_id, group_id))
         assert request["status"] == "Success", request

@@ -64,7 +64,8 @@ def run_verifier(stack: Stack, request_id: str, anchor: Path, xpub: str) -> None
 
 
 def test_a_lost_node_is_replaced_and_its_old_share_stays_outdated(stack: Stack) -> None:
-    vault_id, main = stack.main_key("one lost", MAIN)
+    # These holders make no backups, so the default would keep their old shares.
+    vault_id, main = stack.main_key("one lost", MAIN, erase_after_backup=False)
     wait_for_epoch(stack, main, MAIN, 1)
     keys = root_keys(stack, vault_id)
     recovery = share_with(stack, vault_id, main, ["service", "carol", "erin"], "RecoveryGroup")
@@ -288,7 +289,7 @@ def test_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(s
 
 @pytest.mark.story
 def test_r16_the_nodes_of_an_erased_group_erase_their_shares(stack: Stack) -> None:
-    vault_id, main = stack.main_key("Erased", MAIN)
+    vault_id, main = stack.main_key("Erased", MAIN, erase_after_backup=False)
     signing = share_with(stack, vault_id, main, ["carol", "dave"], "SigningGroup")
     creators = stack.api.get(f"/vaults/{vault_id}/policy")["policy"]["creators"]
     policy = {"creators": creators | {"Erase": creators["Sign"]}, "erase_grace": 0}

@@ -49,7 +49,7 @@ from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
 from tests.signers.empty_store import create_empty_store
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
-from tests.tss.simulation import SYSTEM, unproved_first_keys
+from tests.tss.simulation import SYSTEM, skip_backup_default, unproved_first_keys
 from tss import job_queue
 from tss.builders import RequestParams
 from tss.ceremonies import driver
@@ -307,6 +307,7 @@ def _make_keyed(
         steps[-1](coordinator)
     else:
         coordinator = CoordinatorWithRealNodes(folder)
+        skip_backup_default(coordinator.vault)
         for name in NAMES:
             coordinator.join(name)
         with nullcontext() if proved else unproved_first_keys():

@@ -38,8 +38,9 @@ from tss.representation import milliseconds
 from tss.voting import node_decisions, passkey_votes
 from vaults import services as vaults
 from vaults.actors import Actor
-from vaults.models import ApiKey, Group, Member, Node, Organisation, ReleaseUpgrade, Vault
+from vaults.models import ApiKey, BackupChoice, Group, Member, Node, Organisation, ReleaseUpgrade, Vault
 from vaults.services import HolderChoice
+from vaults.services.vaults import record_backup_choice
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
 from wire.ceremonies.share_set_statement import SignedSetStatement
@@ -57,6 +58,11 @@ def unproved_first_keys():
     ReleaseUpgrade.objects.update_or_create(version="0.5.0", defaults={"finished_at": None})
     yield
     ReleaseUpgrade.objects.filter(version="0.5.0").delete()
+
+
+def skip_backup_default(vault):
+    """Choose `erase_after_backup: false`, so that tests can give the vault old nodes, or erase at once."""
+    record_backup_choice(vault, BackupChoice.EXPLICIT)
 
 
 def submit_decision(*, node, value):
@@ -314,6 +320,7 @@ class SimulatedCoordinator:
         vault = vaults.create_vault(
             actor=actor, organisation=organisation, name="Treasury", type="Org-Controlled"
         )
+        skip_backup_default(vault)
         names = [f"Holder {chr(ord('A') + position)}" for position in range(participants)]
         signers = [SimulatedSigner(name) for name in names]
         for signer in signers:

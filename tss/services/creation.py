@@ -34,6 +34,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.stalled import load_stalls
 from tss.requests.writes import batched_request_writes, defer_insert
 from tss.selectors import count_scope
+from tss.services.backup_default import apply_backup_default
 from tss.services.signed_requests import encode_signed_request
 from tss.signals import psbt_uploaded
 from tss.sync import notify_nodes, push_events
@@ -95,6 +96,8 @@ def _validate_and_create(params: RequestParams, context: CreationContext) -> Tss
     draft = build_draft(params, context)
     _check_no_open_request(params, draft)
     _check_stalled(params, draft)
+    if params.type in KEY_CREATION_TYPES:
+        apply_backup_default(params, draft.target)
     for _ in range(_ID_TRIES):
         request, voters = _build_rows(params, context, draft)
         if request.note_details == NO_DETAILS and has_psbt(request):

@@ -9,20 +9,14 @@ from django.db import transaction
 from django.utils import timezone
 
 from tss.builders import RequestParams
-from tss.builders.first_history import (
-    PROVED,
-    UNPROVED,
-    list_old_nodes,
-    starts_proved,
-)
-from tss.builders.node_versions import ERASE_AFTER_BACKUP, FEATURE_VERSIONS
+from tss.builders.first_history import PROVED, UNPROVED
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.requests.preconditions import is_past_commit_point
 from tss.services.cancel_retry import retry_request
 from tss.services.creation import create_request
 from tss.services.guarded_group_changes import set_first_policy
-from vaults import selectors, upgrades
+from vaults import selectors
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
@@ -48,8 +42,8 @@ def request_first_key(
 
     An open or successful request is returned unchanged, and a failed request is retried if that can help.
     Raises ServiceError like the API does, and 2029 if the vault already has a key with other holders.
-    `history` is as in `RequestParams`, and an existing request must match it. `prefer_backups` calls
-    `choose_erase_after_backup`, and `requester_votes` turns on that option of the vault policy.
+    `history` and `prefer_backups` are as in `RequestParams`, and an existing request must match `history`.
+    `requester_votes` turns on that option of the vault policy.
     """
     # The input is validated before anything is created.
     check_threshold(len(nodes), threshold)
@@ -71,8 +65,6 @@ def request_first_key(
                 "another vault.",
                 "history",
             )
-    if prefer_backups:
-        choose_erase_after_backup(actor, group, history)
     return create_request(
         RequestParams(
             actor=actor,
@@ -80,22 +72,9 @@ def request_first_key(
             type=RequestType.KEY_GEN,
             target_group_id=str(group.id),
             history=history,
+            prefer_backups=prefer_backups,
         )
     )
-
-
-def choose_erase_after_backup(actor: Actor, group: Group, history: str = "") -> None:
-    """Turn on `erase_after_backup` before a vault's first request, unless that would shut out a node."""
-    vault = group.vault
-    with transaction.atomic():
-        vaults.lock_vault(vault)
-        if (
-            upgrades.is_finished(FEATURE_VERSIONS[ERASE_AFTER_BACKUP])
-            and not TssRequest.objects.filter(vault=vault).exists()
-            and not list_old_nodes(vault.organisation, vault, ERASE_AFTER_BACKUP)
-            and starts_proved(group, history)
-        ):
-            vaults.set_first_policy(actor=actor, vault=vault, changes={"erase_after_backup": True})
 
 
 def _get_or_create_vault(actor: Actor, organisation: Organisation, name: str) -> Vault:

@@ -12,7 +12,7 @@ from foundation.events import outbox
 from vaults import policies, representation, row_counts, selectors, upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, duplicate, invalid, wrong_state
-from vaults.models import Organisation, Project, RootKey, Vault, VaultType
+from vaults.models import BackupChoice, Organisation, Project, RootKey, Vault, VaultType
 from vaults.text_validation import validate_name
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.policy.vault_policy import OPTIONS
@@ -158,11 +158,19 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
     with transaction.atomic():
         vault.policy = policy.encode().decode()
         vault.save(update_fields=["policy"])
+        if changes.get("erase_after_backup") is not None:
+            record_backup_choice(vault, BackupChoice.EXPLICIT)
         policies.store_new_attachments(vault, policy)
         announce_policy(vault)
         detail = {"policy_hash": policy.hash().hex(), "policy": policy.to_json()}
         actor.record_audit_event("vault.policy_changed", f"vault:{vault.id}", detail, vault.organisation_id)
     return vault
+
+
+def record_backup_choice(vault: Vault, choice: str) -> None:
+    """Store how the vault got its value of `erase_after_backup`. The caller must have locked the vault."""
+    vault.backup_choice = choice
+    vault.save(update_fields=["backup_choice"])
 
 
 def mark_exported(vault: Vault) -> None:

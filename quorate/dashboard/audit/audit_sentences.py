@@ -34,6 +34,7 @@ _ORGANISATIONS = {
     "upgrade.reopened": "{actor} reopened the upgrade to {version}",
     "organisation.created": "{actor} created the organisation {subject}",
     "organisation.service_signer_set": "{actor} turned {enabled} the service signer for {subject}",
+    "organisation.backup_default_set": "{actor} turned {enabled} the wait for backups in new vaults",
     "member.added": "{actor} added {subject} with the role {role}",
     "member.invited": "{actor} invited {subject}",
     "member.invitation_revoked": "{actor} revoked the invitation of {subject}",

@@ -18,7 +18,6 @@ from tss.builders.first_history import PROVED
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.selectors import list_replaced_nodes
 from tss.services import create_request
-from tss.services.first_key import choose_erase_after_backup
 from vaults import policies, upgrades
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -131,14 +130,14 @@ def _advance(vault: Vault) -> None:
     if all(has_pinned_all(node, nodes) for node in nodes):
         # New nodes refuse an unproved key, so an old node outside the plan must not decide this.
         can_prove = upgrades.is_finished(PROVED_HISTORY_SINCE) and all(map(reads_history, nodes))
-        choose_erase_after_backup(actor, group, history := PROVED if can_prove else "")
         create_request(
             RequestParams(
                 actor=actor,
                 vault=vault,
                 type=RequestType.KEY_GEN,
                 target_group_id=str(group.pk),
-                history=history,
+                history=PROVED if can_prove else "",
+                prefer_backups=True,
             )
         )
         plan.delete()

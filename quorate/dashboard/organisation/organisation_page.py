@@ -27,6 +27,7 @@ class AdminPageLink(NamedTuple):
 _LINKS = (
     AdminPageLink("Members", "invite members, and manage their roles and logins", "people"),
     AdminPageLink("API keys", "create and revoke keys for API clients, and read-only tokens", "api_keys"),
+    AdminPageLink("New vaults", "choose whether they wait for backups before erasing", "vault_defaults"),
     AdminPageLink("Webhooks", "send events to your own systems", "webhooks", "webhook.read"),
     AdminPageLink(
         "Payments (CSV export)",

@@ -17,7 +17,7 @@ from quorate.dashboard.vaults import vault_health
 from quorate.deposits.evm.selectors import IS_HELD
 from quorate.deposits.models import Deposit
 from quorate.payments.evm import balance_cache
-from vaults.models import Vault
+from vaults.models import Organisation, Vault
 
 # The page lists and charts this many vaults, because each vault's chart costs queries of its own.
 _SHOWN = 5
@@ -32,6 +32,7 @@ def load_overview(request: HttpRequest) -> dict[str, Any]:
     return {
         **_load_treasury(viewer, request.GET.get("chart", "")),
         "health": selectors.health(viewer),
+        "undecided": Organisation.objects.filter(pk__in=viewer.administers, erase_after_backup=None),
         "waiting": waiting,
         "more": more,
         "under_way": selectors.running_ceremonies(viewer),

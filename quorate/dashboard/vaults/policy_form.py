@@ -62,7 +62,7 @@ class VaultPolicyForm(RequestForm):
     shared_nodes = forms.BooleanField(label="Allow a node to hold shares in several groups", required=False)
     version = forms.CharField(widget=forms.HiddenInput, required=False)
 
-    def __init__(self, data: Any, policy: VaultPolicy) -> None:
+    def __init__(self, data: Any, policy: VaultPolicy, backup_default: bool | None = None) -> None:
         current = policy.to_json()
         super().__init__(
             data,
@@ -77,6 +77,8 @@ class VaultPolicyForm(RequestForm):
                 "version": _settings_version(policy),
             },
         )
+        if backup_default is not None:
+            self.initial["erase_after_backup"] = backup_default
         self._policy = policy
         for type in REQUEST_TYPES:
             self.fields[f"{_CREATORS_FIELD_PREFIX}{type}"] = forms.MultipleChoiceField(
@@ -110,7 +112,8 @@ class VaultPolicyForm(RequestForm):
         return {
             name: value
             for name, value in submitted.items()
-            if name not in unedited and value != current.get(name)
+            # An edited option overrides the organisation's default, even if the policy stays the same.
+            if name not in unedited and (name in OPTIONS or value != current.get(name))
         }
 
 
@@ -133,7 +136,8 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
             "current settings. Make your change again.",
         )
         return HttpResponseRedirect(request.path)
-    form, title = VaultPolicyForm(ctx.post_data, policy), f"Vault policy of {vault.name}"
+    form = VaultPolicyForm(ctx.post_data, policy, policies.find_backup_default(vault))
+    title = f"Vault policy of {vault.name}"
     if not form.is_bound and request.GET.get("erase_after_backup") == "on":
         form.initial["erase_after_backup"] = True
     if vault.root_keys.exists():

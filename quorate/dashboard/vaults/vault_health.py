@@ -16,8 +16,8 @@ from quorate.payments.models import OPEN_STATES, AddressCounter, VaultRestore
 from tss.nodes import backup_status
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
-from vaults.models import GroupType, Holder, Vault
-from vaults.policies import find_vaults_without_book
+from vaults.models import BackupChoice, GroupType, Holder, Vault
+from vaults.policies import OPTIONS_SINCE, current_policy, find_vaults_without_book
 from vaults.representation import exported_at, is_online
 
 
@@ -124,6 +124,14 @@ NO_UNFREEZE = Health(
     "The vault can sign, but no member could get a freeze lifted or the vault policy changed.",
     *_POLICY_TAB,
 )
+NO_BACKUP_WAIT = Health(
+    "warn",
+    "Erases before backups",
+    "The vault can sign, but its nodes erase old shares without waiting for backups. The organisation's "
+    f"default was not applied, because it needs a proved history, and version {OPTIONS_SINCE} or newer on "
+    "all nodes and the coordinator. You can request the wait as a policy change.",
+    *_POLICY_TAB,
+)
 READY = Health("good", "Ready", "Enough key holders are online to sign, and enough backups are tested.")
 
 
@@ -181,7 +189,10 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return health
         if not payers.can_pay(any_amount=True):
             return NO_LARGE_REQUESTER
-        return READY if team.can_unfreeze() else NO_UNFREEZE
+        if not team.can_unfreeze():
+            return NO_UNFREEZE
+        has_yielded = vault.backup_choice == BackupChoice.YIELDED
+        return NO_BACKUP_WAIT if has_yielded and not current_policy(vault).erase_after_backup else READY
 
     return {vault.pk: assess_one(vault) for vault in vaults}
 

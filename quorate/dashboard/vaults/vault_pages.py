@@ -181,6 +181,7 @@ def policy(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndCo
     return "dashboard/vault_policy.html", {
         **_tab_context(viewer, vault, "policy"),
         **policy_overview.context(policies.current_policy(vault), in_use),
+        "backup_default": policies.find_backup_default(vault),
         "pending_change": changes.values_list("pk", flat=True).first(),
         "limits": loss_tolerance.spending_limit_factors(in_use),
         "overlap_warnings": loss_tolerance.overlap_warnings(in_use),

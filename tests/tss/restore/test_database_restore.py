@@ -25,7 +25,8 @@ from tss import services
 from tss.models import Ceremony, State, TssRequest
 from tss.reports.explanation import explain_request
 from vaults import services as vaults
-from vaults.models import Group, Node
+from vaults.models import Group, Node, Vault
+from vaults.policies import current_policy
 from vaults.services import HolderChoice
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
@@ -145,6 +146,8 @@ def test_nodes_restore_a_first_key_only_if_its_group_is_in_the_dump(
     assert coordinator.vault.root_keys.count() == 0
     assert upload_history(coordinator) == []
     assert (coordinator.vault.root_keys.count(), current_main_group(coordinator)) == (2, group)
+    # The organisation's default entered the policy after the dump.
+    assert current_policy(Vault.objects.get(name="Second")).erase_after_backup
     transaction.savepoint_rollback(before)
     assert set(upload_history(coordinator)) == {"unknown_group"}
 
