@@ -47,7 +47,8 @@ def advance_next_restore(_key: object = None) -> bool:
     if not row.filter(look_at=restore.look_at).update(look_at=timezone.now() + _PAUSE):
         return True
     quorums = progress.list_quorums(restore)
-    silent = Node.objects.filter(pk__in=[node_id for each in quorums for node_id in each.problems])
+    # A service signer is asked too, because its reports bring transfers back.
+    silent = Node.objects.filter(pk__in=[node_id for each in quorums for node_id in each.unanswered])
     state.ask_nodes(silent.filter(restore_question__lt=milliseconds(restore.entered_at)))
     try:
         waits_for = progress.explain_silence(restore, quorums) or progress.explain_unknown(restore)

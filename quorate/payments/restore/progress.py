@@ -15,15 +15,27 @@ from vaults.models import GroupType, Node
 from wire.holders.manifest import Manifest
 from wire.software_version import parse_version
 
+_NO_WITNESS = "It is a service signer, whose answer never counts. Do not wait for it."
+
 
 @dataclass(frozen=True)
 class Quorum:
-    """The holders of a share set. `problems` says by node id why an answer is missing or does not count."""
+    """The holders of a share set. `unanswered` says by node id why an answer is missing or incomplete."""
 
     role: str
     threshold: int
     nodes: list[Node]
-    problems: dict[str, str]
+    unanswered: dict[str, str]
+    service_signers: list[str]
+
+    @property
+    def problems(self) -> dict[str, str]:
+        """Return by node id why a node counts as silent.
+
+        A service signer's store may have gone back with the database, which it cannot notice. A group has
+        fewer than t service signers (R1), so the answers of its people are always enough.
+        """
+        return self.unanswered | dict.fromkeys(self.service_signers, _NO_WITNESS)
 
     @property
     def missing_answers(self) -> int:
@@ -61,7 +73,9 @@ def _load_quorum(restore: VaultRestore, roster: Manifest) -> Quorum:
             problems[node_id] = "Its software is too old to answer." if is_old else "It has not answered."
         elif answer.complete_since >= milliseconds(restore.complete_until):
             problems[node_id] = "It cannot show all that it has signed since the backup."
-    return Quorum(roster.role, roster.threshold, sorted(nodes.values(), key=str), problems)
+    # The roster decides, because a restored database may not know the node's kind.
+    services = [card.node_id for card in roster.holders if card.kind == "service"]
+    return Quorum(roster.role, roster.threshold, sorted(nodes.values(), key=str), problems, services)
 
 
 def explain_silence(restore: VaultRestore, quorums: list[Quorum]) -> str:

@@ -33,6 +33,7 @@ from signers.store.tables.requests import ASK
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tests.tss.restore.helpers import copy_node_folder
 from tests.tss.simulation import SYSTEM
 from tss import job_queue
 from tss.ceremonies import driver
@@ -42,6 +43,7 @@ from vaults.models import Node
 from vaults.services import set_first_policy
 
 OWN_ADDRESSES = 3
+SERVICE = "Service"
 # No timeout passes by itself, however slow the machine is. The steps below move timestamps back instead.
 _TIMEOUT_S = 3600
 _SILENT_SYNCS = 4
@@ -65,16 +67,20 @@ _LAST_RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "ask"\n'
 
 
 class Installation:
-    """The nodes, workers and database of a 2-of-3 vault. `asleep` has the names of the silent nodes."""
+    """The nodes, workers and database of a 2-of-3 vault. `asleep` has the names of the silent nodes.
 
-    def __init__(self, coordinator, chain, url, patch):
+    A service signer takes Carol's place, and its store goes back with the database.
+    """
+
+    def __init__(self, coordinator, chain, url, patch, has_service_signer):
+        self._coordinator, self.names = coordinator, (*NAMES[:2], SERVICE) if has_service_signer else NAMES
         self._nodes, self._url, self._patch = coordinator.nodes, url, patch
         self._folder, self.vault = coordinator.folder, coordinator.vault
         self.asleep, self._delivered, self._syncs_in_round = set(), 0, Counter()
-        for name in NAMES:
-            coordinator.join(name)
+        for name in self.names:
+            coordinator.join(name, kind="service" if name == SERVICE else "api")
         set_first_policy(actor=SYSTEM, vault=self.vault, changes={"book": chain.book})
-        self.group_id = str(coordinator.succeed("KeyGen", coordinator.group(*NAMES)).target_group_id)
+        self.group_id = str(coordinator.succeed("KeyGen", coordinator.group(*self.names)).target_group_id)
         # Reading the balances of all of the first 100 addresses would take much of the time.
         AddressCounter.objects.update(unwatched=[[0, OWN_ADDRESSES]])
         self.run_workers()
@@ -83,13 +89,14 @@ class Installation:
         rule = _RULE.format(requesters=requesters or ["*"], limits=limits)
         sweeps = rule + 'collect_to = [0]\ngas_per_address = { ETH = "1" }\n' if "ETH" in limits else ""
         payments = "fill_gaps = true\n" + ("cobo_api = true\n" if requesters else "")
-        for name in NAMES:
+        for name in self.names:
             (self._folder / name / "policy.toml").write_text(
                 f"version = 6\n{sweeps}{rule}{payments}{_LAST_RULE}"
             )
 
     def manage(self, *arguments):
-        call_command(*map(str, arguments), stdout=StringIO())
+        call_command(*map(str, arguments), stdout=(output := StringIO()))
+        return output.getvalue()
 
     def sync_nodes(self, times=1):
         """Sync the nodes that are awake this often, or until they have nothing to do."""
@@ -144,11 +151,15 @@ class Installation:
 
     def dump(self):
         self._backup = run_client("pg_dump", "--format=custom", "--compress=0", self._url), self._delivered
+        if SERVICE in self.names:
+            copy_node_folder(self._coordinator, SERVICE, SERVICE, "snapshot")
 
     def restore(self, *, loses_redis):
         dump, self._delivered = self._backup
         _forget_process_state()
         run_client("pg_restore", "--clean", "--if-exists", "--no-owner", "--dbname", self._url, stdin=dump)
+        if SERVICE in self.names:
+            copy_node_folder(self._coordinator, SERVICE, "snapshot", SERVICE)
         self._syncs_in_round.clear()
         for node in self._nodes.values():
             node.restore_uploader.note_connection_failure()
@@ -161,7 +172,7 @@ class Installation:
 
 
 @contextmanager
-def running_installation(folder, chain, scan_mode):
+def running_installation(folder, chain, scan_mode, has_service_signer):
     # A restore changes the identity of a database, so other tests could not use theirs afterwards.
     shared = urlsplit(os.environ["DATABASE_URL"])._replace(path=connection.settings_dict["NAME"]).geturl()
     with temporary_database() as url, pytest.MonkeyPatch.context() as patch:
@@ -183,7 +194,7 @@ def running_installation(folder, chain, scan_mode):
             patch.setattr(f"quorate.payments.{pause}", timedelta(seconds=_TIMEOUT_S))
         try:
             with closing(CoordinatorWithRealNodes(folder)) as coordinator:
-                yield Installation(coordinator, chain, url, patch)
+                yield Installation(coordinator, chain, url, patch, has_service_signer)
         finally:
             _forget_process_state()
 

@@ -18,9 +18,9 @@ from tests.live.restore.books import REFUNDED
 from tests.live.restore.chain import CONFIRMATIONS, Movement
 from tests.live.restore.installation import OWN_ADDRESSES
 from tests.quorate.cobo.backend import succeeded
-from tests.tss.real_nodes import NAMES
 
 _MAX_SYNCS, _MAX_FINAL_ROUNDS = 25, 10
+_FIRST_SERVICE_SEED = 31
 
 
 class Stage(IntEnum):
@@ -40,12 +40,14 @@ class Conditions:
     loses_redis: bool
     loses_mempool: bool
     scan_mode: str
+    has_service_signer: bool
 
     @classmethod
     def of_seed(cls, seed):
         rng = random.Random(f"conditions {seed}")
         flags = [rng.random() < 0.5 for _ in range(3)]
-        return cls(seed % 2 == 0, seed % 4 < 2, seed % 3, *flags, rng.choice(("selective", "full")))
+        scan_mode = rng.choice(("selective", "full"))
+        return cls(seed % 2 == 0, seed % 4 < 2, seed % 3, *flags, scan_mode, seed >= _FIRST_SERVICE_SEED)
 
 
 class Scenario:
@@ -74,7 +76,7 @@ class Scenario:
         installation.dump()
         # A node that sleeps through a cancellation cannot refuse the payment afterwards. While two nodes
         # sleep, nothing is signed.
-        self._put_to_sleep(rng.choices((0, 1, 2), weights=(3, 3, 1))[0])
+        self._put_to_sleep(rng.choices((0, 1, 2), weights=(3, 3, 1))[0], instead="Bob")
         if rng.random() < 0.5:
             self._backend.cancel(unsigned)
         rng.choice((self._backend.submit, self._backend.speed_up, self._backend.cancel))(begun)
@@ -120,12 +122,20 @@ class Scenario:
             self._chain.empty_mempool()
         if conditions.runs_command:
             installation.manage("restored", "enter")
-        self._put_to_sleep(conditions.sleepers)
+        self._put_to_sleep(conditions.sleepers, instead="Alice")
         # The backend, the workers and the nodes come back in any order.
         steps = [self._repeat_ids, backend.add_customer, self._mine, self._mine, installation.sync_nodes]
         for step in self._rng.sample(steps, len(steps)):
             step()
-        if conditions.sleepers > 1:
+        if conditions.has_service_signer:
+            self._do_business(2)
+            self._pass_time()
+            status = installation.manage("restored", "status")
+            assert "Too few nodes" in status, (
+                f"Only Alice knows what she and the service signer signed: {status}"
+            )
+            self._put_to_sleep(0)
+        elif conditions.sleepers > 1:
             self._do_business(2)
             assert is_restored(installation.vault.pk), "One node cannot know what the other two have signed."
             installation.asleep.remove(self._rng.choice(sorted(installation.asleep)))
@@ -151,8 +161,11 @@ class Scenario:
         wallet = "--wallet", self._backend.wallet_id, "--chain", self._chain.cobo_name
         self._installation.manage("cobo", "adopt-addresses", *wallet, "--first", first, "--last", last, *more)
 
-    def _put_to_sleep(self, count):
-        self._installation.asleep = set(self._rng.sample(NAMES, count))
+    def _put_to_sleep(self, count, instead=""):
+        """Let random nodes sleep. With a service signer, `instead` names the one person who sleeps."""
+        is_chosen = instead and self._conditions.has_service_signer
+        names = [instead] if is_chosen else self._rng.sample(self._installation.names, count)
+        self._installation.asleep = set(names)
         self._log(f"Asleep: {sorted(self._installation.asleep)}")
 
     def _do_business(self, count):

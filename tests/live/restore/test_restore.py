@@ -16,7 +16,7 @@ from tests.live.restore.installation import running_installation
 from tests.live.restore.scenario import Conditions, Scenario
 from tests.quorate.webhooks.receiver import Receiver
 
-SEEDS = [int(each) for each in os.environ.get("QUORATE_RESTORE_SEEDS", "").split()] or range(1, 31)
+SEEDS = [int(each) for each in os.environ.get("QUORATE_RESTORE_SEEDS", "").split()] or range(1, 37)
 # In this seed, the command is forgotten, two nodes sleep, and the restore loses a top-up and a cancellation.
 STORY_SEED = 11
 
@@ -58,7 +58,8 @@ def run(network, seed, folder, log):
         chain, scenario = (
             (EvmChain(process), Scenario) if network == "evm" else (BitcoinChain(process), BitcoinScenario)
         )
-        with running_installation(folder / "nodes", chain, conditions.scan_mode) as installation:
+        options = conditions.scan_mode, conditions.has_service_signer
+        with running_installation(folder / "nodes", chain, *options) as installation:
             try:
                 faults = scenario(seed, installation, chain, callback.url, log).run()
             finally:

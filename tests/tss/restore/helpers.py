@@ -1,6 +1,7 @@
 """Vaults on real nodes whose database goes back to a savepoint, and uploads in a chosen order."""
 
 import json
+import shutil
 from contextlib import contextmanager
 from io import StringIO
 
@@ -45,11 +46,19 @@ def filter_responses(patch, change):
     )
 
 
-def add_nodes(coordinator, *names):
+def add_nodes(coordinator, *names, kind="api"):
     anchor = coordinator.nodes["Alice"].anchor(str(coordinator.vault.id))
     for name in names:
-        coordinator.join(name)
+        coordinator.join(name, kind=kind)
         coordinator.nodes[name].pin_anchor(anchor, checked_how="test", pinned_by=name)
+
+
+def copy_node_folder(coordinator, name, source, target):
+    """Stop a node, copy its folder to or from a snapshot, and start it again."""
+    coordinator.nodes[name].store.close()
+    shutil.rmtree(coordinator.folder / target, ignore_errors=True)
+    shutil.copytree(coordinator.folder / source, coordinator.folder / target)
+    coordinator.open(name)
 
 
 def reshare(coordinator, *names):

@@ -23,18 +23,19 @@ from vaults.services import generate_api_key
 
 
 class Site:
-    """Alice and Bob sign. `events` has what a webhook consumer has received, before and after a restore."""
+    """The `signers` sign. `events` has what a webhook consumer has received, before and after a restore."""
 
     def __init__(self, pipeline):
         self.pipeline, self.holders, self.chain = pipeline, pipeline.coordinator, pipeline.chain
         self.vault, self.nodes, self._events = self.holders.vault, self.holders.nodes, {}
+        self.signers = "Alice", "Bob"
 
     def write_rules(self, rules):
         for name in self.nodes:
             (self.holders.folder / name / "policy.toml").write_text(rules)
 
     def sign(self):
-        with only(self.holders, "Alice", "Bob"):
+        with only(self.holders, *self.signers):
             request = self.holders.run(self.pipeline.newest_request())
             assert request.state == "Succeeded", self.holders.logs()
             sync(self.holders)
