@@ -1,16 +1,17 @@
-"""A client for the six methods of Bitcoin Core's RPC that the coordinator needs. None uses a wallet."""
+"""A client for the seven methods of Bitcoin Core's RPC that the coordinator needs. None uses a wallet."""
 
 import json
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from decimal import Decimal
+from functools import partial
 from typing import Any, TypeVar
 
 from chains.bitcoin.transfers import DECIMALS
 from foundation.app_settings import app_settings
 from quorate.bitcoin.blocks import CONSENSUS, Block, Header, InvalidBlock, parse_block
-from quorate.payments.errors import ProviderRefusal
+from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
 from quorate.payments.failover import BadResponse, FailoverClient, exchange, parse_result
 from vaults.errors import wrong_state
 
@@ -24,6 +25,13 @@ _BLOCK_SCALE = 3
 # These are the codes of Bitcoin Core's rpc/protocol.h that are about a transaction.
 _VERDICT_CODES, _ALREADY_MINED = (-22, -25, -26, -27), -27
 _ALREADY_KNOWN = re.compile("already have transaction|txn-already-(known|in-mempool)")
+# With these codes, a provider says that it does not have a method (JSON-RPC 2.0, EIP-1474).
+_NO_METHOD_CODES = (-32600, -32601, -32004)
+_OUTPOINTS_PER_REQUEST = 1000
+
+
+class _NotAllowed(BadResponse):
+    """One URL does not allow the method, as with Bitcoin Core's `rpcwhitelist`."""
 
 
 def configured_networks() -> list[str]:
@@ -116,16 +124,53 @@ class BitcoinProvider(FailoverClient):
         except ProviderRefusal as error:
             return error.message or f"JSON-RPC error {error.rpc_code}"
 
+    def find_mempool_spenders(self, outpoints: Sequence[str]) -> set[str]:
+        """Return the ids of the unmined transactions that spend these coins, from every URL that can tell."""
+        found, outages = set[str](), list[ProviderUnavailable]()
+        for endpoint in self._endpoints:
+            try:
+                found |= self._ask(
+                    [endpoint], "gettxspendingprevout", partial(_read_spenders, outpoints), is_optional=True
+                )
+            except ProviderUnavailable as outage:
+                outages.append(outage)
+        if len(outages) == len(self._endpoints):
+            raise outages[0]
+        return found
+
     def _verify_chain(self, url: str) -> None:
         if _read_hash(url, 0) != CONSENSUS[self.network].genesis:
             raise BadResponse("it serves another network")
 
 
 def _read_hash(url: str, number: int) -> str:
-    block_hash = _read(url, str.lower, "getblockhash", number)
-    if not re.fullmatch("[0-9a-f]{64}", block_hash):
-        raise BadResponse("its result was malformed")
-    return block_hash
+    return _read(url, _parse_hash, "getblockhash", number)
+
+
+def _parse_hash(value: Any) -> str:
+    if not re.fullmatch("[0-9a-fA-F]{64}", value):
+        raise ValueError
+    return str(value).lower()
+
+
+def _read_spenders(outpoints: Sequence[str], url: str) -> set[str]:
+    """Return the spenders in one URL's mempool. Bitcoin Core has the method since version 24."""
+
+    def parse(rows: Any) -> set[str]:
+        return {_parse_hash(each["spendingtxid"]) for each in rows if each.get("spendingtxid")}
+
+    coins = [{"txid": each[:64], "vout": int(each[65:])} for each in outpoints]
+    found = set[str]()
+    try:
+        for start in range(0, len(coins), _OUTPOINTS_PER_REQUEST):
+            page = coins[start : start + _OUTPOINTS_PER_REQUEST]
+            found |= parse_result(parse, _post(url, "gettxspendingprevout", page))
+    except _NotAllowed:
+        pass
+    except ProviderRefusal as error:
+        if error.rpc_code not in _NO_METHOD_CODES:
+            raise BadResponse(f"JSON-RPC error {error.rpc_code} for gettxspendingprevout") from None
+    return found
 
 
 def _read(url: str, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
@@ -155,4 +200,4 @@ def _post(url: str, method: str, *parameters: Any) -> Any:
             raise ProviderRefusal(code, "".join(filter(str.isprintable, text[:_MAX_MESSAGE])))
         case 200, {"result": result} if body.get("error") is None:
             return result
-    raise BadResponse(f"HTTP status {status} without a result")
+    raise (_NotAllowed if status in (403, 405) else BadResponse)(f"HTTP status {status} without a result")

@@ -15,7 +15,7 @@ from quorate.bitcoin.models import (
     BitcoinTransfer,
     NetworkCursor,
 )
-from quorate.bitcoin.provider import configured_networks
+from quorate.bitcoin.provider import BitcoinProvider, configured_networks
 from quorate.bitcoin.scanning import rescans
 from quorate.bitcoin.transfers import signing
 from quorate.payments import lifecycle
@@ -49,19 +49,30 @@ def explain_unknown_spends(restore: VaultRestore) -> str:
         last_known = rescans.find_last_scanned(account.network, restore.complete_until)
         current = NetworkCursor.objects.filter(pk=account.network, caught_up_at__gte=restore.entered_at)
         is_rescanning = account.rescan_next is not None and account.rescan_next >= last_known
-        if account.first_block is None or is_rescanning or not current.exists():
+        cursor = None if account.first_block is None or is_rescanning else current.first()
+        if cursor is None or (spends := _list_spends(account, cursor, last_known)) is None:
             sentences.append(f"The scan of {account.network} has not caught up.")
             continue
-        spends = account.transactions.filter(spent__gt=0, block_number__gt=last_known).values_list(
-            "transaction_hash", flat=True
-        )
-        signed = BitcoinAttempt.objects.filter(transaction_hash__in=spends, request__state=State.SUCCEEDED)
-        if unknown := set(spends) - reported - set(signed.values_list("transaction_hash", flat=True)):
+        signed = BitcoinAttempt.objects.filter(request__state=State.SUCCEEDED).only("transaction_hash")
+        known = {each.transaction_hash for each in coins.look_up(signed, "transaction_hash", spends)}
+        if unknown := spends - reported - known:
             more = f" and {len(unknown) - 1} more" if len(unknown) > 1 else ""
             sentences.append(
                 f"On {account.network}, no node has reported a transfer for transaction {min(unknown)}{more}."
             )
     return " ".join(sentences)
+
+
+def _list_spends(account: BitcoinAccount, cursor: NetworkCursor, after: int) -> set[str] | None:
+    """Return the spends after a block and in the mempool, or None if the scan has yet to read a block."""
+    provider = BitcoinProvider(account.network, "restores")
+    unspent = account.coins.filter(spent_by=None).values_list("outpoint", flat=True)
+    unmined = provider.find_mempool_spenders(list(unspent))
+    # In this order, a transaction that is mined meanwhile cannot be missing from both sources.
+    if provider.head_number() > cursor.tip_number:
+        return None
+    mined = account.transactions.filter(spent__gt=0, block_number__gt=after)
+    return unmined | set(mined.values_list("transaction_hash", flat=True))
 
 
 def is_given_up(transfer: BitcoinTransfer, attempts: list[BitcoinAttempt]) -> bool:

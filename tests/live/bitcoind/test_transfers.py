@@ -5,9 +5,10 @@ from decimal import Decimal
 import pytest
 
 from quorate.bitcoin.models import Coin
+from quorate.bitcoin.provider import BitcoinProvider
 from tests.bitcoin_nodes import Btcd, Knots, start_node
 from tests.live.bitcoind.watch_only import read_wallet_balance
-from tests.quorate.bitcoin.conftest import BTC, Bitcoin, outside_address
+from tests.quorate.bitcoin.conftest import BTC, NETWORK, Bitcoin, outside_address
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 
 RULES = """
@@ -54,6 +55,7 @@ def test_deposits_payments_replacements_and_reorgs(bitcoin):
     assert bitcoin.state(bumped) == "Broadcast", bumped.state_reason
     bump = bitcoin.replace(bumped, "speed_up", fee_rate="10")
     assert (len(bump.inputs), node.rpc("getrawmempool")) == (2, [bump.transaction_hash])
+    assert BitcoinProvider(NETWORK).find_mempool_spenders([bumped.anchor]) == {bump.transaction_hash}
     bitcoin.mine(1)
     assert bitcoin.state(bumped) == "Mined"
     replace_last_block()

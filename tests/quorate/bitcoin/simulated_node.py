@@ -91,6 +91,12 @@ class SimulatedNode(RegtestNode):
     def _getrawmempool(self):
         return list(self.mempool)
 
+    def _gettxspendingprevout(self, coins):
+        spenders = {
+            coin: {"spendingtxid": txid} for txid, each in self.mempool.items() for coin in outpoints(each)
+        }
+        return [each | spenders.get((each["txid"], each["vout"]), {}) for each in coins]
+
     def _getrawtransaction(self, txid):
         return self._seen[txid].serialize().hex()
 
