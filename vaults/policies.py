@@ -12,17 +12,13 @@ from vaults.errors import invalid, wrong_state
 from vaults.models import BackupChoice, PolicyAttachment, Vault
 from vaults.policy_input import normalize_rules
 from wire.codec.fields import WireError
-from wire.intents.intent import ERASE, EXPORT, IMPORT, REQUEST_TYPES
+from wire.intents.intent import EXPORT
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, MAX_CONTRACTS, AddressBook, AttachedAddressBook
 from wire.policy.attachments import MAX_ATTACHMENT_BYTES, AttachmentLoader, attachment_hash
 from wire.policy.contract_descriptors import ContractDescriptors
+from wire.policy.default_policy import default_policy
 from wire.policy.vault_policy import OPTIONS, VaultPolicy, list_attachment_hashes, serialize_book
 
-# Approvers cannot create requests, because the requester should not also approve (R14). Auditors only read.
-_DEFAULT_CREATORS = ("admin", "operator", "robot")
-# Nobody may create these request types until a policy change enables them. Nodes older than 0.3.0 cannot
-# parse a policy that mentions Erase.
-_DISABLED_BY_DEFAULT = (IMPORT, EXPORT, ERASE)
 # Users may change these fields. The other fields identify the vault and the previous policy. `book` is the
 # address book.
 RULES = (
@@ -44,15 +40,13 @@ _DURATION_RULES = ("request_lifetime", "erase_grace")
 
 def initial_policy(vault_id: str) -> VaultPolicy:
     """Return the policy of a new vault, with defaults from the settings."""
-    return VaultPolicy(
-        vault_id=vault_id,
-        creators=dict.fromkeys(
-            (type for type in REQUEST_TYPES if type not in _DISABLED_BY_DEFAULT), _DEFAULT_CREATORS
-        ),
+    return replace(
+        default_policy(vault_id),
         request_lifetime=app_settings.REQUEST_LIFETIME_MS,
         required_approvals=app_settings.REQUIRED_APPROVALS,
         erase_grace=app_settings.ERASE_GRACE_MS,
-        shared_nodes=True,
+        # The request for the first key turns this on (`tss/services/backup_default.py`).
+        erase_after_backup=False,
     )
 
 
