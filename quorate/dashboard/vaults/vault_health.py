@@ -124,13 +124,13 @@ NO_UNFREEZE = Health(
     "The vault can sign, but no member could get a freeze lifted or the vault policy changed.",
     *_POLICY_TAB,
 )
+_NO_WAIT = (
+    "nodes erase old shares without waiting for backups. The organisation's default was not applied, because "
+    f"it needs a proved history, and version {OPTIONS_SINCE} or newer on all nodes and the coordinator. You "
+    "can request the wait as a policy change."
+)
 NO_BACKUP_WAIT = Health(
-    "warn",
-    "Erases before backups",
-    "The vault can sign, but its nodes erase old shares without waiting for backups. The organisation's "
-    f"default was not applied, because it needs a proved history, and version {OPTIONS_SINCE} or newer on "
-    "all nodes and the coordinator. You can request the wait as a policy change.",
-    *_POLICY_TAB,
+    "warn", "Erases before backups", f"The vault can sign, but its {_NO_WAIT}", *_POLICY_TAB
 )
 READY = Health("good", "Ready", "Enough key holders are online to sign, and enough backups are tested.")
 
@@ -189,12 +189,22 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return health
         if not payers.can_pay(any_amount=True):
             return NO_LARGE_REQUESTER
-        if not team.can_unfreeze():
-            return NO_UNFREEZE
-        has_yielded = vault.backup_choice == BackupChoice.YIELDED
-        return NO_BACKUP_WAIT if has_yielded and not current_policy(vault).erase_after_backup else READY
+        return READY if team.can_unfreeze() else NO_UNFREEZE
 
-    return {vault.pk: assess_one(vault) for vault in vaults}
+    return {vault.pk: _add_backup_wait(vault, assess_one(vault)) for vault in vaults}
+
+
+def _add_backup_wait(vault: Vault, health: Health) -> Health:
+    """Say that the organisation's default has yielded, even if something else is more urgent."""
+    if (
+        health == NO_KEY
+        or vault.backup_choice != BackupChoice.YIELDED
+        or current_policy(vault).erase_after_backup
+    ):
+        return health
+    return (
+        NO_BACKUP_WAIT if health == READY else replace(health, sentence=f"{health.sentence} Its {_NO_WAIT}")
+    )
 
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:

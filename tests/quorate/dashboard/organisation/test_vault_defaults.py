@@ -7,6 +7,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
+from quorate.dashboard.vaults.vault_health import NO_BACKUPS
 from tests.quorate.dashboard.browsing import page, submit_form, text_of, words
 from tests.tss.request_helpers import overwrite_policy
 from tss.documents import parse_policy
@@ -59,6 +60,9 @@ def test_the_health_says_that_the_default_has_yielded_until_the_holders_choose(c
     coordinator.succeeded()
     now = timezone.now()
     Node.objects.update(last_seen_at=now + timedelta(hours=1))
+    health = page(ann, "vault", coordinator.vault.pk).context["health"]
+    assert health.label == NO_BACKUPS.label
+    assert "without waiting for backups" in health.sentence
     for signer in coordinator.signers:
         ShareBackup.objects.create(
             share_set=ShareSet.objects.get(), node_id=signer.node_id, made_at=now, drilled_at=now
