@@ -66,9 +66,12 @@ def record_vetoed(store: NodeStore, intent: Intent, now: int) -> None:
 
 
 def record_adopted_share(store: NodeStore, share: ShareRecord) -> None:
-    """Remember when this node has joined a group that could pay without it: it lacks the previous share."""
+    """Remember when this node has joined a group that could pay without it: it lacks the previous share.
+
+    A new Main group continues the one that a Recovery has replaced, and an order need not name its group.
+    """
     epochs = {each.epoch for each in store.shares.of_group(share.group_id) if each.certificate}
-    if share.epoch > 1 and share.epoch - 1 not in epochs:
+    if (share.epoch > 1 or (share.role == "main" and share.base)) and share.epoch - 1 not in epochs:
         store.facts.add(Fact(f"joined group {share.group_id}", share.session_id, "", store.latest_time()))
 
 

@@ -1,6 +1,7 @@
 """What release 0.6.0 decodes differently on Bitcoin, Solana and Tron. Older rules files count as before."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from embit.networks import NETWORKS
@@ -11,6 +12,7 @@ from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from chains.decoders.tron import TronTransaction
 from chains.solana_token_account import TOKEN_2022_PROGRAM, TOKEN_PROGRAM
 from mpc.base58 import b58encode
+from signers.checks.payments.repetition_rules import list_veto_keys
 from signers.checks.rules.rule_advice import list_file_warnings
 from tests.chains.library_transactions import library_batch
 from tests.chains.psbt_builders import PAYEE, Coin
@@ -150,6 +152,11 @@ def test_an_older_file_with_a_bitcoin_limit_is_told_what_it_does_not_count():
 def test_holders_see_the_solana_amounts_once():
     payloads = intent("Sign", sign=CASES["two signers"][0]).decoded_payloads
     assert list(map(is_repeated, payloads)) == [False, True]
+    # Further signatures all look alike, so a veto of one would warn about every other.
+    first, both = (
+        SimpleNamespace(vault_id="vault", decoded_payloads=payloads[:n], sign=None) for n in (1, 2)
+    )
+    assert list_veto_keys(both) == list_veto_keys(first)
     assert [row for row in rows(CASES["two signers"][0]) if row.startswith(("Total", "Signs", "Amount"))] == [
         "Signs: 1 transaction",
         "Amount: 2 SOL",

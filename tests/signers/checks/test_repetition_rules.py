@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -24,7 +25,7 @@ from tests.signers.checks.verdict_inputs import CLIENT, SENDER, identify, pay, r
 from tests.signers.erasure_steps import lose_and_restore, save_backup
 from tests.signers.holder_actions import write_policies
 from tests.signers.node_records import description_of, stored_record
-from tests.signers.proved_vaults import SIGNING
+from tests.signers.proved_vaults import NEW, SIGNING, SPARE
 from tests.signers.world import ASK_POLICY, DAY, GROUP, now_ms
 from tests.wire.builders import EXPECTED, intent
 from wire.signing.conflict_keys import conflict_keys
@@ -203,3 +204,55 @@ def test_records_begin_only_for_a_person_who_joins_a_group_that_had_shares(make_
 
     assert [name for name in "abxs" if has_begun(name, GROUP)] == ["x"]
     assert not has_begun("x", SIGNING)
+
+
+@pytest.mark.security
+@pytest.mark.paired
+def test_r35_the_new_main_group_of_a_recovery_does_not_pay_an_earlier_order_by_rule(make_world):
+    world = make_world(*"abcfgxy")
+    world.keygen("abc")
+    world.run(world.ask.share_to(SPARE, "fg", role="recovery"))
+    transfers = Transfers(world, client_requests.AUTO)
+    first = transfers.present(PAYMENT, order := transfers.create())
+    assert transfers.sign_by("ab", first)
+    change_shares(world, world.ask.recovery_into(NEW, "xy", SPARE))
+    write_policies(world, client_requests.AUTO)
+    times = {"not_before": first.intent.not_before, "expires": first.intent.expires}
+    again = transfers.present(NEXT_NONCE, order, group_id=NEW, **times)
+    assert [transfers.verdict(again, name) for name in "xy"] == ["ask", "ask"]
+
+
+def test_a_share_that_never_became_final_is_no_record_of_its_group(store, monkeypatch):
+    share = SimpleNamespace(group_id=GROUP, epoch=2, role="main", session_id="new")
+    monkeypatch.setattr(store.shares, "of_group", lambda _: [SimpleNamespace(epoch=1, certificate=b"")])
+    payment_memory.record_adopted_share(store, share)
+    assert store.facts.about(f"joined group {GROUP}")
+
+
+def test_an_equal_request_that_cannot_be_paid_is_no_repetition():
+    assert assess(equal_requests=[EqualRequest(pay(2), was_signed=False, is_approved=False)]).warnings == ()
+
+
+def test_equal_requests_are_unintended_if_neither_has_a_verified_requester():
+    unverified = SignedRequestRecord("other", "", 0, "forged", external_id="inv-16")
+    assert assess(order=None, equal_requests=[EqualRequest(pay(2), order=unverified)]).unintended_repetition
+
+
+def test_a_sweep_within_its_gas_is_verified():
+    assert assess(order=replace(ORDER, sweep_gas="1")).requester.is_sweep
+
+
+def test_a_veto_warns_about_a_request_that_no_client_has_signed(store):
+    payment_memory.record_vetoed(store, pay(1), now_ms())
+    assert payment_memory.examine(store, pay(2), in_full=True).warnings[0].startswith("REJECTED BEFORE")
+
+
+def test_only_the_psbts_of_an_earlier_request_have_signed_coins(store, monkeypatch):
+    def spend(**shape):
+        return intent("Sign", sign=psbt_batch(EXPECTED[0], transfer_psbt(EXPECTED[0], (0, 1), **shape)))
+
+    identify(store, cancellation := spend(payments=()), transfer_hash="transfer")
+    mixed = SimpleNamespace(decoded_payloads=(*pay(1).decoded_payloads, *spend().decoded_payloads))
+    monkeypatch.setattr(store.signed_nonces, "find_conflicting", lambda *_: [SimpleNamespace(intent="")])
+    monkeypatch.setattr(payment_memory, "Intent", SimpleNamespace(parse=lambda _: mixed))
+    assert "has signed another payment" in payment_memory.examine(store, cancellation).requester.problem
