@@ -50,7 +50,7 @@ class ErasureFacts:
     `own_freeze` is the time of the holder's own active freeze. For each time that the holder has released
     the share after a theft, `releases` has the value that `own_freeze` had then. `holders` are those of the
     share's own set. `is_restored` means that the share has come through a restore, and that the node has not
-    adopted a newer share of the vault since.
+    adopted a newer share of its group or of the Main group since.
     """
 
     now: int

@@ -41,7 +41,9 @@ class RetiredShare:
         if Reason.GRACE in self.reasons:
             text += f" The grace period ends at {format_utc(share.erase_at)}."
         if Reason.RESTORED in self.reasons:
-            text += " That ends with your next share of the vault, or when you release this share."
+            text += (
+                " That ends with your next share of this group or of Main, or when you release this share."
+            )
         if Reason.UNSAVED in self.reasons and new:
             labels = store.pins.labels() | {store.card().node_id: "you"}
             text += (

@@ -200,7 +200,11 @@ class ShareLifecycle(NodePart):
                 self.abandon(other.session_id)
         self._store.shares.set_final(held.session_id, certificate.encode())
         payment_memory.record_adopted_share(self._store, held)
-        retired_shares.end_restore(self._store, self._store.shares.of_vault(held.vault_id))
+        # Only Main's ceremonies bring a node up to date about the other groups.
+        is_main = held.role == "main"
+        retired_shares.end_restore(
+            self._store, self._store.shares.of_vault(held.vault_id) if is_main else group
+        )
         # A quarantine names the role that the group had then, and a RoleChange may have followed.
         roles = {each.role for each in group if each.sealed}
         if ceremony.source and (source := ceremony.intent.source) and source.group_id == held.group_id:

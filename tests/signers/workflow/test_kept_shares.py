@@ -18,7 +18,7 @@ from tests.signers.erasure_steps import held_epochs, lose_and_restore, reasons, 
 from tests.signers.forgeries import replace_holder
 from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, description_after_sync, logged_codes
-from tests.signers.proved_vaults import complete, with_intent
+from tests.signers.proved_vaults import SIGNING, complete, with_intent
 from tests.signers.web.page_client import holder, words
 from tests.signers.world import DAY, VAULT, now_ms
 
@@ -263,6 +263,11 @@ def test_r30_a_restored_node_keeps_old_shares_until_it_adopts_a_newer_share(rest
     assert "That ends with your next share" in erasures(restored, "list")
     rotate(restored)
     assert held_epochs(restored, "a") == [3]
+
+
+def test_r30_a_share_of_a_signing_group_does_not_release_the_restored_shares_of_main(restored):
+    restored.run(restored.ask.share_to(SIGNING, "ab"))
+    assert reasons(restored, "a") == [Reason.RESTORED, Reason.PAUSED]
 
 
 @pytest.mark.parametrize("way", ["newer share", "command", "page"])
