@@ -53,8 +53,8 @@ def confirm(context: CliContext, vault: str, yes: bool) -> None:
         _print(description := describe_policy(node.store, node.anchor(vault)))
         if not yes:
             click.confirm("Have you checked every address and every token's decimals?", abort=True)
-        seen_policies.record_read(node.store, description.policy)
-    click.echo("Confirmed. Your rules can use every entry of this address book.")
+        seen_policies.record_read(node.store, description.policy, description.shown)
+    click.echo("Confirmed. Your rules can use the entries that you have read.")
 
 
 def _print(description: PolicyDescription) -> None:

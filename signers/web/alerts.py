@@ -3,7 +3,7 @@
 from urllib.parse import quote
 
 from signers.checks.governance.freeze_checks import describe_freeze
-from signers.checks.governance.seen_policies import list_unread_vaults
+from signers.checks.governance.seen_policies import iterate_readable
 from signers.checks.share_sets.retired_shares import list_retired, map_alerts
 from signers.errors import NodeError
 from signers.store.store import NodeStore
@@ -37,7 +37,7 @@ def list_alerts(store: NodeStore) -> list[tuple[str, str, str]]:
     for vault_id, text in map_alerts(store, list_retired(store)).items():
         alerts.append((text, "Old key shares", f"/erasures/{quote(vault_id, safe='')}"))
     # One banner is enough for a node with many vaults. The next one follows when this policy is read.
-    for vault_id in list_unread_vaults(store)[:1]:
+    if vault_id := next(iterate_readable(store), ""):
         text = f"Your node has never shown you the policy of vault {store.vault_names.label(vault_id)}."
         alerts.append((text, "Read it", f"/policy/{quote(vault_id, safe='')}"))
     return alerts

@@ -72,21 +72,27 @@ class VaultPages:
         }
 
     def _policy_page(self, vault_id: str) -> PageResponse:
-        description = describe_policy(self._node.store, self._node.anchor(vault_id))
+        anchor = self._node.anchor(vault_id)
+        try:
+            description = describe_policy(self._node.store, anchor)
+        except NodeError as error:
+            return self._renderer.message(
+                404, "No policy to show", f"Nothing is shown, because {error.message}."
+            )
         return self._renderer.render(
             "vault_policy.html",
             vault_id=vault_id,
             vault_name=self._node.store.vault_names.get(vault_id),
             sections=description.sections,
             is_read=description.is_read,
-            shown=description.policy.hash().hex(),
+            shown=description.key,
         )
 
     def _confirm_policy(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
-        policy = describe_policy(self._node.store, self._node.anchor(vault_id)).policy
-        if form.get("shown") != policy.hash().hex():
+        description = describe_policy(self._node.store, self._node.anchor(vault_id))
+        if form.get("shown") != description.key:
             raise stale_page_error()
-        seen_policies.record_read(self._node.store, policy)
+        seen_policies.record_read(self._node.store, description.policy, description.shown)
         return self._renderer.redirect(f"/policy/{quote(vault_id, safe='')}")
 
     def _rename(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:

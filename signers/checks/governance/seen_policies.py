@@ -5,6 +5,7 @@ or that a passkey has approved, the policy of a vault that the node has joined, 
 holders have approved. The entries of an address book are therefore recorded one by one.
 """
 
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
 from hashlib import sha256
@@ -18,6 +19,8 @@ from signers.store.tables.facts import Fact
 from wire.codec.canonical_json import canonical_bytes
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
 from wire.policy.vault_policy import VaultPolicy, policy_hash
+from wire.summaries.descriptor_previews import has_unlisted_previews
+from wire.summaries.policy_changes import MAX_ADDRESS_BOOK_ROWS, address_book_changes
 from wire.trust_anchor import TrustAnchor
 
 
@@ -37,19 +40,23 @@ def find_policy(store: NodeStore, anchor: TrustAnchor) -> VaultPolicy | None:
 
 def record_approved(store: NodeStore, request: CheckedRequest) -> None:
     """Record what the description of a request has shown to the holder who approves it."""
-    vault_id, digest = request.intent.vault_id, request.digest.hex()
-    if request.intent.source is None:
+    vault_id, digest, is_first = request.intent.vault_id, request.digest.hex(), request.intent.source is None
+    old = EMPTY_ADDRESS_BOOK if is_first else request.policy.book
+    rows = address_book_changes(old, new := (request.new_policy or request.policy).book)
+    # A description that leaves out changes vouches for none of them, so the holder confirms the policy later.
+    if len(rows) > MAX_ADDRESS_BOOK_ROWS or has_unlisted_previews(rows):
+        return
+    if is_first:
         store.facts.add(Fact(f"read policy {vault_id}", digest, request.intent.request_id, 0))
-        _record_entries(store, vault_id, digest, request.policy.book)
-    elif request.new_policy is not None:
-        _record_entries(store, vault_id, digest, request.new_policy.book, request.policy.book)
+    if rows:
+        _record_entries(store, vault_id, new, old)
 
 
-def record_read(store: NodeStore, policy: VaultPolicy) -> None:
-    """Record that the holder has read a whole policy."""
+def record_read(store: NodeStore, policy: VaultPolicy, shown: AddressBook) -> None:
+    """Record that the holder has read a policy, with the `shown` entries of its address book."""
     with store.database.exclusive_transaction():
         store.facts.add(Fact(f"read policy {policy.vault_id}", policy.hash().hex(), "", 0))
-        _record_entries(store, policy.vault_id, policy.hash().hex(), policy.book)
+        _record_entries(store, policy.vault_id, shown)
         store.log("policy_read", f"the holder read policy {policy.hash().hex()} of vault {policy.vault_id}")
 
 
@@ -63,6 +70,12 @@ def list_unread_vaults(store: NodeStore) -> list[str]:
             x.request_id and not store.history.has(x.digest) for x in _about(store, "read policy", vault_id)
         )
     ]
+
+
+def iterate_readable(store: NodeStore) -> Iterator[str]:
+    """Yield the unread vaults whose policy this node has received, so that its holder can read it."""
+    anchors = map(store.anchors.unauthenticated, list_unread_vaults(store))
+    return (each.vault_id for each in anchors if each and find_policy(store, each))
 
 
 def find_unread(store: NodeStore, vault_id: str, book: AddressBook) -> AddressBook:
@@ -80,21 +93,23 @@ def load_seen_book(store: NodeStore, vault_id: str, book: AddressBook) -> Addres
     if store.card().kind == "service" or not (unread := find_unread(store, vault_id, book)):
         return None
     hidden = {*unread.payees, *unread.tokens, *unread.contracts}
+    # A native coin keeps its entry, because it would otherwise get its built-in symbol and decimals.
+    coins = (replace(each, symbol=f"unread {each.symbol}") for each in unread.tokens if not each.contract)
     return AddressBook(
         tuple(each for each in book.payees if each not in hidden),
-        # A token keeps its entry, because a native coin would otherwise get its built-in symbol and decimals.
-        tuple(replace(x, symbol=f"unread {x.symbol}") if x in hidden else x for x in book.tokens),
+        (*(each for each in book.tokens if each not in hidden), *coins),
         tuple(each for each in book.contracts if each not in hidden),
     )
 
 
 def _record_entries(
-    store: NodeStore, vault_id: str, digest: str, book: AddressBook, old: AddressBook = EMPTY_ADDRESS_BOOK
+    store: NodeStore, vault_id: str, book: AddressBook, old: AddressBook = EMPTY_ADDRESS_BOOK
 ) -> None:
     """Record the entries of `book` that `old` lacks, because a list of changes has only those."""
     keys = {key for each in _index_entries(book) for key in each} - _load_seen(store, vault_id)
     if keys := keys.difference(*_index_entries(EMPTY_ADDRESS_BOOK if old.is_missing else old)):
-        store.facts.add(Fact(f"seen entries {vault_id}", digest, "", 0, " ".join(sorted(keys))))
+        value = " ".join(sorted(keys))
+        store.facts.add(Fact(f"seen entries {vault_id}", sha256(value.encode()).hexdigest(), "", 0, value))
 
 
 def _load_seen(store: NodeStore, vault_id: str) -> set[str]:

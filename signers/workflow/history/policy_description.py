@@ -4,10 +4,11 @@ from typing import NamedTuple
 
 from signers.checks.governance import seen_policies
 from signers.checks.rules.spending_limits import ANYBODY, SpendingLimits
-from signers.errors import NodeError
+from signers.errors import NodeError, refuse_on_error
 from signers.store.store import NodeStore
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
 from wire.policy.vault_policy import VaultPolicy
+from wire.summaries.descriptor_previews import add_previews, preview_lines
 from wire.summaries.policy_changes import address_book_changes, describe_settings
 from wire.trust_anchor import TrustAnchor
 
@@ -15,11 +16,20 @@ Rows = list[tuple[str, str]]
 
 
 class PolicyDescription(NamedTuple):
-    """A vault's policy as labelled rows by heading. `is_read` means that the holder has seen all of it."""
+    """A vault's policy as labelled rows by heading. `is_read` means that the holder has seen all of it.
+
+    `shown` is the address book without the contracts whose descriptors this node has not received.
+    """
 
     policy: VaultPolicy
+    shown: AddressBook
     sections: dict[str, Rows]
     is_read: bool
+
+    @property
+    def key(self) -> str:
+        """Return a text that changes with the policy, and whenever a descriptor arrives."""
+        return f"{self.policy.hash().hex()} {len(self.shown.contracts)}"
 
 
 def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
@@ -30,15 +40,26 @@ def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
             f"your node has not received the policy of vault {anchor.vault_id} yet: keep it running, and try"
             " again after the vault's next request",
         )
-    unread = _list_entries(seen_policies.find_unread(store, anchor.vault_id, policy.book))
-    listed = {*unread}
+    book = policy.book
+    absent = [
+        each for each in book.contracts if each.descriptor and not store.attachments.has(each.descriptor)
+    ]
+    shown = AddressBook(
+        book.payees, book.tokens, tuple(each for each in book.contracts if each not in absent)
+    )
+    unread = seen_policies.find_unread(store, anchor.vault_id, shown)
     sections = {
-        "Address book entries that you have not read": unread,
+        "Address book entries that you have not read": _list_with_previews(store, unread),
+        "Address book": _list_with_previews(store, shown, unread),
+        "Contracts whose descriptors your node has not received, and which you cannot confirm yet": (
+            _list_entries(AddressBook(contracts=tuple(absent)))
+        ),
         "Settings": describe_settings(policy),
-        "Address book": [row for row in _list_entries(policy.book) if row not in listed],
     }
     is_read = not unread and anchor.vault_id not in seen_policies.list_unread_vaults(store)
-    return PolicyDescription(policy, {heading: rows for heading, rows in sections.items() if rows}, is_read)
+    return PolicyDescription(
+        policy, shown, {title: rows for title, rows in sections.items() if rows}, is_read
+    )
 
 
 def describe_names(store: NodeStore, vault_id: str, rule: SpendingLimits, book: AddressBook) -> list[str]:
@@ -60,3 +81,16 @@ def describe_names(store: NodeStore, vault_id: str, rule: SpendingLimits, book: 
 
 def _list_entries(book: AddressBook) -> Rows:
     return [(row.what, row.after) for row in address_book_changes(EMPTY_ADDRESS_BOOK, book)]
+
+
+def _list_with_previews(
+    store: NodeStore, book: AddressBook, without: AddressBook = EMPTY_ADDRESS_BOOK
+) -> Rows:
+    """Return the entries, each with what its descriptor will tell approvers. Raises RefusalError."""
+    listed, rows = {*_list_entries(without)}, Rows()
+    changes = (x for x in address_book_changes(EMPTY_ADDRESS_BOOK, book) if (x.what, x.after) not in listed)
+    with refuse_on_error():
+        for row in add_previews(changes, store.attachments.loader):
+            rows.append((row.what, row.after))
+            rows += (("Unverified text of its descriptor", line) for line in preview_lines(row.preview))
+    return rows

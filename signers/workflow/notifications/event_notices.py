@@ -124,7 +124,7 @@ def notify_group_erased(store: NodeStore, intent: Intent, policy: VaultPolicy) -
 
 def notify_unread_policies(store: NodeStore) -> None:
     """Ask the holder, once for each vault, to read a policy that this node has never shown (R12)."""
-    for vault_id in seen_policies.list_unread_vaults(store):
+    for vault_id in seen_policies.iterate_readable(store):
         text = (
             f"Your node has never shown you the policy and the address book of vault"
             f" {store.vault_names.label(vault_id)}, which a compromised coordinator could have chosen. Read"

@@ -75,6 +75,19 @@ def test_the_default_for_gap_fillers_follows_the_rules_own_fee_limit():
 
 
 @pytest.mark.parametrize(
+    ("limits", "shown"),
+    [
+        ({"per_day": {"ETH": "5", "USDC": "9"}}, "1 ETH"),
+        ({"per_day": {"POL": "5"}}, "2 BNB and 1 ETH"),
+        ({}, "2 BNB and 1 ETH"),
+    ],
+)
+def test_a_description_has_the_daily_fees_of_the_coins_that_the_rule_pays_or_else_all(limits, shown):
+    entries = {"action": "ask", "collect_to": [0], "fees_per_day": {"BNB": "2", "ETH": "1"}}
+    assert f"at most {shown} of fees" in rules(entries | limits, version=6).rules[0].description
+
+
+@pytest.mark.parametrize(
     ("entries", "version", "problem"),
     [
         ({"action": "ask", "fees_per_day": {"ETH": "1"}}, 6, "needs `collect_to`"),

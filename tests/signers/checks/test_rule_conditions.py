@@ -350,6 +350,11 @@ def test_a_rule_s_description_has_exactly_its_limits(entries, description) -> No
     assert rule(entries, ASK).description == description
 
 
+@pytest.mark.parametrize(("requesters", "lists"), [([CLIENT], True), ([], False), (["*"], False)])
+def test_only_a_rule_with_keys_relies_on_external_ids(requesters, lists) -> None:
+    assert rule({"requesters": requesters}, ASK).lists_api_keys == lists
+
+
 def test_a_rule_that_names_no_coin_describes_all_default_fees() -> None:
     assert all(coin in rule(LISTED).description for coin in DEFAULT_FEES)
 

@@ -1,6 +1,7 @@
 """What version 7 of policy.toml adds: bounds on PSBTs, overlapping quorums, and counting a message once."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,7 +14,7 @@ from tests.chains.evm_builders import BOOK, ETH, PAYEE_TEXT
 from tests.chains.psbt_builders import Coin
 from tests.signers.checks.bitcoin_transfers import PAID, psbt_batch, root_key, transfer_psbt
 from tests.signers.checks.client_requests import CLIENT, PAYMENT, RULE, Transfers
-from tests.signers.checks.local_rules import URL, rules_document, verdict
+from tests.signers.checks.local_rules import URL, rules, rules_document, verdict
 from tests.signers.holder_actions import write_policies
 from tests.signers.node_records import stored_record
 from tests.signers.sign_requests import sync_until_ended
@@ -70,6 +71,12 @@ def test_change_that_returns_to_a_receiving_address_is_not_within_the_bounds():
     batch = psbt_batch(ROOT, transfer_psbt(ROOT, [Coin(5_000_000, path="m/84/0/0/0/3")], change=["0/3"]))
     assert verdict(batch, BTC, version=6) == "auto"
     assert "this change" in verdict(batch, BTC, version=7)
+
+
+def test_a_psbt_is_bounded_even_if_it_follows_another_payload():
+    (spend,) = intent("Sign", sign=psbt_batch(ROOT, transfer_psbt(ROOT, change=FIVE))).decoded_payloads
+    mixed = SimpleNamespace(decoded_payloads=(*intent("Sign").decoded_payloads, spend))
+    assert "this change" in rules(BTC).rules[0].explain_psbt_refusal(RuleInput(mixed, is_strict=True))
 
 
 def test_the_refusal_of_a_psbt_names_the_limit_of_the_rule_that_lists_its_coin():
