@@ -92,6 +92,7 @@ class Upgrade:
         self._before, self._at, self._say = before, at, say
         # The ECDSA protocol of a quorum in which a released node may sign.
         self._released_ecdsa = OLD_ECDSA if before.version == "0.1.0" else SIGN_ECDSA
+        self._is_previous = before.version == max(RELEASES, key=parse_version)
         self._policy_changes, self._nonces = 0, count()
         self._records: dict[str, list[Any]] = {}
 
@@ -105,6 +106,7 @@ class Upgrade:
             self.requests_are_compacted,
             self.a_node_goes_back,
             self.roll_back_the_coordinator,
+            *[self.the_nodes_go_first] * self._is_previous,
             self.everything_is_upgraded_again,
             self.histories_are_proved,
         ):
@@ -231,6 +233,12 @@ class Upgrade:
         at.run_on_coordinator(self._before, "manage.py", "audit", "verify")
         self._all_of_it("gone back", self._released_ecdsa)
 
+    def the_nodes_go_first(self) -> None:
+        """today's nodes, the previous release's coordinator: new key, PolicyChange, Refresh, payments"""
+        self._start(TODAY, *HOLDERS)
+        self._all_of_it("new nodes", SIGN_ECDSA)
+        self._pay_as_listed_requester(self._before, version=4)
+
     def everything_is_upgraded_again(self) -> None:
         """today's coordinator and nodes once more: Refresh, signatures"""
         self._at.start_coordinator(TODAY)
@@ -247,8 +255,8 @@ class Upgrade:
         if not self._before.proves_histories:
             at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], prove_history=True)
         self._all_of_it("proved", SIGN_ECDSA)
-        # The earlier steps have made three more vaults, each with a node of the release.
-        proved = 5 if self._before.proves_histories else 2
+        # The earlier steps have made three more vaults, or four if the nodes have also gone first.
+        proved = 5 + self._is_previous if self._before.proves_histories else 2
         for name in HOLDERS:
             assert at.signer(TODAY, name, "changes", "list").count("history: proved") == proved
         with pytest.raises(AssertionError, match="proved"):
