@@ -51,7 +51,7 @@ from wire.votes.freeze import SignedFreeze
 
 
 def warnings(store: NodeStore, asked: Intent, book: AddressBook = BOOK) -> list[str]:
-    seen_policies.record_read(store, policy(book=book))
+    seen_policies.record_read(store, policy(book=book), book)
     return request_warnings.list_warnings(store, asked, book)
 
 
