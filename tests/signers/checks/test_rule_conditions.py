@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from chains.decoders.effects import NETWORK, UNLIMITED, Asset, PaymentEffect
+from chains.decoders.effects import LATEST_VERSION, NETWORK, UNLIMITED, Asset, PaymentEffect
 from chains.decoders.evm_contracts import native_coin
 from signers.checks.payments.gap_fillers import NonceHistory
 from signers.checks.payments.requesters import VerifiedRequester
@@ -617,3 +617,56 @@ def test_r35_a_listed_call_pays_its_fee_in_a_new_coin_from_version_4_on() -> Non
     entries = {"calls": [{"contract": "Pool", "function": "claim()"}]}
     assert outcome(asked, entries) == "auto"
     assert "rules of version 3" in outcome(asked, entries, version=3)
+
+
+@pytest.mark.parametrize(
+    ("entries", "has_fees", "has_refreshes"),
+    [
+        (DAILY, False, False),
+        (FILLS, True, False),
+        (FILLS | ASK | {"fee": {"ETH": "1"}}, False, False),
+        (DAILY | {"collect_to": [0]}, True, False),
+        ({"types": ["Refresh"]}, False, True),
+    ],
+)
+def test_version_6_bounds_only_what_the_coordinator_can_repeat_unattended(entries, has_fees, has_refreshes):
+    (bounded,) = rules(entries if "types" in entries else LISTED | entries, version=6).rules
+    assert (bool(bounded.fees_per_day), bool(bounded.refreshes_per_day)) == (has_fees, has_refreshes)
+
+
+def test_a_gap_filler_whose_fee_alone_exceeds_the_daily_fees_is_not_allowed(monkeypatch) -> None:
+    monkeypatch.setattr(LocalRule, "allows_now", lambda *_: True)
+    for limit, is_allowed in (("1", True), ("0.000001", False)):
+        (filling,) = rules(FILLS | LISTED | {"fees_per_day": {"ETH": limit}}, version=6).rules
+        assert filling.limits_allow(facts(FILLER)) == is_allowed
+
+
+def test_only_the_keys_of_a_rule_for_cobos_api_share_their_external_ids() -> None:
+    both = DAILY | {"requesters": [CLIENT, OTHER], "cobo_api": True}
+    assert rules(DAILY | LISTED, both, version=6).linked_api_keys == [(CLIENT, OTHER)]
+
+
+def test_the_demo_trusts_external_ids_in_any_group() -> None:
+    strict = rules(ASK, version=7)
+    assert [each.allows_disjoint_quorums for each in (strict, replace(strict, demo=True))] == [False, True]
+
+
+@pytest.mark.parametrize(("version", "is_kept"), [(LATEST_VERSION, True), (LATEST_VERSION - 1, False)])
+def test_only_the_latest_decoding_knows_the_requester_of_a_bitcoin_transfer(version, is_kept) -> None:
+    requester = replace(VERIFIED, is_bitcoin_transfer=True)
+    assert (facts(PAY, requester=requester).as_of(version).requester == requester) == is_kept
+
+
+def test_a_request_from_cobos_api_keeps_its_requester_without_a_signed_group() -> None:
+    requester = replace(VERIFIED, is_complete=False, is_cobo=True)
+    assert facts(PAY, requester=requester).with_complete_requester().requester == requester
+
+
+def test_two_transactions_with_one_nonce_both_count_towards_the_limit_of_their_request() -> None:
+    assert facts(PAY, transaction(PAYEE, value=2 * ETH), is_strict=True).paid["ETH"] > 3 * 10**36
+
+
+def test_overhead_is_only_what_the_log_has_marked_as_such() -> None:
+    (entry,) = facts(FILLER).list_log_entries()
+    (overhead,) = facts(PAY, spent=[entry]).as_overhead().spent
+    assert overhead.paid == facts(FILLER).as_overhead().payments[0].paid

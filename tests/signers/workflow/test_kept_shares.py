@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,6 +12,7 @@ from signers.backups.saved_copy import SavedCopy
 from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.erasure_rules import OVERDUE_MS, Reason
 from signers.web.alerts import list_alerts
+from signers.workflow.shares import successor_statements
 from tests.signers.backup_files import PASSWORD
 from tests.signers.builders import vault_policy
 from tests.signers.checks.client_requests import move_clock
@@ -21,6 +23,7 @@ from tests.signers.node_records import code_after_sync, description_after_sync, 
 from tests.signers.proved_vaults import SIGNING, complete, with_intent
 from tests.signers.web.page_client import holder, words
 from tests.signers.world import DAY, VAULT, now_ms
+from wire.policy.policy_statement import KnownGroup
 
 __all__ = ["holder"]
 
@@ -158,6 +161,26 @@ def test_statements_for_another_set_or_by_another_key_erase_nothing(waiting):
     waiting.mailbox.saved["forged"] += (claim.signed_by(sign_b),)
     waiting.announce("a")
     assert held_epochs(waiting, "a") == [3]
+
+
+def statements_of(world):
+    """Return the statements of node a as after a restart, when it compares every backup again."""
+    return world.restart("a").policy_sync._successors
+
+
+def test_a_saved_share_is_news_only_until_the_node_has_said_so(waiting):
+    save_backup(waiting, "a")
+    assert statements_of(waiting).list_vaults_with_news() == {VAULT}
+    exchange(waiting)
+    assert statements_of(waiting).list_vaults_with_news() == set()
+
+
+def test_a_statement_about_an_unknown_group_is_ignored(keyed, monkeypatch):
+    waits = [SimpleNamespace(reasons=[Reason.UNCONFIRMED])]
+    monkeypatch.setattr(successor_statements, "list_retired", lambda *_: waits)
+    statement = SimpleNamespace(groups=[KnownGroup("unknown", 1, key := bytes(32), retired=False)])
+    statements_of(keyed).record(VAULT, [], [statement])
+    assert not retired_shares.list_stating_nodes(keyed.store("a"), retired_shares.INFORMED, key)
 
 
 def test_a_service_signers_backup_does_not_count(make_world):

@@ -47,17 +47,19 @@ def test_a_promotion_or_settlement_needs_a_later_dealing_or_a_unanimous_vote(tip
 @pytest.mark.parametrize(
     ("known", "link", "may_follow"),
     [
-        (knowledge(ROOT, ROOT, True), HistoryLink(ROOT.digest), True),
-        (knowledge(CHANGE, ROOT), HistoryLink(ROOT.digest), True),
-        (knowledge(CHANGE, ROOT, True), HistoryLink(ROOT.digest), False),
-        (knowledge(CHANGE, reshare(CHANGE, ROOT)), HistoryLink(ROOT.digest), False),
-        (knowledge(RECOVERY, RECOVERY), HistoryLink(ROOT.digest), False),
-        (knowledge(CHANGE, ROOT, True), HistoryLink(PROMOTION.digest), False),
-        (knowledge(CHANGE, ROOT, True), HistoryLink(PROMOTION.digest, settles=(CHANGE.digest,)), True),
+        ((ROOT, ROOT, True), HistoryLink(ROOT.digest), True),
+        ((CHANGE, ROOT), HistoryLink(ROOT.digest), True),
+        ((CHANGE, ROOT, True), HistoryLink(ROOT.digest), False),
+        ((CHANGE, reshare(CHANGE, ROOT)), HistoryLink(ROOT.digest), False),
+        ((RECOVERY, RECOVERY), HistoryLink(ROOT.digest), False),
+        ((RECOVERY, RECOVERY), HistoryLink(RECOVERY.digest), True),
+        ((CHANGE, reshare(CHANGE, ROOT)), HistoryLink(CHANGE.digest), True),
+        ((CHANGE, ROOT, True), HistoryLink(PROMOTION.digest), False),
+        ((CHANGE, ROOT, True), HistoryLink(PROMOTION.digest, settles=(CHANGE.digest,)), True),
     ],
 )
 def test_a_withheld_change_can_take_effect_until_all_know_it_or_a_rival(known, link, may_follow):
-    assert known.may_follow(link) == may_follow
+    assert knowledge(*known).may_follow(link) == may_follow
 
 
 def test_only_an_erase_can_demand_more_approvals_and_only_those_of_all_holders():

@@ -9,6 +9,7 @@ from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
 from signers.store.tables.spending import DAY_MS, SignedPayment
 from tests.services.databases import temporary_database
+from wire.signing.conflict_keys import MESSAGE_PREFIX
 
 ETHER = Asset("chain 1", symbol="ETH", decimals=18)
 NOW = 10 * DAY_MS
@@ -94,3 +95,11 @@ def test_a_payment_without_conflict_keys_counts_on_postgres(tmp_path):
     with temporary_database() as url, closing(NodeStore(open_database(tmp_path / "store", url))) as store:
         sign(store, "a", payment(1))
         assert spent(store) == [[1]]
+
+
+def test_only_a_message_is_found_without_a_record_of_its_key(store):
+    message = f"{MESSAGE_PREFIX}00"
+    with store.database.exclusive_transaction():
+        store.payments.add("a", "v", [payment(1, message), payment(2, "nonce 1")])
+    assert spent(store, message) == [[2], [1]]
+    assert spent(store, "nonce 1") == [[3]]
