@@ -34,6 +34,7 @@ from tests.tss.request_helpers import assign_nodes, create_member, overwrite_pol
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import TssRequest
+from vaults import policies
 from vaults import services as vaults
 from vaults.models import Vault
 from vaults.services import HolderChoice
@@ -157,7 +158,8 @@ def _create_requests(coordinator: SimulatedCoordinator) -> dict[str, TssRequest]
         actor=coordinator.actor, organisation=coordinator.organisation, name="Savings", type="Org-Controlled"
     )
     other = replace(coordinator, vault=vault, group=coordinator.new_group(vault=vault))
-    overwrite_policy(other, creators={"Import": ["robot"]})
+    usual = policies.current_policy(vault).to_json()["creators"]
+    overwrite_policy(other, creators=usual | {"Import": ["robot"]})
     made["Import"] = other.request(**import_params(a))
     return made
 
