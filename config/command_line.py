@@ -11,7 +11,6 @@ from django.db import OperationalError, connections
 # Inherited commands that cannot work here, each with the advice that replaces it.
 _UNSUPPORTED = {
     "generateschema": "The coordinator serves its OpenAPI document at /v2/openapi.json.",
-    "test": "The tests use pytest. Run bin/test in a checkout.",
     "testserver": "Set QUORATE_STATE to an empty folder, and run migrate and runserver.",
 }
 

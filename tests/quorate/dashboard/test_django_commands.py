@@ -137,12 +137,30 @@ def test_runserver_refuses_what_it_cannot_honour(launches, monkeypatch, settings
 
 
 @pytest.mark.core
-@pytest.mark.parametrize(
-    ("command", "advice"), [("test", "bin/test"), ("testserver", "runserver"), ("generateschema", "openapi")]
-)
+@pytest.mark.parametrize(("command", "advice"), [("testserver", "runserver"), ("generateschema", "openapi")])
 def test_a_command_that_cannot_work_names_its_replacement(command, advice):
     with pytest.raises(SystemExit, match=advice):
         command_line.main(["manage.py", command, "--help"])
+
+
+def test_the_test_command_without_a_label_names_bin_test():
+    with pytest.raises(CommandError, match="bin/test"):
+        run("test --verbosity 2")
+
+
+@pytest.mark.released
+def test_the_test_command_runs_an_applications_own_tests(tmp_path):
+    (tests := tmp_path / "mine").mkdir()
+    (tests / "test_mine.py").write_text(
+        "from django.test import TestCase\nfrom vaults.models import Vault\n\n"
+        "class Mine(TestCase):\n    def test_no_vaults(self):\n        assert not Vault.objects.exists()\n"
+    )
+    own = {"DJANGO_SETTINGS_MODULE": "config.settings.embedded", "QUORATE_STATE": str(tmp_path / "state")}
+    command = [sys.executable, "manage.py", "test", tests]
+    done = subprocess.run(
+        command, env=os.environ | own, cwd=ROOT, capture_output=True, text=True, check=False
+    )
+    assert (done.returncode, "Ran 1 test" in done.stderr) == (0, True), done.stderr
 
 
 def test_the_settings_option_chooses_the_settings(tmp_path):
