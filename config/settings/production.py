@@ -67,6 +67,12 @@ _OPTIONAL_RATES = ("API_RATE", "PAGE_RATE")
 
 
 DEBUG = False
+# A Celery worker in a checkout gets these settings, although manage.py works there without any.
+if not any(map(read_secret, ("SECRET_KEY", "DATABASE_URL", "REDIS_URL"))):
+    raise InvalidSetting(
+        "SECRET_KEY is required, with the other production settings in docs/reference/settings.md. For"
+        " development, use `manage.py runserver`, which needs no settings and includes a worker."
+    )
 SECRET_KEY = require_secret("SECRET_KEY")
 if len(SECRET_KEY) < _MIN_SECRET_KEY:
     raise InvalidSetting(f"SECRET_KEY must have at least {_MIN_SECRET_KEY} characters.")

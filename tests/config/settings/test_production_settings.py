@@ -299,3 +299,10 @@ def test_production_has_one_database_and_no_replica_router(load_settings):
     settings = load_settings()
     assert list(settings["DATABASES"]) == ["default"]
     assert not settings.get("DATABASE_ROUTERS")
+
+
+def test_a_process_without_any_settings_is_told_about_runserver(load_settings):
+    with pytest.raises(ImproperlyConfigured, match=r"SECRET_KEY is required.*manage\.py runserver"):
+        load_settings(SECRET_KEY="", DATABASE_URL="", REDIS_URL="")
+    with pytest.raises(ImproperlyConfigured, match="Set SECRET_KEY or SECRET_KEY_FILE"):
+        load_settings(SECRET_KEY="")
