@@ -2,7 +2,7 @@
 
 import csv
 import io
-from datetime import date
+from datetime import date, timedelta
 
 import pytest
 from django.conf import settings
@@ -11,7 +11,7 @@ from django.db import connection
 from django.urls import reverse
 
 from quorate.deposits.models import Rate
-from quorate.deposits.statements.rates import parse_rates
+from quorate.deposits.statements.rates import MAX_RATES, parse_rates
 from quorate.payments.csv_reader import CsvFileError
 from quorate.payments.models import Transfer
 from tests.quorate.dashboard.live_server import serve
@@ -119,6 +119,12 @@ def test_wrong_input_is_refused(pipeline, vault, ada):
 
 
 @pytest.mark.core
+def test_the_documented_number_of_rates_fits_into_one_request(pipeline):
+    days = (date(2010, 1, 1) + timedelta(days=each) for each in range(MAX_RATES))
+    rows = [{"date": str(day), "asset": "ETH", "currency": "USD", "rate": "3120.55"} for day in days]
+    assert pipeline.api.post("/rates", {"rates": rows}).json == {"saved": MAX_RATES}
+
+
 def test_a_file_of_rates_is_read_as_a_spreadsheet_saves_it():
     rates = parse_rates("Prices\r\nDay;Symbol;Price;Currency\r\n2026/3/1;eth;2.100,50;eur\r\n").rates
     assert rates == {(date(2026, 3, 1), "ETH", "EUR"): "2100.5"}
