@@ -3,6 +3,7 @@
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
 from foundation.events.renumbering import FIRST_RENUMBERED
 from quorate.webhooks import responses
+from quorate.webhooks.resources import resource_id
 from quorate.webhooks.retries import MAX_ATTEMPTS
 from vaults.representation import to_milliseconds
 
@@ -37,6 +38,7 @@ def event_fields(event: OutboxEvent) -> responses.EventFields:
         "type": event.type,
         "data": data,
         "sequence": event.sequence,
+        "resource_id": resource_id(event),
         # An object without its own version uses the event's sequence number, which also increases.
         "resource_version": event.sequence if version is None else version,
     }

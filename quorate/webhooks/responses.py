@@ -35,7 +35,8 @@ class EventFields(TypedDict):
         dict[str, Any], Meta(extra_json_schema={"required": ["data_type"]}), doc("Depends on `data_type`")
     ]
     sequence: Count
-    resource_version: Annotated[Count, doc("Increases with every change of the object")]
+    resource_id: Annotated[str, doc("What the event reports on. Compare versions only within one resource")]
+    resource_version: Annotated[Count, doc("Increases with every change of the resource")]
 
 
 class WebhookPayload(EventFields):

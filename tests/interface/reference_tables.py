@@ -11,7 +11,7 @@ import os
 import django
 
 from config.celery import app
-from foundation.events.catalogue import COBO_EVENT_TYPES, NATIVE_EVENT_TYPES
+from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
 from product import ROOT
 
 COMMAND = "python -m tests.interface.reference_tables --update"
@@ -79,9 +79,10 @@ def render_jobs():
 
 
 def render_events():
+    own = {name: meaning for name, meaning in EVENT_TYPES.items() if name not in COBO_EVENT_TYPES}
     cobo, native = (
         "\n".join(f"| `{name}` | {meaning} |" for name, meaning in types.items())
-        for types in (COBO_EVENT_TYPES, NATIVE_EVENT_TYPES)
+        for types in (COBO_EVENT_TYPES, own)
     )
     return EVENTS.format(cobo=cobo, native=native)
 

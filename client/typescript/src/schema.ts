@@ -2992,7 +2992,9 @@ export type WebhookEvent = {
   event_id: string;
   /** Unix milliseconds */
   next_retry_timestamp?: number;
-  /** Increases with every change of the object */
+  /** What the event reports on. Compare versions only within one resource */
+  resource_id: string;
+  /** Increases with every change of the resource */
   resource_version: number;
   retries_left?: number;
   sequence: number;
@@ -3069,7 +3071,9 @@ export type WebhookPayload = {
   /** Depends on `data_type` */
   data: Record<string, unknown>;
   event_id: string;
-  /** Increases with every change of the object */
+  /** What the event reports on. Compare versions only within one resource */
+  resource_id: string;
+  /** Increases with every change of the resource */
   resource_version: number;
   sequence: number;
   type: "wallets.mpc.tss_request.created"
