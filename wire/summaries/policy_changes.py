@@ -19,6 +19,9 @@ LOOKALIKE = "WARNING: this address resembles"
 MAX_ADDRESS_BOOK_ROWS = 200
 _NONE = "none"
 _CREATORS_LABEL, _TIERS_LABEL = "Who may create {} requests", "Approvals required for a payment"
+# An ordinary first key may have either value. The coordinator leaves the first option off while an older node
+# could refuse it. The console offers the second, which gives a coordinator nothing: it names the requester.
+_USUAL_CHOICES = ("erase_after_backup", "requester_votes")
 _CALL_LABEL = "Contract call whose amounts decide its spending tier"
 _UNCOMPARED_BOOK = ChangeRow(
     "Address book",
@@ -34,8 +37,7 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield the differences of the new policy from the current one, and from one that is overruled."""
     holders = documents.manifest.participants
     for row in documents.compare_policies(lambda old, new: _compare(old, new, holders)):
-        # The coordinator leaves this option off for as long as an older node could refuse it.
-        is_usual = documents.intent.source is None and row.what == _SETTING_LABELS["erase_after_backup"]
+        is_usual = documents.intent.source is None and row.what in map(_SETTING_LABELS.get, _USUAL_CHOICES)
         yield replace(row, alarm=False) if is_usual else row
 
 

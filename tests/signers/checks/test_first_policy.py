@@ -49,7 +49,8 @@ def rules(version, top=""):
         ({"erase_grace": 0}, {GRACE: False}),
         ({"erase_grace": 0, "erase_after_backup": False}, {GRACE: True, BACKUP: False}),
         ({"erase_grace": 2 * DAY}, {GRACE: True}),
-        ({"requester_votes": True}, {"The requester's own approval counts": True}),
+        ({"requester_votes": True}, {"The requester's own approval counts": False}),
+        ({"request_lifetime": 4 * DAY}, {"Request lifetime (milliseconds)": True}),
         ({"book": BOOK}, {"Recipient payroll": True, "Token USDC on Ethereum": True}),
         (
             {"creators": WITHOUT_RECOVERY},
@@ -79,8 +80,9 @@ def test_a_policy_change_that_lowers_the_grace_period_is_an_alarm_unless_shares_
     assert (row.alarm, row.is_advisory) == (not waits, not waits)
 
 
-def test_turning_off_the_wait_for_backups_later_is_an_alarm_in_every_version():
-    row = list_rows("PolicyChange", DEFAULT, replace(DEFAULT, erase_after_backup=False))[BACKUP]
+@pytest.mark.parametrize("change", [{"erase_after_backup": False}, {"requester_votes": True}])
+def test_a_usual_choice_of_a_first_key_is_an_alarm_in_every_version_if_it_is_made_later(change):
+    (row,) = list_rows("PolicyChange", DEFAULT, replace(DEFAULT, **change)).values()
     assert (row.alarm, row.is_advisory) == (True, False)
 
 
