@@ -56,9 +56,13 @@ def vault(stack: Stack) -> LiveVault:
 
 @dataclass(frozen=True)
 class ManualApprovers:
-    """The holders of the vault, whose nodes need manual approval."""
+    """The holders of the vault, whose nodes need manual approval.
+
+    `earlier` has the requests that other tests on the same stack have left open.
+    """
 
     stack: Stack
+    earlier: tuple[str, ...] = ()
 
     @property
     def nodes(self) -> list[DemoNode]:
@@ -75,15 +79,20 @@ class ManualApprovers:
 
     def _request(self) -> str:
         def waiting() -> str:
-            found = self.stack.api.get("/requests", state="AwaitingApproval")["data"]
-            return str(found[0]["tss_request_id"]) if found else ""
+            return next((each for each in list_waiting(self.stack) if each not in self.earlier), "")
 
         return self.stack.wait_for(waiting, "a request")
 
 
+def list_waiting(stack: Stack) -> tuple[str, ...]:
+    """Return the ids of the newest requests that await approval, newest first."""
+    found = stack.api.get("/requests", state="AwaitingApproval")["data"]
+    return tuple(str(each["tss_request_id"]) for each in found)
+
+
 @pytest.fixture
 def approvers(stack: Stack) -> Iterator[ManualApprovers]:
-    people = ManualApprovers(stack)
+    people = ManualApprovers(stack, list_waiting(stack))
     for node in people.nodes:
         node.write_policy("ask")
     yield people
