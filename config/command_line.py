@@ -23,7 +23,11 @@ def main(arguments: list[str]) -> None:
     parser = CommandParser(add_help=False, allow_abbrev=False, called_from_command_line=True)
     parser.add_argument("--settings")
     parser.add_argument("--pythonpath")
-    handle_default_options(parser.parse_known_args(arguments[2:])[0])
+    options, rest = parser.parse_known_args(arguments[2:])
+    # Without a label, Django would import Quorate's own tests, which need pytest.
+    if arguments[1:2] == ["test"] and all(each.startswith("-") or each.isdigit() for each in rest):
+        sys.exit("Error: Name the tests to run. Quorate's own tests use pytest: run bin/test in a checkout.")
+    handle_default_options(options)
     try:
         with without_pool():
             execute_from_command_line(arguments)

@@ -13,7 +13,7 @@ _BEAT = "import config; config.celery_app.loader.import_default_modules()"
 _WORKER = "import celery.worker, config; celery.worker.WorkController(app=config.celery_app, pool='solo')"
 _COMMAND = "from config.command_line import main; main(['manage.py', *{}])"
 # These commands extend Django's own, and are used by hand.
-_INHERITED = {"changepassword", "createsuperuser", "runserver", "test"}
+_INHERITED = {"changepassword", "createsuperuser", "runserver"}
 
 
 @pytest.mark.parametrize(

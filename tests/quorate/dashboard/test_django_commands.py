@@ -144,8 +144,8 @@ def test_a_command_that_cannot_work_names_its_replacement(command, advice):
 
 
 def test_the_test_command_without_a_label_names_bin_test():
-    with pytest.raises(CommandError, match="bin/test"):
-        run("test --verbosity 2")
+    with pytest.raises(SystemExit, match="bin/test"):
+        command_line.main(["manage.py", "test", "--verbosity", "2"])
 
 
 @pytest.mark.released
