@@ -1,7 +1,11 @@
 """Tests of the benchmark table that compares MPC engines. They need none of the engines' toolchains."""
 
+import pytest
+
 from benchmarks.engines import EngineResult, engine, parse_service_results, summarize_runs, table
 from benchmarks.sign_throughput import summary
+
+pytestmark = pytest.mark.core
 
 
 def result_line(signatures: int, seconds: float, processor_seconds: float) -> EngineResult:

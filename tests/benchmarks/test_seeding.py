@@ -11,6 +11,8 @@ from tests.vaults.conftest import Tenant
 from tss import job_queue, retention
 from tss.models import OPEN_STATES, Message, TssRequest
 
+pytestmark = pytest.mark.core
+
 
 def test_seeded_requests_can_be_listed_filtered_and_searched(tenant: Tenant) -> None:
     vault_id = tenant.vault()
