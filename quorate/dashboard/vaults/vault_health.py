@@ -202,9 +202,9 @@ def _add_backup_wait(vault: Vault, health: Health) -> Health:
         or current_policy(vault).erase_after_backup
     ):
         return health
-    return (
-        NO_BACKUP_WAIT if health == READY else replace(health, sentence=f"{health.sentence} Its {_NO_WAIT}")
-    )
+    if health == READY:
+        return NO_BACKUP_WAIT
+    return replace(health, sentence=f"{health.sentence} The vault's {_NO_WAIT}")
 
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
