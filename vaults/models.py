@@ -22,6 +22,7 @@ class Organisation(models.Model):
     # This is the default of the policy option for a vault's first key. It is null until an administrator
     # decides, if a release before 0.7.0 has created the organisation.
     erase_after_backup = models.BooleanField(null=True, blank=True)
+    time_zone = models.CharField(max_length=64, default="UTC", db_default="UTC")  # only for web pages
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     def __str__(self) -> str:
@@ -248,6 +249,8 @@ class Vault(models.Model):
     backup_choice = models.CharField(
         max_length=8, choices=BackupChoice.choices, blank=True, default="", db_default=""
     )
+    # `quorate.dashboard.vaults.archiving` says whether the vault is still archived.
+    archived_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     class Meta:

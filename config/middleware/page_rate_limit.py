@@ -14,7 +14,7 @@ from django.shortcuts import render
 from foundation.app_settings import app_settings
 from foundation.runtime import rate_limiter
 
-_PAGE_PREFIXES = ("/account/", "/admin/")
+PAGE_PREFIXES = ("/account/", "/admin/")
 
 
 class PageRateLimitMiddleware:
@@ -31,7 +31,7 @@ class PageRateLimitMiddleware:
         markcoroutinefunction(self)
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
-        if request.path.startswith(_PAGE_PREFIXES) and (
+        if request.path.startswith(PAGE_PREFIXES) and (
             seconds := await sync_to_async(_retry_after_s)(request)
         ):
             return _too_many_requests(request, seconds)

@@ -51,6 +51,7 @@ MIDDLEWARE = [
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "config.middleware.field_limit.FieldLimitMiddleware",
+    "config.middleware.time_zone.TimeZoneMiddleware",
 ]
 
 ROOT_URLCONF = "config.urls"

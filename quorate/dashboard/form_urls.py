@@ -13,6 +13,7 @@ from quorate.dashboard.organisation import (
     members,
     nodes,
     organisation_page,
+    time_zone,
     vault_defaults,
     webhooks,
 )
@@ -50,6 +51,7 @@ urlpatterns = [
     path(f"{_VAULT}invited/", vault_setup_form.change_invited_holders, name="invited_holders"),
     path(f"{_VAULT}invited/cancel/", vault_setup_form.cancel_setup, name="cancel_setup"),
     path(f"{_ORGANISATION}vault-defaults/", vault_defaults.edit_vault_defaults, name="vault_defaults"),
+    path(f"{_ORGANISATION}time-zone/", time_zone.edit_time_zone, name="time_zone"),
     path(f"{_ORGANISATION}people/", members.member_list, name="people"),
     path(f"{_ORGANISATION}people/invite/", invitations.invite, name="invite"),
     path("person/<id:member_id>/", members.edit_member, name="person"),

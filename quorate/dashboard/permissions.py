@@ -8,7 +8,7 @@ from django.contrib.auth.models import User
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 
-from vaults.models import Member, Node, Role
+from vaults.models import Member, Node, Organisation, Role
 from vaults.scopes import role_allows
 
 M = TypeVar("M", bound=Model)
@@ -24,6 +24,7 @@ class Viewer:
     * `administers` are those that the user administers. The user's inbox also shows their requests that wait
       for other members.
     * `works_in` are those in which the user may create and cancel requests.
+    * `time_zones` are those of the organisations that the user sees.
     """
 
     user: User
@@ -31,6 +32,7 @@ class Viewer:
     organisations: frozenset[uuid.UUID]
     administers: frozenset[uuid.UUID]
     works_in: frozenset[uuid.UUID]
+    time_zones: frozenset[str] = frozenset()
 
     def owns(self, node: Node) -> bool:
         """Return whether the viewer owns the node. Load `owner` with the node."""
@@ -58,7 +60,10 @@ def _load_viewer(request: HttpRequest) -> Viewer | None:
     user = request.user
     if not isinstance(user, User) or not user.is_active:
         return None
-    roles = dict(Member.objects.filter(user=user).values_list("organisation", "role"))
+    own = Member.objects.filter(user=user).values_list("organisation", "role", "organisation__time_zone")
+    roles, zones = {key: role for key, role, _ in own}, {zone for _, _, zone in own}
+    if user.is_superuser:
+        zones = set(Organisation.objects.values_list("time_zone", flat=True))
     if not (roles or user.is_superuser or user.is_staff):
         return None
     return Viewer(
@@ -67,4 +72,5 @@ def _load_viewer(request: HttpRequest) -> Viewer | None:
         frozenset(roles),
         frozenset(key for key, role in roles.items() if role == Role.ADMIN),
         frozenset(key for key, role in roles.items() if role_allows(role, "mpc_key_group.create")),
+        frozenset(zones),
     )

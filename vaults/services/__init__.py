@@ -40,6 +40,7 @@ from vaults.services.organisations import (
     set_enabled,
     set_service_signer,
     set_site_administrator,
+    set_time_zone,
 )
 from vaults.services.read_tokens import GeneratedToken, create_read_token, revoke_read_token
 from vaults.services.vaults import (
@@ -101,6 +102,7 @@ __all__ = [
     "set_response_key",
     "set_service_signer",
     "set_site_administrator",
+    "set_time_zone",
     "supersede_main",
     "update_project",
     "update_vault",

@@ -16,6 +16,7 @@ from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Organisation, Role
 from vaults.signals import superuser_granted
 from vaults.text_validation import validate_name
+from vaults.time_zones import check_time_zone
 
 
 class GeneratedPassword:
@@ -70,6 +71,17 @@ def set_backup_default(*, actor: Actor, organisation: Organisation, enabled: boo
             "organisation.backup_default_set", subject, {"enabled": enabled}, organisation.id
         )
     organisation.erase_after_backup = enabled
+    return organisation
+
+
+def set_time_zone(*, actor: Actor, organisation: Organisation, name: str) -> Organisation:
+    """Set the time zone of the organisation's web pages. Raises ServiceError 2006."""
+    check_time_zone(name)
+    with transaction.atomic():
+        Organisation.objects.filter(pk=organisation.pk).update(time_zone=name)
+        subject = f"organisation:{organisation.id}"
+        actor.record_audit_event("organisation.time_zone_set", subject, {"name": name}, organisation.id)
+    organisation.time_zone = name
     return organisation
 
 

@@ -1,6 +1,5 @@
 """The filters of the audit log's page and of its exports."""
 
-from datetime import UTC, date, datetime, time
 from typing import Any
 
 from django import forms
@@ -13,12 +12,11 @@ from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import current_rows
 from quorate.bitcoin.models import BitcoinTransfer
 from quorate.dashboard.audit.audit_sentences import SENTENCES
-from quorate.dashboard.forms.date_range import DateRangeForm
+from quorate.dashboard.forms.date_range import DateRangeForm, TimeZoneField, in_period
 from quorate.payments.models import Transfer
 from tss.models import Ceremony, TssRequest
 from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
 
-_DAY_MS = 24 * 3600 * 1000
 # A page compares about this many events with a text or a vault, and then offers the older events.
 _MAX_EXAMINED = 20_000
 
@@ -79,11 +77,11 @@ class AuditFilterForm(DateRangeForm):
         rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
         if values["person"]:
             rows = rows.filter(_concerns_member(values["person"]))
-        if values["since"]:
-            rows = rows.filter(time__gte=_start_of(values["since"]))
-        if values["until"]:
-            rows = rows.filter(time__lt=_start_of(values["until"]) + _DAY_MS)
-        return rows
+        return rows.filter(in_period("time", values, lambda bound: int(bound.timestamp()) * 1000))
+
+
+class AuditExportForm(AuditFilterForm):
+    time_zone = TimeZoneField(required=False)
 
 
 def _beyond(row: AuditRow, column: str, lookup: str) -> Q:
@@ -92,10 +90,6 @@ def _beyond(row: AuditRow, column: str, lookup: str) -> Q:
     if column == "sequence":
         return by_sequence
     return Q(**{f"time__{side}e": row.time}) & (Q(**{f"time__{side}": row.time}) | by_sequence)
-
-
-def _start_of(day: date) -> int:
-    return int(datetime.combine(day, time.min, UTC).timestamp()) * 1000
 
 
 def _mentions(text: str) -> Q:

@@ -15,9 +15,10 @@ from foundation.audit import display_names, selectors, services
 from foundation.audit.hash_chain import BrokenChainError
 from foundation.audit.models import AuditRow
 from quorate.dashboard.audit.audit_events import describe_events
-from quorate.dashboard.audit.audit_filters import AuditFilterForm
+from quorate.dashboard.audit.audit_filters import AuditExportForm, AuditFilterForm
 from quorate.dashboard.exports.csv_writer import csv_response
 from quorate.dashboard.forms.base import MemberContext, form_view, require_member
+from quorate.dashboard.forms.date_range import zone_of_period
 from vaults.models import Role
 
 _PAGE_SIZE = 100
@@ -36,6 +37,7 @@ def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
 
 def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
     query = ctx.request.GET
+    chosen = {name: query[name] for name in filters.fields if query.get(name)}
     before = query.get("before", "")
     rows, last = filters.load_page(
         int(before) if before.isdecimal() and len(before) < 19 else None, _PAGE_SIZE
@@ -47,7 +49,8 @@ def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
         events=describe_events(rows, for_administrator=ctx.member.role == Role.ADMIN),
         next=last,
         filters=filters,
-        query=urlencode({name: query[name] for name in filters.fields if query.get(name)}),
+        query=urlencode(chosen),
+        export_query=urlencode(chosen | zone_of_period(query)),
         head=selectors.head()[0],
         checkpoint=selectors.newest_checkpoint(),
         verdict=_verify() if forms.Form(ctx.post_data).is_valid() else "",
@@ -58,7 +61,7 @@ def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
 def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Export the organisation's rows that match the filters, as CSV or as JSON lines with their hashes."""
     ctx = require_member(request, organisation_id, "api_key.read")
-    filters = AuditFilterForm(request.GET, ctx.organisation)
+    filters = AuditExportForm(request.GET, ctx.organisation)
     if not filters.is_valid():
         return _render_log(ctx, filters)
     rows, today = filters.matching_rows().order_by("sequence"), f"{timezone.now():%Y-%m-%d}"

@@ -35,6 +35,7 @@ _ORGANISATIONS = {
     "organisation.created": "{actor} created the organisation {subject}",
     "organisation.service_signer_set": "{actor} turned {enabled} the service signer for {subject}",
     "organisation.backup_default_set": "{actor} turned {enabled} the wait for backups in new vaults",
+    "organisation.time_zone_set": "{actor} set the time zone of {subject} to {name}",
     "member.added": "{actor} added {subject} with the role {role}",
     "member.invited": "{actor} invited {subject}",
     "member.invitation_revoked": "{actor} revoked the invitation of {subject}",

@@ -23,6 +23,7 @@ from quorate.deposits.models import AddressBalance, Adjustment, Deposit, Deposit
 from quorate.deposits.representation import format_signed
 from quorate.payments.evm.accounts import as_sender
 from vaults.models import Organisation
+from vaults.time_zones import load_time_zone
 
 COLUMNS = (
     "amount deposited",
@@ -40,7 +41,8 @@ def list_streams(
 ) -> Iterator[Iterator[dict[str, Any]]]:
     """Yield the rows of each kind that match an `ExportForm`. Each kind is sorted with the newest first."""
     in_vault = Q(vault=filters["vault"]) if filters["vault"] else Q()
-    owner, today = in_vault or Q(vault__organisation=organisation), timezone.now().date()
+    owner = in_vault or Q(vault__organisation=organisation)
+    today = timezone.localdate(timezone=load_time_zone(filters["time_zone"]))
     # A difference is known only as it is now.
     if (filters["since"] or today) <= today <= (filters["until"] or today):
         yield _difference_rows(AddressBalance.objects.filter(owner).exclude(unexplained=0))

@@ -6,7 +6,7 @@ from django import forms
 from django.http import HttpRequest, HttpResponse, QueryDict
 
 from quorate.dashboard.forms.base import MemberContext, form_view, require_member
-from quorate.dashboard.forms.date_range import StrictDateRangeForm
+from quorate.dashboard.forms.date_range import StrictDateRangeForm, TimeZoneField
 from vaults.models import Organisation, Vault
 
 EXPORT_SCOPE = "mpc_key_group.read"
@@ -15,6 +15,9 @@ EXPORT_SCOPE = "mpc_key_group.read"
 class ExportForm(StrictDateRangeForm):
     vault = forms.ModelChoiceField(
         label="Vault", required=False, queryset=Vault.objects.none(), empty_label="All vaults"
+    )
+    time_zone = TimeZoneField(
+        label="Time zone of these days", required=False, help_text="The times in the file are always in UTC."
     )
     field_order = ("vault",)
 

@@ -126,7 +126,7 @@ def _payment_rows(organisation: Organisation, filters: Mapping[str, Any]) -> Ite
     untracked = rows.filter(~has_transfer(withheld=False), state=State.SUCCEEDED)
     if filters["until"] and untracked.filter(period).exists():
         # A replacement after the period has the amount. Without its keys, two periods would both count it.
-        later = untracked.exclude(in_period("created_at", {"until": filters["until"]}))
+        later = untracked.exclude(in_period("created_at", {**filters, "since": None}))
         for request in read_newest_first(later):
             list(_request_rows(request, newer))
     for request in read_newest_first(rows.filter(period)):

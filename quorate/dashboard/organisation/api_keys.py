@@ -1,6 +1,5 @@
 """Pages for listing, creating and revoking API keys and read-only tokens."""
 
-from datetime import UTC, datetime, time
 from typing import Any
 
 from django import forms
@@ -15,6 +14,7 @@ from quorate.dashboard.forms.base import (
     get_or_404,
     require_member,
 )
+from quorate.dashboard.forms.date_range import end_of_day
 from vaults import services
 from vaults.models import ApiKey, Member, ReadToken
 from vaults.scopes import ALL_SCOPES, READ_SCOPES, SWEEP_SCOPE, WALLET_SCOPES
@@ -106,7 +106,7 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             "scopes": _SCOPES[values["scopes"]],
             "member": members.get(values["member"]),
             "valid_ips": split_commas(values["valid_ips"]),
-            "expires_at": values["expires_at"] and datetime.combine(values["expires_at"], time.max, UTC),
+            "expires_at": values["expires_at"] and end_of_day(values["expires_at"]),
         }
         with as_form_errors(form):
             if values["public_key"]:

@@ -1,7 +1,6 @@
 """Pages for the RPC keys with which Ethereum and Solana clients request payments from a vault."""
 
 from contextlib import suppress
-from datetime import UTC, datetime, time
 from typing import Any
 
 from django import forms
@@ -17,6 +16,7 @@ from quorate.dashboard.forms.base import (
     get_or_404,
     require_member,
 )
+from quorate.dashboard.forms.date_range import end_of_day
 from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
 from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import NewRpcKey, create_key, revoke_key
@@ -92,7 +92,7 @@ def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
                 actor=ctx.actor,
                 vault=vault,
                 name=form.cleaned_data["name"],
-                expires_at=last_day and datetime.combine(last_day, time.max, UTC),
+                expires_at=last_day and end_of_day(last_day),
                 signing_group_id=form.cleaned_data.get("signing_group_id", ""),
             )
             chain = form.cleaned_data["chain"]

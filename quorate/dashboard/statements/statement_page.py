@@ -14,12 +14,13 @@ from django.utils import timezone
 from chains.evm_networks import evm_chain
 from quorate.dashboard.exports.csv_writer import csv_file_response, format_id
 from quorate.dashboard.forms.base import as_form_errors
-from quorate.dashboard.forms.date_range import StrictDateRangeForm
+from quorate.dashboard.forms.date_range import StrictDateRangeForm, TimeZoneField
 from quorate.deposits.representation import format_signed
 from quorate.deposits.statements.rates import parse_currency
-from quorate.deposits.statements.report import Report, list_sources, list_time_zones, snapshot, start_of_day
+from quorate.deposits.statements.report import Report, list_sources, snapshot
 from vaults.errors import as_api_errors
 from vaults.models import Vault
+from vaults.time_zones import current_time_zone, load_time_zone, start_of_day
 
 MAX_SHOWN = 500
 _DAY_LIMITS = MinValueValidator(date(2000, 1, 1)), MaxValueValidator(date(2999, 12, 31))
@@ -42,17 +43,17 @@ _COLUMNS = (
 
 
 class StatementForm(StrictDateRangeForm):
-    """The choice of a statement. The default is the current month in UTC."""
+    """The choice of a statement. The default is the current month in the time zone `zone`."""
 
     since = forms.DateField(label="From", validators=_DAY_LIMITS, widget=forms.DateInput({"type": "date"}))
     until = forms.DateField(label="To", validators=_DAY_LIMITS, widget=forms.DateInput({"type": "date"}))
-    time_zone = forms.ChoiceField(choices=lambda: [(each, each) for each in list_time_zones()])
+    time_zone = TimeZoneField()
     chain_id = forms.ChoiceField(label="Network", required=False)
     currency = forms.CharField(required=False, max_length=3, widget=forms.TextInput({"size": 5}))
 
-    def __init__(self, query: QueryDict, vault: Vault) -> None:
-        filled, today = query.copy(), timezone.now().date()
-        for name, value in {"since": today.replace(day=1), "until": today, "time_zone": "UTC"}.items():
+    def __init__(self, query: QueryDict, vault: Vault, zone: str) -> None:
+        filled, today = query.copy(), timezone.localdate(timezone=load_time_zone(zone))
+        for name, value in {"since": today.replace(day=1), "until": today, "time_zone": zone}.items():
             filled.setdefault(name, str(value))
         super().__init__(filled)
         field: Any = self.fields["chain_id"]
@@ -76,7 +77,7 @@ class StatementForm(StrictDateRangeForm):
 
 @snapshot()
 def load_context(vault: Vault, query: QueryDict) -> dict[str, Any]:
-    form = StatementForm(query, vault)
+    form = StatementForm(query, vault, current_time_zone())
     if (report := form.build_report(vault)) is None:
         return {"filters": form}
     statement: Any = report.summarise()
@@ -102,7 +103,7 @@ def load_context(vault: Vault, query: QueryDict) -> dict[str, Any]:
 @snapshot()
 def export_csv(vault: Vault, query: QueryDict) -> HttpResponse | None:
     """Return the CSV file, or None if the page must show an error."""
-    form = StatementForm(query, vault)
+    form = StatementForm(query, vault, "UTC")
     if (report := form.build_report(vault)) is None:
         return None
     rows = ([row.get(column, "") for column in _COLUMNS] for row in _list_rows(report))

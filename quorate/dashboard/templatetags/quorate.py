@@ -4,6 +4,7 @@ import re
 from datetime import datetime
 
 from django import template
+from django.utils import timezone
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
@@ -12,13 +13,15 @@ from quorate.dashboard.display.untrusted_text import SanitizedText, sanitize_tex
 from quorate.dashboard.payments import payment_status
 from tss.models import TssRequest
 from vaults.representation import is_online
+from vaults.time_zones import current_time_zone
 
 register = template.Library()
 register.filter("name_of", labels.label_for)
 register.filter("as_sentence", labels.as_sentence)
 register.filter("status_of", payment_status.request_status)
 register.filter("is_online", is_online)
-_TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC")
+register.simple_tag(current_time_zone, name="time_zone")
+_TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d(?::\d\d)?) UTC")
 
 
 @register.filter
@@ -47,7 +50,7 @@ def plain(sentence: str) -> SafeString:
 
     The sentence may contain user-supplied names, so it is treated as untrusted text.
     """
-    # Mark up the times in the sentence, so that they are shown in the reader's time zone.
+    # Mark up the times in the sentence, so that they are shown in the page's time zone.
     # It is already escaped.
     return mark_safe(  # noqa: S308
         _TIME.sub(_render_matched_time, pieces(sanitized(labels.humanize_sentence(str(sentence)))))
@@ -55,7 +58,10 @@ def plain(sentence: str) -> SafeString:
 
 
 def _render_matched_time(match: "re.Match[str]") -> str:
-    return moment(datetime.fromisoformat(f"{match[1]}+00:00"))
+    try:
+        return moment(datetime.fromisoformat(f"{match[1]}+00:00"))
+    except (ValueError, OverflowError):
+        return match[0]  # A user's text only looks like a time.
 
 
 @register.filter
@@ -78,7 +84,7 @@ def title_of(request: TssRequest) -> str:
 
 @register.filter
 def moment(time: datetime) -> SafeString:
-    """Render a time as a <time> element, which page.js converts to the reader's time zone."""
-    return format_html(
-        '<time datetime="{}" data-moment>{} UTC</time>', time.isoformat(), f"{time:%Y-%m-%d %H:%M}"
-    )
+    """Render a time in the page's time zone, with that zone's abbreviation."""
+    local = timezone.localtime(time)
+    zone = re.sub("^(?=[+-])", "UTC", f"{local:%Z}")
+    return format_html('<time datetime="{}">{} {}</time>', time.isoformat(), f"{local:%Y-%m-%d %H:%M}", zone)

@@ -11,6 +11,7 @@ from django.urls import reverse
 from quorate.dashboard import actions, selectors
 from quorate.dashboard.deposits import deposit_addresses, watched_addresses
 from quorate.dashboard.display import diagrams
+from quorate.dashboard.forms.date_range import zone_of_period
 from quorate.dashboard.overview.chart import load_chart
 from quorate.dashboard.overview.prices import Prices
 from quorate.dashboard.overview.treasury import count_held_deposits
@@ -126,7 +127,7 @@ def transactions(request: HttpRequest, viewer: Viewer, vault_id: str) -> Templat
         "waiting_bitcoin": transfer_pages.describe_waiting_bitcoin(vault, book),
         "queue_page": queued,
         "is_crowded": bool(queued) and transfer_pages.is_crowded(vault),
-        "export_query": urlencode({"vault": vault.pk, **period}),
+        "export_query": urlencode({"vault": vault.pk, **period, **zone_of_period(request.GET)}),
         "filters": filters,
         "history": page.rows,
         "may_be_incomplete": page.may_be_incomplete,

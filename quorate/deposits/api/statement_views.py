@@ -6,13 +6,14 @@ from itertools import islice
 
 from quorate.deposits.api.schemas import MAX_MOVEMENTS, MOVEMENT_PARAMETERS, STATEMENT_PARAMETERS
 from quorate.deposits.statements import rates, responses
-from quorate.deposits.statements.report import Report, list_time_zones, snapshot, start_of_day
+from quorate.deposits.statements.report import Report, snapshot
 from quorate.payments.api.query import parse_chain_id
 from tss.api.filters import parse_time
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import ApiOperation, ref
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, invalid
+from vaults.time_zones import check_time_zone, start_of_day
 from wire.codec.client_fields import ClientFields
 from wire.codec.fields import WireError
 from wire.signing.transfer_request import parse_amount
@@ -72,8 +73,7 @@ class RatesView(ApiView):
 
 def _parse_report(request: ApiRequest, vault_id: str) -> Report:
     vault, zone = require_vault(request, vault_id), request.query_value("time_zone") or "UTC"
-    if zone not in list_time_zones():
-        raise invalid("time_zone", "must be an IANA time zone, such as Europe/Berlin")
+    check_time_zone(zone)
 
     def parse_bound(day_name: str, time_name: str, days_later: int) -> datetime:
         day, timestamp = request.query_value(day_name), request.query_value(time_name)

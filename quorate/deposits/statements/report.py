@@ -4,11 +4,9 @@ import heapq
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import date, datetime, timedelta
 from fractions import Fraction
-from functools import cache
 from itertools import repeat
-from zoneinfo import ZoneInfo, available_timezones
 
 from django.db import connection, transaction
 
@@ -20,6 +18,7 @@ from quorate.deposits.statements.source import Asset, Kind, Source, Sums, get_ba
 from tss.representation import milliseconds
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault
+from vaults.time_zones import load_time_zone
 
 # A value has this many decimals, because the fees of a rollup are fractions of a cent.
 _VALUE_DECIMALS = 6
@@ -47,15 +46,6 @@ def snapshot() -> Iterator[None]:
         yield
 
 
-@cache
-def list_time_zones() -> list[str]:
-    return ["UTC", *sorted(available_timezones() - {"UTC", "localtime", "Factory"})]
-
-
-def start_of_day(day: date, zone: str) -> datetime:
-    return datetime.combine(day, time.min, UTC if zone == "UTC" else ZoneInfo(zone)).astimezone(UTC)
-
-
 class Report:
     """A statement from `start` until before `end`, in a `snapshot`. Raises ServiceError 2006 or 2029."""
 
@@ -70,7 +60,7 @@ class Report:
         network: str = "",
     ) -> None:
         self._vault, self.start, self.end, self._currency = vault, start, end, currency
-        self.zone = UTC if zone == "UTC" else ZoneInfo(zone)
+        self.zone = load_time_zone(zone)
         self._sources = [
             each
             for each in list_sources(vault)

@@ -27,7 +27,13 @@ function applyUpdate(update) {
 function showWarning(reason) {
   for (const note of root.querySelectorAll("[data-live-lost]")) note.hidden = note.dataset.liveLost !== reason;
   if (reason === "silent") {
-    root.querySelector("[data-live-lost=silent] time").textContent = lastResponseAt.toLocaleTimeString();
+    const time = root.querySelector("[data-live-lost=silent] time");
+    const format = (timeZone) => lastResponseAt.toLocaleTimeString("en-GB", { timeZone, timeZoneName: "short" });
+    try {
+      time.textContent = format(time.dataset.zone);
+    } catch {
+      time.textContent = format("UTC"); // The browser is older than the time zone.
+    }
   }
   if (reason === "out") root.querySelector("[data-live-lost=out] a").href = location.href;
 }

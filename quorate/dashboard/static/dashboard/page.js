@@ -1,13 +1,5 @@
-// Runs on every page. It shows times in the reader's time zone, makes wide tables scrollable by keyboard, and
-// runs the copy buttons.
-const format = new Intl.DateTimeFormat("sv-SE", { dateStyle: "short", timeStyle: "short" });
-
+// Runs on every page. It makes wide tables scrollable by keyboard, and runs the copy buttons.
 function enhancePage() {
-  for (const time of document.querySelectorAll("time[data-moment]")) {
-    time.title = time.textContent;
-    time.textContent = format.format(new Date(time.dateTime));
-    time.removeAttribute("data-moment");
-  }
   // Browsers offer the clipboard only to pages on HTTPS or localhost.
   for (const button of document.querySelectorAll("button[data-copy]")) button.hidden = !navigator.clipboard;
   for (const wide of document.querySelectorAll(".q-scroll, .q-page pre")) {

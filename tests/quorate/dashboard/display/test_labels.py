@@ -31,7 +31,7 @@ def test_a_sentence_is_shown_untruncated_with_names_and_labels_in_place_of_ids(
     said = named(f"{'a' * 3000} vault {start}, Main group {start}.", request)
     assert said == f"<bdi>{'a' * 3000} vault “{keyed.vault.name}”, the Main group.</bdi>"
     assert plain("a SigningGroup <b> until 2026-12-20 05:04:03 UTC (R27, P3)") == (
-        '<bdi>a Signing group &lt;b&gt; until <time datetime="2026-12-20T05:04:03+00:00" data-moment>'
+        '<bdi>a Signing group &lt;b&gt; until <time datetime="2026-12-20T05:04:03+00:00">'
         "2026-12-20 05:04 UTC</time></bdi>"
     )
 
