@@ -56,6 +56,8 @@ def take_screenshots(state):
             at.open(f"/admin/request/{request_id}/")
             expect(at.page.get_by_role("heading", name="Your decision")).to_be_visible()
             at.page.screenshot(path=PICTURES / "request.png", animations="disabled")
+            at.open("/admin/tss/tssrequest/")
+            at.page.screenshot(path=PICTURES / "admin-requests.png", animations="disabled")
         with _logged_in(browser, state, demo, "admin", _MANUAL_VIEWPORT) as at:
             _save_console_pages(at, demo["vault_id"])
 

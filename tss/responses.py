@@ -1,5 +1,6 @@
 """Response types for TSS requests, their reports, and group changes. See `vaults.responses` for the rules."""
 
+from collections.abc import Collection
 from typing import Annotated, Any, NotRequired, TypedDict
 
 from msgspec import Meta
@@ -35,6 +36,12 @@ COMPATIBLE_STATUS = {
     State.UNSATISFIABLE: "KeyHolderConfirmationFailed",
 }
 STATUSES = tuple(dict.fromkeys(COMPATIBLE_STATUS.values()))
+
+
+def list_states(statuses: Collection[str]) -> list[State]:
+    """Return the states that have one of these statuses."""
+    return [state for state, status in COMPATIBLE_STATUS.items() if status in statuses]
+
 
 RequestId = Annotated[str, Meta(max_length=32)]
 RequestTypeName = Annotated[str, one_of(*RequestType.values)]

@@ -110,7 +110,8 @@ class ReadOnlyAdmin(_ModelAdmin):
         By default Django accepts pattern lookups on every column, including hidden ones, which would let a
         user read a secret one character at a time.
         """
-        names = (str(entry[0] if isinstance(entry, tuple) else entry) for entry in self.list_filter)
+        filters = (entry[0] if isinstance(entry, tuple) else entry for entry in self.list_filter)
+        names = (str(getattr(entry, "parameter_name", entry)) for entry in filters)
         return any(lookup in (name, f"{name}__exact", f"{name}__isnull") for name in names)
 
     def get_list_select_related(self, request: HttpRequest) -> list[str]:

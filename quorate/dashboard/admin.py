@@ -4,17 +4,13 @@ from datetime import UTC, datetime
 from typing import Any
 
 from django.contrib import admin
-from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
-from django.urls import reverse
-from django.utils.html import format_html
 
 from foundation.audit import display_names, sequencer
 from foundation.audit.models import AuditRow
 from foundation.audit.read_only_admin import ReadOnlyAdmin
 from quorate.dashboard.audit.audit_events import AuditEvent, describe_events
-from quorate.dashboard.display import labels
 from quorate.dashboard.models import (
     FreezeLetter,
     KeyPlan,
@@ -24,7 +20,7 @@ from quorate.dashboard.models import (
     SearchProgress,
     SearchTerm,
 )
-from quorate.dashboard.payments.payment_status import prefetch_transfers, request_status
+from quorate.dashboard.requests.admin_table import TssRequestAdmin
 from tss.models import TssRequest
 
 
@@ -65,42 +61,7 @@ class SearchProgressAdmin(ReadOnlyAdmin):
     list_display = ("audit_sequence", "oldest_request_id", "backfilled")
 
 
-class LabelledChoicesFilter(admin.ChoicesFieldListFilter):
-    """A filter for a request's state or type that offers the console's labels instead of the API's terms."""
-
-    def __init__(self, *arguments: Any, **options: Any) -> None:
-        super().__init__(*arguments, **options)
-        self.title = "status" if self.field_path == "state" else self.title
-
-    def choices(self, changelist: Any) -> Any:
-        every, *choices = super().choices(changelist)
-        yield every
-        for choice, (value, _) in zip(choices, self.field.flatchoices, strict=True):
-            yield {**choice, "display": labels.label_for(value)}
-
-
-@admin.register(TssRequest)
-class TssRequestAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("id", "page", "status", "vault", "created_at")
-    list_filter = (("state", LabelledChoicesFilter), ("type", LabelledChoicesFilter))
-    # The column is packed. The request's page shows its content.
-    exclude = ("archive",)
-
-    def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        return super().get_queryset(request).prefetch_related(*prefetch_transfers())
-
-    def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return ["page", "status", *super().get_fields(request, obj)]
-
-    @admin.display(description="approval page")
-    def page(self, row: TssRequest) -> str:
-        url = reverse("admin:request", args=[row.pk])
-        return format_html('<a href="{}">{}</a>', url, labels.request_title(row))
-
-    @admin.display(description="status", ordering="state")
-    def status(self, row: TssRequest) -> str:
-        return request_status(row).label
+admin.site.register(TssRequest, TssRequestAdmin)
 
 
 @admin.register(AuditRow)

@@ -96,23 +96,32 @@ def _waiting_requests(viewer: Viewer) -> "QuerySet[TssRequest]":
 
     A superuser gets all requests that await approval.
     """
-    own_votes = open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user)
     rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL)
     if not viewer.is_superuser:
         rows = rows.filter(organisation__in=viewer.organisations).filter(
-            Q(organisation__in=viewer.administers) | Exists(own_votes)
+            Q(organisation__in=viewer.administers) | _has_own_open_vote(viewer)
         )
-    return _with_votes(rows)
+    return prefetch_votes(rows)
+
+
+def filter_awaiting_own_vote(viewer: Viewer, rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
+    """Filter requests to those that wait for the vote of one of the viewer's nodes."""
+    return rows.filter(_has_own_open_vote(viewer), state=State.AWAITING_APPROVAL)
+
+
+def _has_own_open_vote(viewer: Viewer) -> Exists:
+    return Exists(open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user))
 
 
 def open_requests(viewer: Viewer, vault: Vault, size: int) -> tuple[list[InboxItem], bool]:
     """Return the vault's newest open requests, and whether there are more."""
-    rows = _with_votes(TssRequest.objects.filter(vault=vault, state__in=OPEN_STATES))
+    rows = prefetch_votes(TssRequest.objects.filter(vault=vault, state__in=OPEN_STATES))
     newest = list(rows.order_by("-created_at", "-id")[: size + 1])
     return [_inbox_item(viewer, row) for row in newest[:size]], len(newest) > size
 
 
-def _with_votes(rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
+def prefetch_votes(rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
+    """Return the requests with everything that their tallies and `own_open_votes` read."""
     voters = Voter.objects.select_related("node__owner").order_by("pk")
     return rows.select_related("vault", "target_group").prefetch_related(
         Prefetch("voters", voters), "approvals"

@@ -281,15 +281,17 @@ def test_every_admin_table_returns_the_expected_status_for_each_role(
         name = model._meta.label_lower
         own = name in labels(ORGANISATION)
         page = f"admin:{name.replace('.', '_')}"
+        # Every member may read the table of requests.
+        reader, history = (200, 200) if name == "tss.tssrequest" else (403, 302)
         seen = statuses(browsers, "GET", reverse(f"{page}_changelist"))
-        assert seen == ((302, 403, 200, 200, 200) if own else (302, 403, 403, 403, 200)), name
+        assert seen == ((302, reader, 200, 200, 200) if own else (302, 403, 403, 403, 200)), name
         row = table.get_queryset(request).first() if own else model._default_manager.first()
         if row is None:
             continue
         rows += 1
         # The framework leads away from a row that is not there, and so from one of somebody else.
         seen = statuses(browsers, "GET", reverse(f"{page}_change", args=[row.pk]))
-        assert seen == ((302, 403, 302, 200, 200) if own else (302, 403, 403, 403, 200)), name
+        assert seen == ((302, reader, 302, 200, 200) if own else (302, 403, 403, 403, 200)), name
         seen = statuses(browsers, "GET", reverse(f"{page}_history", args=[row.pk]))
-        assert seen == ((302, 302, 302, 200, 200) if own else (302, 302, 302, 302, 200)), name
+        assert seen == ((302, history, 302, 200, 200) if own else (302, 302, 302, 302, 200)), name
     assert rows >= 15

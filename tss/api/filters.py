@@ -7,7 +7,7 @@ from django.db.models import QuerySet
 
 from tss import selectors
 from tss.models import RequestType, State, TssRequest
-from tss.responses import COMPATIBLE_STATUS, STATUSES
+from tss.responses import STATUSES, list_states
 from vaults.api.base import ApiRequest
 from vaults.api.pagination import PageOrder
 from vaults.api.timestamps import parse_timestamp
@@ -42,7 +42,7 @@ def apply_filters(rows: "QuerySet[TssRequest]", request: ApiRequest) -> "QuerySe
     if states := request.query_choices("state", State.values):
         rows = rows.filter(state__in=states)
     if statuses := request.query_choices("status", STATUSES):
-        rows = rows.filter(state__in=[state for state, name in COMPATIBLE_STATUS.items() if name in statuses])
+        rows = rows.filter(state__in=list_states(statuses))
     if groups := parse_uuids(request, "group"):
         rows = rows.filter(target_group__in=groups)
     for name, lookup in TIME_FILTERS.items():

@@ -17,6 +17,7 @@ from tss.models import OPEN_STATES, State, TssRequest
 from vaults.models import Vault
 
 PAGE_SIZE = 50
+MAX_SEARCH_LENGTH = 300
 _STATUS_FILTERS = {
     "open": ("Open", tuple(OPEN_STATES)),
     "done": ("Succeeded or signed", (State.SUCCEEDED,)),
@@ -35,7 +36,7 @@ class RequestFilterForm(DateRangeForm):
         label="Recipient, address, transaction hash, amount or note",
         help_text="For example “Acme 1,250 USDC”. A request id or digest works too.",
         required=False,
-        max_length=300,
+        max_length=MAX_SEARCH_LENGTH,
         widget=forms.SearchInput,
     )
     stands = forms.ChoiceField(
@@ -98,12 +99,14 @@ def search_requests(viewer: Viewer, query: QueryDict) -> RequestSearchPage:
         filters,
         page_rows[:PAGE_SIZE],
         page_rows[PAGE_SIZE - 1].id if len(page_rows) > PAGE_SIZE else "",
-        may_be_incomplete=bool(text) and not index.is_up_to_date(_visible_events(viewer)),
+        may_be_incomplete=bool(text) and not is_index_complete(viewer),
     )
 
 
-def _visible_events(viewer: Viewer) -> Q:
-    return Q() if viewer.is_superuser else Q(organisation_id__in=[str(key) for key in viewer.organisations])
+def is_index_complete(viewer: Viewer) -> bool:
+    """Return whether the search index has all requests that the viewer may see."""
+    own_events = Q(organisation_id__in=[str(key) for key in viewer.organisations])
+    return index.is_up_to_date(Q() if viewer.is_superuser else own_events)
 
 
 def _apply_filters(rows: "QuerySet[TssRequest]", filters: RequestFilterForm) -> "QuerySet[TssRequest]":

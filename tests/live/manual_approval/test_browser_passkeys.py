@@ -15,7 +15,8 @@ import pytest
 from playwright.sync_api import Browser, FloatRect, Locator, Route, expect
 
 from tests.live.browser_users import VirtualAuthenticator, add_approver, open_account, origin
-from tests.live.ceremonies import approve, assert_no_keys, force_start
+from tests.live.ceremonies import approve, assert_no_keys, force_start, wait_for_epoch
+from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
 from tests.services.browser import DESKTOP, PHONE, Tab, chromium, tab
 
@@ -131,6 +132,64 @@ def _key_by_passkey(stack: Stack, desk: Tab, vault: str, holder: str) -> None:
     desk.keep("desktop-passkey-succeeded")
     assert stack.finished(vault_id, request_id)["status"] == "Success"
     desk.check()
+
+
+def test_an_approver_takes_the_three_key_requests_through_the_admins_table(stack, passkey_tab):
+    key_gen, vault_id = _request_key_gen(stack, "Through the admin")
+    main = stack.request(vault_id, key_gen)["target_key_share_holder_group_id"]
+    _follow_in_admin(stack, passkey_tab, vault_id, key_gen, ["bob", "carol"])
+    wait_for_epoch(stack, main, NAMES, 1)
+
+    stack.pin_anchor(vault_id, ["dave", "erin"])
+    recovery = stack.group(vault_id, ["dave", "erin"], 2, "RecoveryGroup")
+    sharing = stack.reshare("KeyGenFromKeyGroup", vault_id, recovery, main)
+    _follow_in_admin(stack, passkey_tab, vault_id, sharing, ["bob", "dave", "erin"])
+
+    stack.replace(vault_id, main, "bob", "dave")
+    recovering = stack.reshare("Recovery", vault_id, main, recovery)
+    _follow_in_admin(stack, passkey_tab, vault_id, recovering, ["carol", "dave", "erin"])
+    wait_for_epoch(stack, main, ["alice", "dave", "carol"], 2)
+    passkey_tab.check()
+
+
+def _follow_in_admin(stack, desk, vault_id, request_id, others):
+    """Give Ann's approval last, and compare the table and the row's page with the API at each status."""
+    page, type = desk.page, stack.request(vault_id, request_id)["type"]
+    row = page.locator("#result_list tbody tr", has_text=request_id)
+
+    def see(status):
+        stack.wait_for(lambda: stack.request(vault_id, request_id)["status"] == status, status)
+        desk.open("/admin/tss/tssrequest/")
+        page.get_by_text("Status: All").click()
+        page.get_by_role("link", name=status, exact=True).click()
+        expect(row.locator(".field-api_type")).to_have_text(type)
+        expect(row.locator(".q-state")).to_have_text(status)
+        row.get_by_role("link").first.click()
+        expect(page.locator(".field-status .q-state")).to_have_text(status)
+        expect(page.locator(".q-stepper li:not(.q-step-later)").last).to_contain_text(status)
+
+    for name in others:
+        approve(stack, name, request_id)
+    desk.open("/admin/inbox/")
+    page.get_by_role("link", name="TSS requests").click()
+    page.get_by_role("link", name="Waiting for me").click()
+    expect(row.get_by_role("link", name="Decide")).to_be_visible()
+    desk.keep_all(f"admin-table-{type}")
+    see("PendingKeyHolderConfirmation")
+    desk.keep_all(f"admin-row-{type}")
+    # The request stays approved while the worker is away, and running while a message is held back.
+    with stack.proxies["alice"].holding(carries_round(1)):
+        stack.kill("worker")
+        try:
+            page.get_by_role("link", name="Review and decide").click()
+            page.get_by_role("button", name="Approve", exact=True).click()
+            expect(page.get_by_text("one more signature is needed").first).to_be_visible()
+            approve(stack, "alice", request_id)
+            see("MPCProcessing")
+        finally:
+            stack.restart("worker")
+        see("KeyGenerating")
+    see("Success")
 
 
 def test_a_passkey_rejection_replayed_as_an_approval_is_refused(stack: Stack, passkey_tab: Tab) -> None:

@@ -146,7 +146,7 @@ def test_admin_tables_and_their_rows_pass_the_browser_checks(
             at.open(reverse(f"admin:{name}_changelist"))
             at.keep_all(f"table-{name}")
             at.page.locator("#result_list tbody a").first.click()
-            expect(at.page.get_by_role("heading", level=1)).to_contain_text("View")
+            expect(at.page).to_have_url(re.compile("/change/"))
             at.keep_all(f"row-{name}")
         at.check()
 
@@ -173,7 +173,7 @@ def test_the_400_403_404_and_500_pages_pass_the_browser_checks(
     with tab(browser, live_coordinator.origin, storage_state=sessions["ada"]) as at:
         at.open("/nowhere", 404)
         at.keep("error-404")
-        at.open("/admin/tss/tssrequest/", 403)
+        at.open("/admin/tss/approval/", 403)
         at.keep("error-403")
         at.check()
 

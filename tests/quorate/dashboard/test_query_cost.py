@@ -73,7 +73,7 @@ def test_every_page_makes_as_many_queries_with_10_000_requests_as_with_a_few(key
         for url, (name, browser) in product(urls, {"ada": ada, "ann": ann}.items()):
             # The first visit fills caches, and may request balances.
             status = browser.get(url).status_code
-            assert status < 400 or name != "ada" or url.endswith("tssrequest/"), (url, status)
+            assert status < 400 or name != "ada", (url, status)
             with CaptureQueriesContext(connection) as captured:
                 browser.get(url)
             counts[url, name] = len(captured)

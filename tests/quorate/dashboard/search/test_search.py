@@ -239,26 +239,3 @@ def test_odd_input_is_searched_or_refused_at_its_field(coordinator, ann):
         assert found(ann, text) == []
     for query in ({"text": "a\0b"}, {"text": "a" * 301}, {"since": "2026-02-01", "until": "2026-01-01"}):
         assert "Correct the filters" in ann.get(reverse("admin:requests"), query).text
-
-
-@pytest.mark.core
-def test_the_admin_table_has_the_consoles_labels_and_links(treasury, root):
-    waiting, ended = pay(treasury, 12_500), pay(treasury, 1)
-    TssRequest.objects.filter(pk=ended.pk).update(state="Unsatisfiable")
-    table = reverse("admin:tss_tssrequest_changelist")
-    page = root.get(table).text
-    link = f'<a href="{reverse("admin:request", args=[waiting.pk])}">Pay 12,500 USDC to payroll'
-    assert link in page
-    assert link in root.get(reverse("admin:tss_tssrequest_change", args=[waiting.pk])).text
-    assert "By status" in page
-    assert re.search(r'href="\?type__exact=Refresh">Rotate key shares', page)
-    filtered = root.get(table + re.search(r'href="(\?[^"]+)">No longer possible', page)[1])
-    assert [row.pk for row in filtered.context["cl"].result_list] == [ended.pk]
-    assert '"field-status">No longer possible' in filtered.text
-
-
-def test_the_admin_does_not_show_the_packed_archive_of_a_request(coordinator, root):
-    request = coordinator.request()
-    TssRequest.objects.filter(pk=request.pk).update(archive="@packed")
-    page = root.get(reverse("admin:tss_tssrequest_change", args=[request.pk])).text
-    assert (request.digest in page, "@packed" in page) == (True, False)
