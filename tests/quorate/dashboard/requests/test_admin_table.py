@@ -50,7 +50,7 @@ def test_an_approver_finds_what_waits_for_them_and_reaches_the_decision(coordina
     assert decision in cell(ann, "approvals_so_far")
     page = row_page(ann, request).text
     assert re.search(rf"{decision}>\s*Review and decide", page)
-    assert re.search("Holder B approved by node.*Target group MainGroup , which is now 2 of 3", words(page))
+    assert re.search("Holder B approved by node.*Target group MainGroup , now with 3 holders", words(page))
 
     coordinator.signers[0].decide(request)
     assert (listed(ann, waiting="me"), listed(ann)) == ([], [request.pk])
