@@ -37,13 +37,12 @@ def assert_valid(signature: Signature, message: bytes, public_key: bytes) -> Non
 
 # Of five holders alone it takes as long as all that are smaller.
 SIZES = [
-    pytest.param(t, n, marks=[pytest.mark.story] if n == 5 else [])
+    pytest.param(t, n, marks={3: [pytest.mark.core], 5: [pytest.mark.story]}.get(n, []))
     for n in range(2, 6)
     for t in range(2, n + 1)
 ]
 
 
-@pytest.mark.core
 @pytest.mark.parametrize(("threshold", "size"), SIZES)
 def test_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, size: int) -> None:
     base = run_ecdsa_keygen(threshold, size)

@@ -46,9 +46,8 @@ CHECKS = {SIGN_BIP340: check_bip340, SIGN_ED25519: check_ed25519}
 PROTOCOLS = pytest.mark.parametrize("protocol", CHECKS)
 
 
-@pytest.mark.core
 @PROTOCOLS
-@pytest.mark.parametrize("size", [2, 3, 4, 5])
+@pytest.mark.parametrize("size", [2, pytest.param(3, marks=pytest.mark.core), 4, 5])
 def test_every_quorum_signs(protocol: str, size: int) -> None:
     for threshold in range(2, size + 1):
         base = run_keygen(threshold, size)

@@ -42,7 +42,6 @@ def frozen_nodes(coordinator: CoordinatorWithRealNodes) -> list[str]:
     ]
 
 
-@pytest.mark.core
 @pytest.mark.usefixtures("unproved")
 def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     coordinator: CoordinatorWithRealNodes,

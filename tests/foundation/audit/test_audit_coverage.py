@@ -111,7 +111,6 @@ def test_every_service_is_listed_as_either_audited_or_not_audited() -> None:
     assert not set(ACTS) & NO_ACT
 
 
-@pytest.mark.core
 @pytest.mark.django_db
 def test_every_service_records_the_audit_events_listed_for_it(coordinator: SimulatedCoordinator) -> None:
     book = ServiceRecorder()

@@ -70,17 +70,20 @@ def secrets_of_a_ceremony(
     return found
 
 
-@pytest.mark.core
+@pytest.mark.story
+@pytest.mark.security
 def test_no_secret_appears_in_the_database_or_mailbox(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.database_dump(stack)) == set()
 
 
-@pytest.mark.core
+@pytest.mark.story
+@pytest.mark.security
 def test_no_secret_appears_in_redis(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.redis_dump(stack)) == set()
 
 
-@pytest.mark.core
+@pytest.mark.story
+@pytest.mark.security
 def test_no_secret_appears_in_the_logs(stack: Stack, search: SecretSearch) -> None:
     for name in ("site", "worker"):
         lines = stack.processes.children[name].log.read_text().splitlines()
@@ -88,7 +91,8 @@ def test_no_secret_appears_in_the_logs(stack: Stack, search: SecretSearch) -> No
     assert search.find(secret_search.logs(stack)) == set()
 
 
-@pytest.mark.core
+@pytest.mark.story
+@pytest.mark.security
 def test_no_secret_appears_in_http_traffic(stack: Stack, search: SecretSearch) -> None:
     assert any(proxy.traffic for proxy in stack.proxies.values())
     assert search.find(secret_search.traffic(stack)) == set()

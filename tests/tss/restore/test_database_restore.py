@@ -178,7 +178,6 @@ def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     assert alice.store.sessions.not_closed() == []
 
 
-@pytest.mark.core
 def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes) -> None:
     """R13: a holder submits its late approval as part of a past request."""
     coordinator = any_vault
