@@ -310,6 +310,16 @@ LIMITS = [
         "quorate/webhooks/test_api.py::test_creating_or_enabling_an_endpoint_above_the_active_limit_is_refused",
     ),
     (
+        "Headers of a webhook",
+        "quorate.webhooks.custom_headers:MAX_HEADERS",
+        "quorate/webhooks/test_custom_headers.py::test_the_largest_headers_are_delivered",
+    ),
+    (
+        "Characters in such a header",
+        "quorate.webhooks.custom_headers:MAX_VALUE",
+        "quorate/webhooks/test_custom_headers.py::test_the_largest_headers_are_delivered",
+    ),
+    (
         "Events in one resend",
         "quorate.webhooks.services:MAX_RESENT",
         "quorate/webhooks/test_delivery.py::test_a_resend_is_refused_if_it_has_too_many_events",

@@ -19,7 +19,9 @@ from wire.votes.freeze import FROZEN_TYPES, SignedFreeze
 def lift_freezes(vault: Vault, change: Intent) -> None:
     """Lift the freezes that an approved PolicyChange lifts, in the transaction that changes the policy."""
     nodes = [freeze.card.node_id for freeze in list_active_freezes(vault.pk) if freeze.is_lifted_by(change)]
-    if Freeze.objects.filter(vault=vault, node__in=nodes).update(lifted_at=timezone.now()):
+    lifted = Freeze.objects.filter(vault=vault, node__in=nodes).update(lifted_at=timezone.now())
+    # A freeze that came after the request stays, and then the vault is still frozen.
+    if lifted and not select_active_freezes(vault.pk).exists():
         emit_freeze_event(vault, "quorate.vault.unfrozen", "", None)
 
 

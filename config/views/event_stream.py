@@ -17,7 +17,7 @@ from django.http.response import HttpResponseBase
 
 from config.middleware.response_signing import signing_key_for_client
 from foundation.app_settings import app_settings
-from foundation.events import event_feed
+from foundation.events import event_feed, subscriptions
 from foundation.events.models import OutboxEvent
 from foundation.runtime import pubsub, shutdown
 from foundation.runtime.thread_pool import run_in_thread
@@ -125,7 +125,7 @@ class EventStreamReader:
         """Return the wake-up keys of the event types that this client reads."""
         return [
             pubsub.events_key(self.organisation_id, event_type)
-            for event_type in event_feed.expand_event_types(self._types)
+            for event_type in subscriptions.expand(self._types or ("*",))
         ]
 
     @property

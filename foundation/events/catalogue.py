@@ -58,7 +58,7 @@ NATIVE_EVENT_TYPES = {
     "quorate.wallet.exported": "A wallet's private key export was requested. The key may now be known.",
     "quorate.webhook_endpoint.disabled": "The coordinator disabled a webhook endpoint.",
 }
-# Released clients expect a `chain_id` in events about money, so a stream has these only if it names them.
+# Released clients expect a `chain_id` in events about money, so only a client that names these gets them.
 BITCOIN_EVENT_TYPES = {
     "quorate.bitcoin_transfer.created": "A Bitcoin transfer was created, and awaits approval.",
     "quorate.bitcoin_transfer.updated": "A Bitcoin transfer changed its state, its hash or its reason.",

@@ -22,8 +22,9 @@ from dataclasses import dataclass
 from django.db import connection
 from django.db.models import Q
 
-from foundation.events.catalogue import BITCOIN_EVENT_TYPES, EVENT_TYPES
+from foundation.events.catalogue import BITCOIN_EVENT_TYPES
 from foundation.events.models import OutboxEvent
+from foundation.events.subscriptions import is_subscribed
 
 # One read scans at most this many sequence numbers across all organisations, so its cost does not grow with
 # the table.
@@ -87,9 +88,7 @@ def read_events(
     for type in types:
         type_filter |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
     rows = OutboxEvent.objects.filter(type_filter, organisation_id=organisation_id)
-    unnamed = [
-        each for each in BITCOIN_EVENT_TYPES if {each, f"{each.rpartition('.')[0]}.*"}.isdisjoint(types)
-    ]
+    unnamed = [each for each in BITCOIN_EVENT_TYPES if not is_subscribed(each, types)]
     rows = rows.exclude(type__in=unnamed)
     if until > after + _WINDOW:
         # A restore leaves a gap that no reader could cross window by window.
@@ -101,12 +100,6 @@ def read_events(
     events = [event for event in candidates if event.sequence <= until]
     reached = events[-1].sequence if len(events) == limit else max(min(until, after + _WINDOW), after)
     return EventBatch(events, reached, held=len(events) < len(candidates))
-
-
-def expand_event_types(types: Collection[str]) -> list[str]:
-    """Return the catalogue's event types that match the names and patterns in `types`, or all if empty."""
-    families = tuple(name[:-1] for name in types if name.endswith(".*"))
-    return [name for name in EVENT_TYPES if not types or name in types or name.startswith(families)]
 
 
 def _writers() -> frozenset[str]:

@@ -84,7 +84,8 @@ class WebhookEndpoint(Leased):
     `secret_generation` selects the derived signing secret (`quorate.webhooks.signing`). The previous
     generation also signs until `previous_secret_until`. `failing_since` is the time of the first failure
     since the last success. `disabled_reason` explains why the coordinator deactivated the endpoint, and is ""
-    if a user did.
+    if a user did. `subscribed_events` has event types and patterns (`foundation.events.subscriptions`).
+    `sealed_headers` has the endpoint's own headers with encrypted values (`quorate.webhooks.custom_headers`).
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -92,6 +93,7 @@ class WebhookEndpoint(Leased):
     url = models.CharField(max_length=500)
     description = models.CharField(max_length=500, blank=True)
     subscribed_events = models.JSONField(default=list)
+    sealed_headers = models.JSONField(default=dict, db_default={}, editable=False)
     status = models.CharField(max_length=16, choices=EndpointStatus.choices, default=EndpointStatus.ACTIVE)
     secret_generation = models.PositiveIntegerField(default=1)
     previous_secret_until = models.DateTimeField(null=True, blank=True)
@@ -168,6 +170,8 @@ class Attempt(models.Model):
     """One delivery attempt with the endpoint's response, truncated and with secrets masked."""
 
     delivery = models.ForeignKey(Delivery, on_delete=models.CASCADE, related_name="log", db_index=False)
+    # The endpoint's URL at that time. It is "" in the attempts of releases before 0.7.0.
+    url = models.CharField(max_length=500, blank=True, default="", db_default="")
     request_headers = models.JSONField()
     success = models.BooleanField()
     response_status_code = models.PositiveSmallIntegerField(null=True, blank=True)

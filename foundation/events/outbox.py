@@ -8,6 +8,7 @@ from foundation.db import Batched, CompiledQuery, RawSql, WriteQueue, insert_sql
 from foundation.events import event_templates
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import Delivery, EndpointStatus, EventTemplate, OutboxEvent, WebhookEndpoint
+from foundation.events.subscriptions import is_subscribed
 from foundation.runtime import db_clock, pubsub, task_queue
 
 DELIVER = "webhooks.tasks.deliver"
@@ -55,7 +56,7 @@ def _insert_events(events: list[OutboxEvent]) -> Batched[None]:
         event.sequence = sequence
         interested = endpoints[str(event.organisation_id)]
         create_deliveries(
-            event, [endpoint for endpoint in interested if event.type in endpoint.subscribed_events]
+            event, [each for each in interested if is_subscribed(event.type, each.subscribed_events)]
         )
 
 

@@ -13,7 +13,7 @@ from foundation.events.models import (
     OutboxEvent,
     WebhookEndpoint,
 )
-from quorate.webhooks import services
+from quorate.webhooks import custom_headers, services
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 
@@ -39,7 +39,10 @@ class WebhookEndpointAdmin(ReadOnlyAdmin):
     organisation_path = "organisation_id"
     list_display = ("id", "description", "status", "failing_since", "disabled_reason", "created_at")
     list_filter = ("status",)
-    readonly_fields = ("id", "created_at")
+    readonly_fields = ("id", "headers", "created_at")
+
+    def headers(self, endpoint: WebhookEndpoint) -> str:
+        return "\n".join(map(": ".join, custom_headers.masked(endpoint.sealed_headers).items())) or "-"
 
 
 @admin.register(Delivery)

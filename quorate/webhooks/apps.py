@@ -13,3 +13,9 @@ class WebhooksConfig(AppConfig):
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         install_unless_listed("foundation.events")
+
+    def ready(self) -> None:
+        from quorate.webhooks.rollback import prepare_rollback
+        from vaults.signals import upgrade_reopening
+
+        upgrade_reopening.connect(prepare_rollback)

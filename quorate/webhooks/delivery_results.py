@@ -30,7 +30,8 @@ _GONE = 410
 class AttemptResult:
     """The result of one delivery attempt.
 
-    `headers` are the request headers that were sent. `masked_body` is the response body with secrets masked.
+    `headers` are the request headers that were sent, and `masked_body` is the start of the response body.
+    Secrets are masked in both.
     """
 
     delivery: Delivery
@@ -58,7 +59,7 @@ def record_attempts(lease: Lease[WebhookEndpoint], attempts: list[AttemptResult]
         Delivery.objects.filter(pk__in=delivered_ids).update(
             status=DeliveryStatus.SUCCESS, next_attempt_at=None, tries=F("tries") + 1
         )
-        Attempt.objects.bulk_create(_build_attempt_row(attempt) for attempt in attempts)
+        Attempt.objects.bulk_create(_build_attempt_row(attempt, endpoint.url) for attempt in attempts)
         last = attempts[-1]
         if delivered_ids and endpoint.failing_since is not None:
             lease.fenced_row().update(failing_since=None)
@@ -116,7 +117,7 @@ def fail_pending_deliveries(endpoint: WebhookEndpoint) -> None:
     )
 
 
-def _build_attempt_row(attempt: AttemptResult) -> Attempt:
+def _build_attempt_row(attempt: AttemptResult, url: str) -> Attempt:
     """Return the unsaved `Attempt` row for a result."""
     response = attempt.response
     failure = response.failure
@@ -127,6 +128,7 @@ def _build_attempt_row(attempt: AttemptResult) -> Attempt:
         )
     return Attempt(
         delivery=attempt.delivery,
+        url=url,
         request_headers=attempt.headers,
         success=attempt.success,
         response_status_code=response.status,

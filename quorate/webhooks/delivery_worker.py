@@ -16,12 +16,13 @@ from dataclasses import dataclass, field
 from django.db import connection
 from django.db.models import QuerySet
 from django.utils import timezone
+from nacl.exceptions import CryptoError
 
 from foundation.app_settings import app_settings
 from foundation.events.models import Delivery, EndpointStatus, WebhookEndpoint
 from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease, LeaseLost
-from quorate.webhooks import representation
+from quorate.webhooks import custom_headers, representation
 from quorate.webhooks.delivery_results import AttemptResult, record_attempts
 from quorate.webhooks.http_client import WebhookClient, WebhookResponse, add_underscores
 from quorate.webhooks.signing import WebhookSigner, build_signer
@@ -38,6 +39,9 @@ _BATCH_S = 0.5
 # An endpoint that takes longer than this to respond yields its thread after the current batch.
 _SLOW_MS = 2000
 _IDLE_S = 30.0
+# This many characters of a response body are stored in the attempt log.
+_MAX_LOGGED_CHARACTERS = 2048
+_UNREADABLE_HEADERS = "not sent: SECRET_KEY has changed, so enter the values of the endpoint's headers again"
 
 
 def deliver_to_endpoint(endpoint_id: uuid.UUID) -> bool:
@@ -105,21 +109,31 @@ def _send_batch(endpoint: WebhookEndpoint, batch: list[Delivery]) -> list[Attemp
     end = time.monotonic() + _BATCH_S
     attempts: list[AttemptResult] = []
     try:
+        own_headers = custom_headers.unseal(endpoint)
         client = _client_pool.acquire(endpoint)
+    except CryptoError:
+        return [AttemptResult(batch[0], {}, WebhookResponse(None, failure=_UNREADABLE_HEADERS))]
     except ForbiddenUrlError as error:
         return [AttemptResult(batch[0], {}, WebhookResponse(None, failure=f"not sent: the URL {error}"))]
+    echoes = custom_headers.EchoMask(own_headers.values())
     for delivery in batch:
-        attempts.append(_attempt_delivery(client, signer, endpoint, delivery))
+        headers, response = _post_delivery(client, signer, endpoint, delivery, own_headers)
+        body = echoes.apply(signer.mask_secrets(response.body), _MAX_LOGGED_CHARACTERS)
+        attempts.append(AttemptResult(delivery, headers | custom_headers.masked(own_headers), response, body))
         if not attempts[-1].success or time.monotonic() >= end:
             break
     _client_pool.release(endpoint, client)
     return attempts
 
 
-def _attempt_delivery(
-    client: WebhookClient, signer: WebhookSigner, endpoint: WebhookEndpoint, delivery: Delivery
-) -> AttemptResult:
-    """Sign and POST one delivery, and return the result."""
+def _post_delivery(
+    client: WebhookClient,
+    signer: WebhookSigner,
+    endpoint: WebhookEndpoint,
+    delivery: Delivery,
+    own_headers: dict[str, str],
+) -> tuple[dict[str, str], WebhookResponse]:
+    """Sign and POST one delivery, and return Quorate's request headers and the response."""
     payload = representation.payload(delivery.event, endpoint.url)
     body = json.dumps(payload, ensure_ascii=False, separators=(",", ":")).encode()
     headers = {
@@ -127,8 +141,8 @@ def _attempt_delivery(
         "User-Agent": USER_AGENT,
         **signer.headers(event_id=str(delivery.event.event_id), body=body, now=timezone.now()),
     }
-    response = client.post(body, add_underscores(headers) if endpoint.gets_both_spellings else headers)
-    return AttemptResult(delivery, headers, response, signer.mask_secrets(response.body))
+    spelled = add_underscores(headers) if endpoint.gets_both_spellings else headers
+    return headers, client.post(body, own_headers | spelled)
 
 
 @dataclass

@@ -19,8 +19,6 @@ from typing import Any
 from quorate.webhooks.ssrf import ForbiddenUrlError, IpAddress, WebhookTarget, resolve
 
 MAX_RESPONSE = 64 * 1024
-# This many characters of a response body are stored in the attempt log.
-_MAX_LOGGED_CHARACTERS = 2048
 
 
 @dataclass(frozen=True)
@@ -111,7 +109,7 @@ class WebhookClient:
         if response.will_close:
             self.close()
         if response.getheader("Content-Encoding", "identity") == "identity":
-            text = content.decode("utf-8", "replace").replace("\x00", "")[:_MAX_LOGGED_CHARACTERS]
+            text = content.decode("utf-8", "replace").replace("\x00", "")
         else:
             text = ""  # We asked for no compression, and decompressing could trigger a decompression bomb.
         return response.status, text, response.getheader("Retry-After", "")

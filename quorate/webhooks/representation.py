@@ -2,7 +2,7 @@
 
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
 from foundation.events.renumbering import FIRST_RENUMBERED
-from quorate.webhooks import responses
+from quorate.webhooks import custom_headers, responses
 from quorate.webhooks.resources import resource_id
 from quorate.webhooks.retries import MAX_ATTEMPTS
 from vaults.representation import to_milliseconds
@@ -15,6 +15,7 @@ def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
         "url": row.url,
         "description": row.description,
         "subscribed_events": row.subscribed_events,
+        "headers": custom_headers.masked(row.sealed_headers),
         "status": row.status,
         "created_timestamp": to_milliseconds(row.created_at),
         "updated_timestamp": to_milliseconds(row.updated_at),
@@ -45,7 +46,7 @@ def event_fields(event: OutboxEvent) -> responses.EventFields:
 
 
 def payload(event: OutboxEvent, url: str) -> responses.WebhookPayload:
-    """Return the body of a delivery, which is the same in every attempt."""
+    """Return the body of a delivery, which is the same in every attempt at one URL."""
     return {**event_fields(event), "url": url}
 
 
@@ -64,7 +65,7 @@ def attempt(row: Attempt) -> responses.WebhookAttempt:
         "id": str(row.pk),
         "created_timestamp": to_milliseconds(row.created_at),
         "request_headers": row.request_headers,
-        "request_body": payload(row.delivery.event, row.delivery.endpoint.url),
+        "request_body": payload(row.delivery.event, row.url or row.delivery.endpoint.url),
         "response_body": row.response_body,
         "response_status_code": row.response_status_code,
         "response_time": row.response_time,

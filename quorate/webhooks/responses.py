@@ -6,6 +6,7 @@ from msgspec import Meta
 
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import DeliveryStatus, EndpointStatus
+from foundation.events.subscriptions import SUBSCRIPTIONS
 from quorate.webhooks.services import MAX_DESCRIPTION
 from quorate.webhooks.ssrf import MAX_URL
 from vaults.responses import Count, Timestamp, Uuid, doc, one_of
@@ -18,7 +19,8 @@ class WebhookEndpoint(TypedDict):
     endpoint_id: Uuid
     url: EndpointUrl
     description: Annotated[str, Meta(max_length=MAX_DESCRIPTION)]
-    subscribed_events: list[EventTypeName]
+    subscribed_events: list[Annotated[str, one_of(*SUBSCRIPTIONS)]]
+    headers: Annotated[dict[str, str], doc("The endpoint's own headers. Each value is shown as `[secret]`")]
     status: Annotated[str, one_of(*EndpointStatus.values)]
     created_timestamp: Timestamp
     updated_timestamp: Timestamp

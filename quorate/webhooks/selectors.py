@@ -6,9 +6,10 @@ from functools import reduce
 from operator import or_
 from typing import Any
 
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 
 from foundation.events.models import Attempt, Delivery, EndpointStatus, WebhookEndpoint
+from foundation.events.subscriptions import MATCHING
 from foundation.runtime import db_clock
 from foundation.runtime.leases import unleased
 from vaults.errors import not_found
@@ -28,7 +29,8 @@ def endpoints(
         rows = rows.filter(status__in=statuses)
     # Search the JSON text, because SQLite has no other way to look into a list. The quotes prevent one type
     # from matching part of another.
-    conditions = [Q(subscribed_events__icontains=f'"{event_type}"') for event_type in event_types]
+    names = {name for event_type in event_types for name in MATCHING[event_type]}
+    conditions = [Q(subscribed_events__icontains=f'"{name}"') for name in sorted(names)]
     return rows.filter(reduce(or_, conditions)) if conditions else rows
 
 
@@ -64,6 +66,13 @@ def attempts(delivery: Delivery) -> "QuerySet[Attempt]":
     """Return all attempts of a delivery."""
     rows = Attempt.objects.filter(delivery=delivery)
     return rows.select_related("delivery__event", "delivery__endpoint")
+
+
+def last_failure_reasons(rows: Collection[Delivery]) -> dict[int, str | None]:
+    """Return why each delivery's newest attempt failed, by id: "" after a success, None without attempts."""
+    newest = Attempt.objects.filter(delivery=OuterRef("pk")).order_by("-created_at", "-id")
+    chosen = Delivery.objects.filter(pk__in=[row.pk for row in rows])
+    return dict(chosen.values_list("pk", Subquery(newest.values("failure_reason")[:1])))
 
 
 def capped_count(rows: "QuerySet[Any]") -> int:

@@ -13,18 +13,22 @@ from django.db import transaction
 from django.db.models import F
 from django.utils import timezone
 
-from foundation.events import outbox
+from foundation.events import outbox, subscriptions
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, OutboxEvent, WebhookEndpoint
-from foundation.runtime import db_clock
-from quorate.webhooks import selectors, ssrf
+from foundation.runtime import db_clock, pubsub
+from quorate.webhooks import custom_headers, selectors, ssrf
 from quorate.webhooks.delivery_results import fail_pending_deliveries
 from quorate.webhooks.sample_events import sample_data
+from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import bad_status, invalid, missing, wrong_state
 from vaults.models import Organisation
 from vaults.text_validation import check_text
+from wire.user_input import normalize
 
+# Older releases would not send an endpoint's headers, nor any event for a pattern.
+OPTIONS_SINCE = "0.7.0"
 MAX_ENDPOINTS = 50
 MAX_OVERLAP_HOURS = 7 * 24
 MAX_RESENT = 10_000
@@ -41,35 +45,35 @@ def create_endpoint(
     url: str,
     subscribed_events: Sequence[str],
     description: str = "",
+    headers: Mapping[str, object] | None = None,
 ) -> WebhookEndpoint:
     """Create an active endpoint.
 
-    Only the text of the URL is checked, because no DNS lookup may happen inside a transaction. Raises
-    ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints.
+    Raises ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints, or
+    if headers or patterns must wait for the upgrade.
     """
-    try:
-        ssrf.validate_url(url)
-    except ssrf.ForbiddenUrlError as error:
-        raise invalid("url", str(error)) from None
+    host = _check_url(url)
     _check_events(subscribed_events)
     check_text(description, field="description", max_length=MAX_DESCRIPTION)
     _check_endpoint_limit(organisation.pk)
+    endpoint = WebhookEndpoint(
+        organisation_id=organisation.pk,
+        url=url,
+        description=description,
+        subscribed_events=[*subscribed_events],
+    )
+    detail: dict[str, Any] = {"host": host, "events": endpoint.subscribed_events}
+    if headers:
+        endpoint.sealed_headers = custom_headers.seal(endpoint, url, headers)
+        _require_headers_allowed()
+        detail["headers"] = sorted(headers)
     with transaction.atomic():
-        endpoint = WebhookEndpoint.objects.create(
-            organisation_id=organisation.pk,
-            url=url,
-            description=description,
-            subscribed_events=list(subscribed_events),
-        )
-        _audit(
-            actor,
-            "created",
-            endpoint,
-            {"host": ssrf.parse_target(url).host, "events": list(subscribed_events)},
-        )
+        endpoint.save(force_insert=True)
+        _audit(actor, "created", endpoint, detail)
     return endpoint
 
 
+@transaction.atomic
 def update_endpoint(
     *,
     actor: Actor,
@@ -77,11 +81,16 @@ def update_endpoint(
     subscribed_events: Sequence[str] | None = None,
     status: str = "",
     description: str | None = None,
+    url: str | None = None,
+    headers: Mapping[str, object] | None = None,
 ) -> WebhookEndpoint:
     """Update the given fields of an endpoint. Deactivating an endpoint fails its pending deliveries.
 
-    Raises ServiceError 2006 for an invalid field, or 2029 if there are too many active endpoints.
+    `headers` replaces all headers (`custom_headers.seal`). Raises ServiceError as `create_endpoint` does.
     """
+    # The lock keeps the URL and the headers that are encrypted for it together.
+    rows = WebhookEndpoint.objects.filter(pk=endpoint.pk)
+    endpoint.refresh_from_db(from_queryset=rows.select_for_update(no_key=True))
     changes: dict[str, Any] = {}
     if subscribed_events is not None:
         _check_events(subscribed_events)
@@ -94,15 +103,25 @@ def update_endpoint(
         changes["description"] = check_text(description, field="description", max_length=MAX_DESCRIPTION)
     if status == EndpointStatus.ACTIVE and endpoint.status != status:
         _check_endpoint_limit(endpoint.organisation_id)
-        changes |= {"failing_since": None, "disabled_reason": ""}
-    with transaction.atomic():
-        rows = WebhookEndpoint.objects.filter(pk=endpoint.pk)
-        rows.update(**changes, updated_at=timezone.now())
-        if status == EndpointStatus.INACTIVE:
-            fail_pending_deliveries(endpoint)
-        _audit(
-            actor, "updated", endpoint, {name: changes[name] for name in changes if name != "failing_since"}
-        )
+        changes["disabled_reason"] = ""
+    # The audit event has neither the URL, which may contain a token, nor the values of headers.
+    detail = dict(changes)
+    if description:
+        detail["description"] = normalize("NFC", description)  # The audit log is canonical JSON.
+    is_enabled = "disabled_reason" in changes
+    if is_enabled:
+        changes["failing_since"] = None
+    if url is not None and url != endpoint.url:
+        changes["url"], detail["host"] = url, _check_url(url)
+    sealed = custom_headers.seal(endpoint, changes.get("url", endpoint.url), headers)
+    if sealed != endpoint.sealed_headers:
+        changes["sealed_headers"], detail["headers"] = sealed, sorted(sealed)
+    if sealed and (is_enabled or "sealed_headers" in changes):
+        _require_headers_allowed()
+    rows.update(**changes, updated_at=timezone.now())
+    if status == EndpointStatus.INACTIVE:
+        fail_pending_deliveries(endpoint)
+    _audit(actor, "updated", endpoint, detail)
     endpoint.refresh_from_db()
     return endpoint
 
@@ -174,7 +193,9 @@ def resend_since(
     existing = Delivery.objects.filter(endpoint=endpoint, created_at__gte=since, created_at__lt=end)
     if not delivered:
         existing = existing.exclude(status=DeliveryStatus.SUCCESS)
-    missed = events.filter(type__in=endpoint.subscribed_events).exclude(deliveries__endpoint=endpoint)
+    missed = events.filter(type__in=subscriptions.expand(endpoint.subscribed_events))
+    # A test event may have been meant for another endpoint.
+    missed = missed.exclude(deliveries__endpoint=endpoint).exclude(data__has_key="test")
     with transaction.atomic():
         missed_events = list(missed.order_by("sequence")[: MAX_RESENT + 1])
         if len(missed_events) + existing.count() > MAX_RESENT:
@@ -193,9 +214,14 @@ def resend_since(
 
 
 def send_test_event(
-    *, actor: Actor, organisation: Organisation, type: str, override: Mapping[str, Any] | None = None
+    *,
+    actor: Actor,
+    organisation: Organisation,
+    type: str,
+    override: Mapping[str, Any] | None = None,
+    endpoint: WebhookEndpoint | None = None,
 ) -> OutboxEvent:
-    """Send a test event to every active endpoint that subscribes to `type`.
+    """Send a test event to every active endpoint that subscribes to `type`, or only to `endpoint`.
 
     `override` replaces fields of the sample data. Raises ServiceError 2006 for invalid input, or 2029 if no
     active endpoint subscribes to the type.
@@ -214,10 +240,17 @@ def send_test_event(
     active = selectors.endpoints(
         organisation=organisation, statuses=[EndpointStatus.ACTIVE], event_types=[type]
     )
-    if not active.exists():
+    if endpoint is not None:
+        _check_active(endpoint)
+        if not (active := active.filter(pk=endpoint.pk)):
+            raise wrong_state("The endpoint does not subscribe to this event type.")
+    if not active:
         raise wrong_state("No active endpoint subscribes to this event type.")
     with transaction.atomic():
-        event = outbox.emit(organisation_id=str(organisation.pk), type=type, data=data)
+        # `outbox.emit` would choose the endpoints itself, and move the field `test` into a template.
+        event = OutboxEvent.objects.create(organisation_id=organisation.pk, type=type, data=data)
+        outbox.create_deliveries(event, active)
+        pubsub.notify_event(str(organisation.pk), type)
         actor.record_audit_event(
             "webhook_event.test_sent", f"webhook_event:{event.event_id}", {"type": type}, organisation.pk
         )
@@ -232,17 +265,33 @@ def _reschedule_now(rows: Any) -> int:
     return resent
 
 
-def _check_events(types: Sequence[str]) -> None:
-    if not types:
+def _check_url(url: str) -> str:
+    """Return a URL's host. Only its text is checked, because no DNS lookup may happen in a transaction."""
+    try:
+        ssrf.validate_url(url)
+    except ssrf.ForbiddenUrlError as error:
+        raise invalid("url", str(error)) from None
+    return ssrf.parse_target(url).host
+
+
+def _check_events(names: Sequence[str]) -> None:
+    if not names:
         raise missing("subscribed_events")
-    for position, type in enumerate(types):
-        if type not in EVENT_TYPES:
+    for position, name in enumerate(names):
+        if name not in subscriptions.SUBSCRIPTIONS:
             raise invalid(
                 f"subscribed_events[{position}]",
-                "is not a known event type; see GET /v2/webhooks/events/definitions",
+                "is not a known event type, or a pattern such as quorate.deposit.* that matches one; "
+                "see GET /v2/webhooks/events/definitions",
             )
-    if len(set(types)) != len(types):
+    if len(set(names)) != len(names):
         raise invalid("subscribed_events", "must not list an event type twice")
+    if subscriptions.has_pattern(names):
+        upgrades.require_finished(OPTIONS_SINCE, "Subscribing to a pattern")
+
+
+def _require_headers_allowed() -> None:
+    upgrades.require_finished(OPTIONS_SINCE, "Sending an endpoint's own headers")
 
 
 def _check_endpoint_limit(organisation_id: Any) -> None:

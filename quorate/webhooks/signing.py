@@ -20,7 +20,7 @@ from vaults.api.signatures import sign_response
 
 _TAG = "quorate/webhook-secret/v1"
 _PREFIX = "whsec_"
-_MASK = "[secret]"
+MASK = "[secret]"
 _SECRET_PATTERN = re.compile(r"wh(sec|sk)_[A-Za-z0-9+/=_-]+")
 
 
@@ -78,9 +78,9 @@ class WebhookSigner:
 
     def mask_secrets(self, text: str) -> str:
         """Mask the endpoint's secrets in `text`, because a receiver's error page may echo them."""
-        text = _SECRET_PATTERN.sub(_MASK, text)
+        text = _SECRET_PATTERN.sub(MASK, text)
         for generation in self.secrets:
-            text = text.replace(generation.secret.removeprefix(_PREFIX), _MASK)
+            text = text.replace(generation.secret.removeprefix(_PREFIX), MASK)
         return text
 
 

@@ -79,6 +79,12 @@ def parse_target(url: str) -> WebhookTarget:
     return WebhookTarget(parts.scheme, host, port, path)
 
 
+def parse_origin(url: str) -> str:
+    """Return the scheme, host and port of a valid URL, even if the settings no longer allow that port."""
+    parts = urlsplit(url)
+    return f"{parts.scheme}://{parts.hostname}:{parts.port or (443 if parts.scheme == 'https' else 80)}"
+
+
 def validate_url(url: str) -> None:
     """Validate a URL without using the network: its syntax, and its IP address if it contains one.
 

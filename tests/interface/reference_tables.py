@@ -43,6 +43,7 @@ EVENTS = """\
 # Webhook event types
 
 [Webhooks](../api/webhooks.md) explains how to subscribe to these events, and how to verify them.
+`GET /v2/webhooks/events/definitions` lists Cobo's types, and `?native=true` adds the others.
 
 ## Cobo's event types
 

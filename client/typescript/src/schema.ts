@@ -1469,8 +1469,30 @@ export type NewWebhookEndpoint = {
     | "quorate.bitcoin_transfer.reorged"
     | "quorate.bitcoin_deposit.mined"
     | "quorate.bitcoin_deposit.confirmed"
-    | "quorate.bitcoin_deposit.reorged">;
+    | "quorate.bitcoin_deposit.reorged"
+    | "*"
+    | "mpc_vaults.*"
+    | "quorate.*"
+    | "quorate.approval.*"
+    | "quorate.balance.*"
+    | "quorate.bitcoin_deposit.*"
+    | "quorate.bitcoin_transfer.*"
+    | "quorate.deposit.*"
+    | "quorate.group.*"
+    | "quorate.node.*"
+    | "quorate.payment.*"
+    | "quorate.share_set.*"
+    | "quorate.transfer.*"
+    | "quorate.tss_request.*"
+    | "quorate.vault.*"
+    | "quorate.wallet.*"
+    | "quorate.webhook_endpoint.*"
+    | "wallets.*"
+    | "wallets.mpc.*"
+    | "wallets.mpc.tss_request.*"
+    | "wallets.transaction.*">;
   description?: string | null;
+  headers?: Record<string, string> | null;
 };
 
 /** A node's report that it refuses ECDSA signing with another holder, until the group has new shares. */
@@ -2856,6 +2878,8 @@ export type WebhookEndpoint = {
   disabled_reason: string;
   endpoint_id: string;
   failing_since_timestamp: number | null;
+  /** The endpoint's own headers. Each value is shown as `[secret]` */
+  headers: Record<string, string>;
   previous_secret_until_timestamp: number | null;
   status: "STATUS_ACTIVE" | "STATUS_INACTIVE";
   subscribed_events: Array<"wallets.mpc.tss_request.created"
@@ -2915,7 +2939,28 @@ export type WebhookEndpoint = {
     | "quorate.bitcoin_transfer.reorged"
     | "quorate.bitcoin_deposit.mined"
     | "quorate.bitcoin_deposit.confirmed"
-    | "quorate.bitcoin_deposit.reorged">;
+    | "quorate.bitcoin_deposit.reorged"
+    | "*"
+    | "mpc_vaults.*"
+    | "quorate.*"
+    | "quorate.approval.*"
+    | "quorate.balance.*"
+    | "quorate.bitcoin_deposit.*"
+    | "quorate.bitcoin_transfer.*"
+    | "quorate.deposit.*"
+    | "quorate.group.*"
+    | "quorate.node.*"
+    | "quorate.payment.*"
+    | "quorate.share_set.*"
+    | "quorate.transfer.*"
+    | "quorate.tss_request.*"
+    | "quorate.vault.*"
+    | "quorate.wallet.*"
+    | "quorate.webhook_endpoint.*"
+    | "wallets.*"
+    | "wallets.mpc.*"
+    | "wallets.mpc.tss_request.*"
+    | "wallets.transaction.*">;
   /** Unix milliseconds */
   updated_timestamp: number;
   url: string;
@@ -2979,9 +3024,32 @@ export type WebhookEndpointChange = {
     | "quorate.bitcoin_transfer.reorged"
     | "quorate.bitcoin_deposit.mined"
     | "quorate.bitcoin_deposit.confirmed"
-    | "quorate.bitcoin_deposit.reorged"> | null;
+    | "quorate.bitcoin_deposit.reorged"
+    | "*"
+    | "mpc_vaults.*"
+    | "quorate.*"
+    | "quorate.approval.*"
+    | "quorate.balance.*"
+    | "quorate.bitcoin_deposit.*"
+    | "quorate.bitcoin_transfer.*"
+    | "quorate.deposit.*"
+    | "quorate.group.*"
+    | "quorate.node.*"
+    | "quorate.payment.*"
+    | "quorate.share_set.*"
+    | "quorate.transfer.*"
+    | "quorate.tss_request.*"
+    | "quorate.vault.*"
+    | "quorate.wallet.*"
+    | "quorate.webhook_endpoint.*"
+    | "wallets.*"
+    | "wallets.mpc.*"
+    | "wallets.mpc.tss_request.*"
+    | "wallets.transaction.*"> | null;
   status?: "STATUS_ACTIVE" | "STATUS_INACTIVE" | null;
+  url?: string | null;
   description?: string | null;
+  headers?: Record<string, string> | null;
 };
 
 export type WebhookEvent = {
@@ -3216,4 +3284,5 @@ export type WebhookTest = {
     | "quorate.bitcoin_deposit.confirmed"
     | "quorate.bitcoin_deposit.reorged";
   override_data?: Record<string, unknown> | null;
+  endpoint_id?: string | null;
 };

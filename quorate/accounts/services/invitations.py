@@ -13,9 +13,9 @@ from django.db import transaction
 from django.utils import timezone
 from nacl.secret import SecretBox
 
+from foundation.runtime.encryption import secret_box
 from quorate.accounts.models import Delivery, Invitation, RecoveryCode
 from quorate.accounts.services import recovery
-from quorate.accounts.services.encryption import secret_box
 from vaults import services as vaults
 from vaults import upgrades
 from vaults.actors import Actor

@@ -12,9 +12,9 @@ from django.utils import timezone
 from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
 
+from foundation.runtime import encryption
 from quorate.accounts.errors import field_error
 from quorate.accounts.models import OneTimeCodes
-from quorate.accounts.services import encryption
 from quorate.accounts.services.audit_events import record_account_event
 
 _STEP_S = 30

@@ -4,6 +4,7 @@ from django.utils import timezone
 
 from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
 from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
+from foundation.events.subscriptions import SUBSCRIPTIONS
 from quorate.webhooks import representation, responses, selectors, services, signing
 from quorate.webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, EVENT_TYPE
 from vaults.api.base import ApiRequest, ApiView
@@ -11,8 +12,9 @@ from vaults.api.operations import ApiOperation, QueryParameter, choice, ref
 from vaults.api.pagination import paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.timestamps import parse_timestamp
-from vaults.errors import bad_status
+from vaults.errors import bad_status, invalid
 from vaults.responses import Page
+from vaults.selectors import parse_id
 
 _TAG = "Webhooks"
 _DEFAULT_OVERLAP_HOURS = 24
@@ -50,8 +52,9 @@ class EndpointListView(ApiView):
             actor=call.actor,
             organisation=call.organisation,
             url=body.text("url"),
-            subscribed_events=body.strings("subscribed_events", max_length=len(EVENT_TYPES)) or (),
+            subscribed_events=body.strings("subscribed_events", max_length=len(SUBSCRIPTIONS)) or (),
             description=body.optional_text("description"),
+            headers=body.optional_dict("headers"),
         )
         return representation.endpoint(endpoint)
 
@@ -61,7 +64,14 @@ class EndpointDetailView(ApiView):
     def handle_get(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         return representation.endpoint(_get_endpoint(call, ids))
 
-    @ApiOperation("webhook.edit", "Update a webhook endpoint", _TAG, body=ref("WebhookEndpointChange"))
+    @ApiOperation(
+        "webhook.edit",
+        "Update a webhook endpoint",
+        _TAG,
+        body=ref("WebhookEndpointChange"),
+        description="`headers` replaces all headers. The value `[secret]` keeps a stored value, unless the "
+        "URL's scheme, host or port changes.",
+    )
     def handle_put(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
         body = call.body()
@@ -69,10 +79,12 @@ class EndpointDetailView(ApiView):
         changed = services.update_endpoint(
             actor=call.actor,
             endpoint=endpoint,
-            subscribed_events=body.strings("subscribed_events", max_length=len(EVENT_TYPES)),
+            subscribed_events=body.strings("subscribed_events", max_length=len(SUBSCRIPTIONS)),
             status=body.optional_text("status"),
             # An empty string clears the description; null leaves it unchanged.
             description=None if fields.get("description") is None else body.optional_text("description"),
+            url=body.text("url") if body.has("url") else None,
+            headers=body.optional_dict("headers"),
         )
         return representation.endpoint(changed)
 
@@ -199,11 +211,20 @@ class TestEventView(ApiView):
     @ApiOperation("webhook.edit", "Send a test event", _TAG, body=ref("WebhookTest"))
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.TriggerResult:
         body = call.body()
+        endpoint = None
+        if body.has("endpoint_id"):
+            key, rows = (
+                parse_id(body.text("endpoint_id")),
+                selectors.endpoints(organisation=call.organisation),
+            )
+            if not (key and (endpoint := rows.filter(pk=key).first())):
+                raise invalid("endpoint_id", "is not a webhook endpoint of this organisation")
         services.send_test_event(
             actor=call.actor,
             organisation=call.organisation,
             type=body.text("event_type"),
             override=body.optional_dict("override_data"),
+            endpoint=endpoint,
         )
         return {"triggered": True}
 

@@ -159,6 +159,10 @@ NAMED: dict[tuple[str, str], Callable[[Ids, Ids], Any]] = {
         "source_group_id": named["key_share_holder_group_id"],
     },
     (f"POST {REPLACE}", "new_tss_node_id"): lambda own, named: {"new_tss_node_id": named["spare_node_id"]},
+    ("POST /webhooks/events/trigger", "endpoint_id"): lambda own, named: {
+        "event_type": "mpc_vaults.created",
+        "endpoint_id": named["endpoint_id"],
+    },
 }
 # Only of a group that has a key: tests/tss/builders/test_reshare_requests.py; by the source group's own
 # roster; and whoever brings or gets a private key, who may be no node of this coordinator.

@@ -9,9 +9,9 @@ from django.utils import timezone
 from nacl.secret import SecretBox
 
 from foundation.audit import throttle
+from foundation.runtime import encryption
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import ProviderAccount, ProviderSession
-from quorate.accounts.services import encryption
 from quorate.accounts.services.oidc import endpoints, tokens
 from quorate.accounts.services.oidc.discovery import current_provider
 from quorate.accounts.services.oidc.transport import ProviderRefusal, ProviderUnavailable

@@ -4,16 +4,11 @@ import re
 
 import pytest
 from django.test import Client as Browser
-from django.urls import reverse
 
-from foundation.events.models import Delivery, EndpointStatus
 from quorate.dashboard.display.fingerprints import node_fingerprint
 from quorate.dashboard.display.labels import as_sentence, humanize_sentence, replace_ids_with_names
-from quorate.webhooks import services as webhooks
 from tests.quorate.dashboard.browsing import read_page
-from tests.quorate.dashboard.conftest import recently_logged_in
-from tests.tss.request_helpers import create_member
-from tests.tss.simulation import SYSTEM, SimulatedCoordinator
+from tests.tss.simulation import SimulatedCoordinator
 from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
 
 
@@ -63,26 +58,3 @@ def test_the_code_of_a_digest_is_shown_before_its_comparison_words(
     qr_code, words = re.findall(r'<details name="digest-form">(.*?)</details>', request_page, re.DOTALL)
     assert "<svg" in qr_code
     assert WORDS_LABEL in words
-
-
-def test_the_webhook_page_says_that_all_subscribers_get_a_test_event(
-    coordinator: SimulatedCoordinator,
-) -> None:
-    create_member(coordinator, "olga", "operator")
-    browser = recently_logged_in("olga")
-    first, second = (
-        webhooks.create_endpoint(
-            actor=SYSTEM,
-            organisation=coordinator.organisation,
-            url=f"https://hooks.example.com/{name}",
-            subscribed_events=["mpc_vaults.created"],
-        )
-        for name in "ab"
-    )
-    url = reverse("desk:webhook", args=[first.id])
-    assert "to every other active endpoint" in browser.get(url).content.decode()
-    browser.post(url, {"act": "test"})
-    assert {delivery.endpoint for delivery in Delivery.objects.all()} == {first, second}
-    # A test from the page of a disabled endpoint would reach only the other endpoints.
-    browser.post(url, {"act": EndpointStatus.INACTIVE})
-    assert 'value="test"' not in browser.get(url).content.decode()

@@ -5,6 +5,7 @@ import re
 from django.urls import URLPattern, reverse
 from django.utils import timezone
 
+from foundation.events import outbox
 from foundation.events.models import WebhookEndpoint
 from quorate.dashboard import form_urls
 from quorate.deposits.evm.holding import Holding
@@ -30,6 +31,8 @@ def ids_of_objects(coordinator, request):
         url="https://a.example/",
         subscribed_events=["mpc_vaults.created"],
     )
+    data = {"data_type": "MPCVault"}
+    event = outbox.emit(organisation_id=str(endpoint.organisation_id), type="mpc_vaults.created", data=data)
     order = TransferOrder(EvmCall(b"\1" * 20, 1, b""), nonce=0, fees=FeeChoice(max_fee_per_gas=10**10))
     prepared = prepare_transfers(coordinator.vault, 1, find_sender(coordinator.vault, None), [order])
     (transfer,) = create_transfers(prepared, actor=coordinator.actor)
@@ -55,6 +58,7 @@ def ids_of_objects(coordinator, request):
         "tss_node_id": coordinator.signers[1].node_id,
         "key_id": ApiKey.objects.first().id,  # type: ignore[union-attr]
         "endpoint_id": endpoint.id,
+        "event_id": event.event_id,
         "tool_id": create_key(actor=coordinator.actor, vault=coordinator.vault, name="cast").key.id,
     }
 

@@ -250,12 +250,12 @@ def test_a_test_event_is_queued_only_for_an_active_webhook_endpoint(
     form = {"url": "https://hooks.example.com/a", "subscribed_events": ["mpc_vaults.created"]}
     assert submit_form(olga, "new_webhook", coordinator.organisation.id, **form).status_code == 302
     endpoint = WebhookEndpoint.objects.get()
-    assert submit_form(olga, "webhook", endpoint.id, act="test").status_code == 302
+    assert submit_form(olga, "webhook", endpoint.id, act="test", type="mpc_vaults.created").status_code == 302
     assert Delivery.objects.get().type == "mpc_vaults.created"
     assert submit_form(olga, "webhook", endpoint.id, act="STATUS_INACTIVE").status_code == 302
     assert "Enable it first" not in response_text(olga.get(reverse("desk:webhook", args=[endpoint.id])))
-    assert "No active endpoint subscribes" in response_text(
-        submit_form(olga, "webhook", endpoint.id, act="test"), 400
+    assert "Enable it first" in response_text(
+        submit_form(olga, "webhook", endpoint.id, act="test", type="mpc_vaults.created"), 400
     )
 
 
