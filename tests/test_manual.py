@@ -121,6 +121,16 @@ def test_the_changelog_begins_each_release_with_its_commit(version: str) -> None
 
 
 @pytest.mark.core
+def test_each_entry_of_the_changelog_has_at_most_two_lines() -> None:
+    text = (ROOT / "CHANGELOG.md").read_text()
+    # An entry ends at an empty line, or where the next entry begins, which may be a nested one.
+    entries = [each.splitlines() for each in re.findall(r"^ *\* .+(?:\n(?! *\* ).+)*", text, re.M)]
+    assert entries
+    too_long = [lines[0] for lines in entries if len(lines) > 2 or max(map(len, lines)) > 120]
+    assert not too_long, "split these entries, or move their details to the upgrade guide"
+
+
+@pytest.mark.core
 def test_the_table_of_statuses_has_every_state_of_a_request() -> None:
     rows = re.findall(r"^\| `([A-Z]\w+)` \| (.+?) \|", (DOCS / "api/key-requests.md").read_text(), re.M)
     assert {
