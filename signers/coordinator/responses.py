@@ -373,6 +373,8 @@ class NodeSyncResponse(ResponseRecord):
     ] = ()
     # A restored coordinator asks what this node has signed. The node's answer repeats this number.
     restore_question: Annotated[int, Codec(FieldReader.integer, sparse=True)] = 0
+    # These are the digests of the open requests in which the coordinator ignores this node's approval.
+    uncounted: Annotated[tuple[str, ...], replace(texts(max_length=_MAX_ITEMS), sparse=True)] = ()
 
 
 @dataclass(frozen=True)

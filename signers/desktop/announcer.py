@@ -12,7 +12,7 @@ from signers.platforms.notifications import show_notification
 from signers.store.store import NodeStore, clock
 from signers.store.tables.notice_queue import EVENT, OBJECTED, REFUSED, TAKEOVER
 from signers.threads import start_thread
-from signers.workflow.notifications.event_notices import DESKTOP_SETTING
+from signers.workflow.notifications.event_notices import DESKTOP_SETTING, current_text, describe_end
 from signers.workflow.requests import request_status
 
 log = logging.getLogger("quorate.app")
@@ -37,7 +37,7 @@ class Announcer:
     def announce_news(self) -> None:
         store, now = self._store, clock()
         # A key is a kind, a space and the name of an event, as in the queue of notices.
-        texts = {notice.key: notice.text for notice in store.notices.recent(now)}
+        texts = {notice.key: current_text(store, notice) for notice in store.notices.recent(now)}
         for record in store.requests.all():
             can_object = record.code == DELAYED or request_status.is_own_request(store, record)
             if can_object or request_status.waits_for_holder(store, record):
@@ -66,6 +66,9 @@ class Announcer:
         if record := self._store.requests.get(digest):
             has_vote = kind == _WAITING and request_status.waits_for_holder(self._store, record)
             action = "Your approval is needed" if has_vote else "You can object"
+            action = (
+                "Check a request that is reported as ended" if describe_end(self._store, digest) else action
+            )
             action = "A holder objects to a request" if kind == OBJECTED else action
             vault = self._store.vault_names.label(record.vault_id)
             text = f"{action} in vault {vault}: {request_status.request_title(self._store, record)}"

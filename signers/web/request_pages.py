@@ -17,6 +17,7 @@ from signers.store.tables.undelivered import DECISION
 from signers.web.forms import content_hash
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.node import SignerNode
+from signers.workflow.notifications.event_notices import current_text
 from signers.workflow.requests import request_status
 from signers.workflow.requests.approval_view import ApprovalView, load_approval_view
 from wire.intents.intent import NOTIFYING_TYPES, RECOVERY, Intent
@@ -138,7 +139,9 @@ class RequestPages:
             "history.html",
             requests=self._list_rows(records),
             next_start=start + _PER_PAGE if records[_PER_PAGE:] else 0,
-            notices=[] if start else [(each.time, each.text) for each in store.notices.recent(clock())],
+            notices=[]
+            if start
+            else [(each.time, current_text(store, each)) for each in store.notices.recent(clock())],
         )
 
     def _log_page(self, start: int) -> PageResponse:
@@ -263,7 +266,8 @@ class RequestPages:
         is_open = record.state == OPEN and not (
             record.result or self._node.store.declined.get(record.digest, APPROVE)
         )
-        return is_open and self._own_decision(record) == APPROVE
+        counts = not request_status.is_uncounted(self._node.store, record)
+        return is_open and counts and self._own_decision(record) == APPROVE
 
     def _own_decision(self, record: RequestRecord) -> str:
         own = self._node.store.requests.own_decision(record.digest, self._node.identity.node_id)
@@ -277,6 +281,8 @@ class RequestPages:
             return f"You have objected to this request.{result}"
         if decision in (REJECT, WITHDRAW):
             return _DECISION_TEXTS[decision] + result
+        if decision and not record.code and request_status.is_uncounted(store, record):
+            return request_status.UNCOUNTED
         if decision and (result or not (record.code or request_status.waits_for_holder(store, record))):
             by_rule = store.requests.decision_origin(record.digest, self._node.identity.node_id) == RULE
             return ("Your rule has approved this request." if by_rule else _DECISION_TEXTS[APPROVE]) + result

@@ -14,6 +14,7 @@ from mpc.dealing_messages import ROUND_PREPARED
 from tss import freezes, proofs
 from tss.builders.node_versions import can_parse_card
 from tss.models import (
+    OPEN_STATES,
     Approval,
     Ceremony,
     CeremonyState,
@@ -37,6 +38,7 @@ from wire.software_version import parse_version
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)
 NOT_FROZEN_SINCE = (0, 5, 0)
 _OBJECTIONS_SINCE = SIGNED_REPORTS_SINCE = (0, 6, 0)
+_UNCOUNTED_SINCE = (0, 7, 0)
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
 _MAX_RESPONSE_BYTES = 8 << 20
@@ -59,6 +61,7 @@ class SyncResponse:
     policy_news: list[str] = field(default_factory=list)
     erasures: list[dict[str, Any]] = field(default_factory=list)
     objections: list[dict[str, Any]] = field(default_factory=list)
+    uncounted: list[str] = field(default_factory=list)
     epochs_wanted: list[str] = field(default_factory=list)
     not_frozen: bool = False
     restore_question: int = 0
@@ -83,6 +86,7 @@ class SyncResponse:
             "not_frozen",
             "objections",
             "restore_question",
+            "uncounted",
         )
         return {name: value for name, value in fields.items() if value or name not in newer}
 
@@ -114,6 +118,12 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
     if node.restore_question and parse_version(node.software) >= SIGNED_REPORTS_SINCE:
         response.restore_question = node.restore_question
         response.urgent |= throttle.should_record((node.pk, "restore"), node.restore_question)
+    uncounted = sorted(
+        digest for digest, state, nodes in rows.closed if state in OPEN_STATES and node.pk in nodes.split()
+    )
+    if uncounted and parse_version(node.software) >= _UNCOUNTED_SINCE:
+        response.uncounted = uncounted
+        response.urgent |= throttle.should_record((node.pk, "uncounted"), tuple(uncounted))
     return response
 
 
@@ -137,7 +147,9 @@ def _add_request_updates(node: Node, cursor: SyncCursor, rows: SyncRows, respons
     """Add updates on the requests that the node knows: closures, passkey votes and typed codes (R10, R13)."""
     if not cursor.known:
         return
-    response.closed = [{"digest": digest, "state": state} for digest, state in rows.closed]
+    response.closed = [
+        {"digest": digest, "state": state} for digest, state, _ in rows.closed if state not in OPEN_STATES
+    ]
     # These requests are still open. Listing them makes the node forget them and fetch them again with more
     # proofs.
     response.closed += [

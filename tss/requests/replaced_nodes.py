@@ -43,6 +43,7 @@ def update_exclusions(vault_id: uuid.UUID) -> set[str]:
         if after != before:
             TssRequest.objects.filter(pk=request.pk).update(excluded_nodes=" ".join(sorted(after)))
             changed.add(request.pk)
+            notify_nodes.wake_nodes(after ^ before)
     return changed
 
 

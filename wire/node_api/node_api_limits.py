@@ -53,6 +53,8 @@ MAX_WALLET_MESSAGE = 204_800
 _WINDOW_MS = 60_000
 # The statements of saved shares in one exchange of policy statements.
 MAX_SAVED_STATEMENTS = 8192
+# A node sends its feedback on confirmation codes as a refusal with this code.
+WRONG_CODE = "wrong_code"
 
 
 def rotating_window(items: Sequence[T], limit: int, now: int) -> list[T]:

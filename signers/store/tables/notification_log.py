@@ -73,7 +73,8 @@ class NotificationLog(Table):
         return self._execute(sql, digest, MAX_CODE_ATTEMPTS) == 1
 
     def set_code_feedback(self, digest: str, text: str) -> None:
-        """Store the feedback on the last typed code, for the coordinator to show to the holder."""
+        """Store the feedback on the last typed code, or why no code is sent, for the coordinator to show."""
+        self._ensure_row(digest)
         self._execute("UPDATE letters SET answer = ?, answered = 0 WHERE digest = ?", text, digest)
 
     def forget(self, digest: str) -> None:
@@ -82,7 +83,3 @@ class NotificationLog(Table):
 
     def _ensure_row(self, digest: str) -> None:
         insert(self._database, "letters", vars(NotificationRecord(digest)), once=True)
-
-
-# The feedback on a code is sent to the coordinator as a refusal with this code.
-WRONG_CODE = "wrong_code"

@@ -12,7 +12,7 @@ from functools import cache
 from signers.store.engine.database import NodeDatabase, Row
 from signers.store.engine.rows import Table
 from signers.store.tables.declined_decisions import DECLINED
-from signers.store.tables.requests import IS_OPEN, OPEN, PEER, REFUSED
+from signers.store.tables.requests import ASK, IS_OPEN, OPEN, PEER, REFUSED, RULE
 from signers.store.tables.sessions import CLOSED
 from wire.votes.approval import APPROVE
 
@@ -54,8 +54,14 @@ REFUSAL = OutboxKind(
     f"verdict = '{REFUSED}' AND state = '{OPEN}'",
     mark="refusal_sent",
 )
-# This is the feedback on the last confirmation code that the holder typed (R33).
-CODE_FEEDBACK = OutboxKind("letters", ("digest", "answer"), (), "digest", IS_OPEN, mark="answered")
+# This is the feedback on the last confirmation code that the holder typed (R33). It must not follow the
+# holder's decision, because a coordinator before 0.7.0 would fail the ceremony.
+_WAITS = f"""EXISTS (SELECT 1 FROM requests WHERE requests.digest = letters.digest AND verdict = '{ASK}')
+    AND NOT EXISTS (SELECT 1 FROM decisions WHERE decisions.digest = letters.digest
+    AND origin NOT IN ('{PEER}', '{RULE}'))"""  # noqa: S608
+CODE_FEEDBACK = OutboxKind(
+    "letters", ("digest", "answer"), (), "digest", f"{IS_OPEN} AND {_WAITS}", mark="answered"
+)
 MESSAGE = OutboxKind(
     "outgoing",
     ("session_id", "type", "round", "recipient"),

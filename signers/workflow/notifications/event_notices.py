@@ -57,6 +57,30 @@ def notify_objection(store: NodeStore, record: RequestRecord, node_id: str, warn
     store.notices.add(HolderNotice(f"{OBJECTED} {record.digest} {node_id}", text, store.latest_time()))
 
 
+def describe_end(store: NodeStore, digest: str) -> str:
+    """Return a sentence about how a request has ended, or "" while it may still run."""
+    if store.history.has(digest) or ((record := store.requests.get(digest)) and record.result):
+        return "Your node has verified that this request has succeeded."
+    state = store.request_ids.final_state(digest)
+    return state and f"The coordinator reports this request as {state}, which your node has not verified."
+
+
+def current_text(store: NodeStore, notice: HolderNotice) -> str:
+    """Return a notice's text, without a call to stop a request that has ended.
+
+    The warning itself always stays, because a compromised coordinator can report any end (R17).
+    """
+    kind, digest, *rest = notice.key.split(" ")
+    if digest == "unverified" and store.history.has(rest[0]):  # The proof of a change has come late.
+        return f"{notice.text.partition(', but ')[0]}. {describe_end(store, rest[0])}"
+    if kind not in (TAKEOVER, REFUSED, OBJECTED) or not (outcome := describe_end(store, digest)):
+        return notice.text
+    warning, _, advice = notice.text.rpartition("\n\n")
+    request = "" if kind == OBJECTED else f"{advice.partition('. ')[0]}. "
+    end = f"\n\n{request}{outcome} If you did not expect it, contact the other holders immediately."
+    return truncate(warning, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
+
+
 def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
     """Tell the holder if a rule has approved a possible double payment, at most once an hour for a vault."""
     intent, rule = request.intent, request.verdict.rule

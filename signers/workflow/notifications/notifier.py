@@ -27,7 +27,7 @@ from signers.workflow.notifications.approval_notification import (
     build_notification,
     truncate,
 )
-from signers.workflow.notifications.event_notices import CHANNEL_SETTING
+from signers.workflow.notifications.event_notices import CHANNEL_SETTING, current_text
 from signers.workflow.requests import request_status
 from signers.workflow.requests.decisions import RequestDecisions
 from wire.votes.approval import APPROVE
@@ -36,6 +36,7 @@ log = logging.getLogger("quorate.node")
 
 _CODE_TAG = "quorate/holder-code/v1"
 _DIGITS = 6
+_ON_NODE = "you must decide on your node, because "
 _HOUR_MS = 3600 * 1000
 # A hostile coordinator can create requests, but it must not be able to notify the holder all night.
 _MAX_PER_HOUR = 20
@@ -100,7 +101,11 @@ class HolderNotifier(NodePart):
         key = due.key if isinstance(due, HolderNotice) else due.digest
         try:
             with refuse_on_error():
-                text = due.text if isinstance(due, HolderNotice) else self._approval_text(due, policy)
+                text = (
+                    current_text(self._store, due)
+                    if isinstance(due, HolderNotice)
+                    else self._approval_text(due, policy)
+                )
                 send = notification_transport.make_sender(address)
         except NodeError as error:
             self._schedule_retry(key, error)
@@ -145,6 +150,8 @@ class HolderNotifier(NodePart):
         if request_status.is_own_request(self._store, record):
             advice = f"{request_status.OWN_REQUEST.capitalize()}."
         elif node_only_reason := self._node_only_reason(checked):
+            # The web console then offers no field for a code.
+            self._store.notifications.set_code_feedback(record.digest, _ON_NODE + node_only_reason)
             advice = (
                 f"You must decide on your node, because {node_only_reason}. Press Approve or Reject on its"
                 f" page, or run `approve {request_id}` there."
@@ -227,9 +234,7 @@ class HolderNotifier(NodePart):
             self._decisions.refuse(record.digest, refusal)
             return False
         if node_only_reason := self._node_only_reason(checked):
-            notifications.set_code_feedback(
-                record.digest, f"you must decide on your node, because {node_only_reason}"
-            )
+            notifications.set_code_feedback(record.digest, _ON_NODE + node_only_reason)
             return False
         self._decisions.approve_by_code(checked)
         return True

@@ -30,6 +30,11 @@ NO_VETO = (
 OWN_REQUEST = (
     "this request was made in your name, so your approval does not count; if it is not yours, reject it"
 )
+UNCOUNTED = (
+    "The coordinator says that your approval no longer counts, because your node is being replaced or cannot"
+    " sign. Your node cannot verify that, so withdraw the approval if you no longer stand by it."
+)
+UNCOUNTED_SETTING = "uncounted_requests"
 DETAILS_DELETED = "this node no longer stores its details"
 
 
@@ -116,6 +121,11 @@ def is_own_request(store: NodeStore, record: RequestRecord) -> bool:
     return record.verdict == ASK and store.declined.get(record.digest, APPROVE) == OWN_REQUEST
 
 
+def is_uncounted(store: NodeStore, record: RequestRecord) -> bool:
+    """Return whether the coordinator says that it ignores this node's approval. No check depends on that."""
+    return record.state == OPEN and record.digest in store.setting(UNCOUNTED_SETTING)
+
+
 def explain_declined(store: NodeStore, digest: str) -> str:
     """Return a sentence if the coordinator has permanently refused this node's decision, or ""."""
     own = store.requests.own_decision(digest, store.card().node_id)
@@ -153,6 +163,8 @@ def status_text(store: NodeStore, record: RequestRecord) -> str:
         return "for your information: you have no vote on this request"
     if waits_for_holder(store, record):
         return "awaiting your approval"
+    if decision and is_uncounted(store, record):
+        return UNCOUNTED
     return f"your decision: {decision.decision}; {record.state}" if decision else record.state
 
 

@@ -12,7 +12,6 @@ from signers.errors import sanitize
 from signers.store import backup_records
 from signers.store.store import NodeStore, clock
 from signers.store.tables.evidence import SEEN
-from signers.store.tables.notification_log import WRONG_CODE
 from signers.store.tables.request_ids import MAY_REOPEN
 from signers.store.tables.undelivered import (
     AUDIT_STATEMENT,
@@ -35,6 +34,7 @@ from wire.node_api.node_api_limits import (
     MAX_REASON,
     MAX_SYNC_ITEMS,
     MAX_WITNESS_STATEMENTS,
+    WRONG_CODE,
     rotating_window,
 )
 from wire.votes.approval import APPROVE

@@ -21,7 +21,7 @@ from signers.workflow.notifications import event_notices
 from signers.workflow.notifications.notifier import HolderNotifier
 from signers.workflow.requests.decisions import RequestDecisions
 from signers.workflow.requests.passkey_handler import PasskeyVoteHandler
-from signers.workflow.requests.request_status import OWN_REQUEST
+from signers.workflow.requests.request_status import OWN_REQUEST, UNCOUNTED_SETTING
 from signers.workflow.shares.group_erasure import EraseHandler
 from signers.workflow.sync.attachment_fetch import AttachmentFetcher
 from wire.audit_checkpoint import MAX_LINKS
@@ -101,6 +101,9 @@ class UpdateHandler(NodePart):
         progressed = self._handle_in_batches([response], policy, from_sync=True) or progressed
         self._decisions.capacity.after_sync(had_requests=bool(response.requests))
         self._watch_audit(response)
+        uncounted = " ".join(filter(self._store.requests.get, sorted(set(response.uncounted))))
+        if uncounted != self._store.setting(UNCOUNTED_SETTING):
+            self._store.set_setting(UNCOUNTED_SETTING, uncounted)
         self.needs_sync = _needs_another_sync(response)
         return progressed
 
