@@ -193,8 +193,24 @@ class WaitReason(Notice, WaitReasonDetails):
     """A reason why a request is waiting."""
 
 
+class AdviceStep(Notice):
+    """What somebody must do about a node's refusal or about a failure. `code` names the cause."""
+
+    actor: Annotated[
+        str,
+        one_of("holder", "group", "requester", "operator"),
+        doc(
+            "Who must act: the holders of `node_ids`, all holders, the requester or the coordinator's "
+            "operator"
+        ),
+    ]
+
+
 class RetryPlan(TypedDict):
     possible: bool
+    helps: Annotated[
+        str, one_of("now", "after_fix", "no"), doc("`after_fix`: only after `advice` was followed")
+    ]
     same_ceremony: bool
     attempts_left: Count
     dealers: list[NodeId]
@@ -225,6 +241,7 @@ class Explanation(TypedDict):
     summary: str
     waiting_for: list[WaitReason]
     next: Annotated[str, doc("What to do next")]
+    advice: list[AdviceStep]
     flags: Annotated[
         list[Notice], doc("Warnings about consequences, and about people who have lost their permissions")
     ]

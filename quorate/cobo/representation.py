@@ -22,6 +22,7 @@ from quorate.payments.models import AttemptState, BaseTransfer, Transfer, Transf
 from tss.ceremonies import signatures
 from tss.models import OPEN_STATES, Refusal
 from tss.representation import milliseconds
+from wire.node_api.node_api_limits import WRONG_CODE
 from wire.signing.cobo_request import EIP_1559, LEGACY_FEE
 from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 
@@ -75,6 +76,7 @@ def _explain_wait(entry: Entry) -> dict[str, Any]:
             reasons.append(f"The transaction waits for nonce {delay['nonce']}. {delay['reason']}")
         reasons.append(transfer.account.provider_error)
     refusals = Refusal.objects.filter(request__in=requests, request__state__in=OPEN_STATES).order_by("pk")
+    refusals = refusals.exclude(code=WRONG_CODE)
     reasons += (f"A holder's node refused ({each.code}): {each.message.rstrip('.')}." for each in refusals)
     return {"state_reason": " ".join(filter(None, dict.fromkeys(reasons))), "waits_for": delay}
 

@@ -15,6 +15,7 @@ from quorate.dashboard.permissions import Viewer
 from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import AttemptState, Transfer
 from tss.models import RequestType, State, TssRequest
+from tss.reports.advice import find_retry_obstacle
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.requests.preconditions import is_past_commit_point
 from tss.services import can_resubmit
@@ -31,15 +32,18 @@ class ActionLink:
     quiet: bool = False
 
 
-def request_actions(viewer: Viewer, request: TssRequest, *, unfinished: bool) -> tuple[ActionLink, ...]:
+def request_actions(
+    viewer: Viewer, request: TssRequest, *, unfinished: bool, retry_helps: bool
+) -> tuple[ActionLink, ...]:
     """Return the action that the viewer can take on a request: retry, resubmit, speed up or cancel it.
 
     `unfinished` is true if the signed PSBT needs further signatures, which take another request.
     """
     if request.organisation_id not in viewer.works_in:
         return ()
-    if request.state == State.FAILED and request.retryable:
-        return (ActionLink("Retry", reverse("desk:retry", args=[request.id])),)
+    if request.state == State.FAILED and not find_retry_obstacle(request):
+        label = "Retry" if retry_helps else "Retry anyway"
+        return (ActionLink(label, reverse("desk:retry", args=[request.id]), quiet=not retry_helps),)
     if unfinished:
         url = f"{reverse('desk:bitcoins', args=[request.vault_id])}?{urlencode({'of': request.id})}"
         return (ActionLink("Request the remaining signatures", url),)

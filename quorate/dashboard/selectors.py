@@ -151,7 +151,7 @@ def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
 
 def find_request(viewer: Viewer, request_id: str) -> TssRequest | None:
     """Return the request with this id, or None if it does not exist or the viewer may not see it."""
-    voters = Voter.objects.select_related("node__owner").order_by("pk")
+    voters = Voter.objects.select_related("node__owner", "node__setup").order_by("pk")
     rows = TssRequest.objects.select_related("vault", "target_group", "organisation", "requester_member")
     rows = rows.prefetch_related(Prefetch("voters", voters), "approvals")
     return viewer.filter_visible(rows, "organisation").filter(pk=request_id).first()

@@ -24,6 +24,7 @@ from mpc.errors import ECHO_MISMATCH, FaultyParticipant, ProtocolAbort, UnknownF
 from mpc.session import SessionContext
 from tss.ceremonies import rounds
 from tss.ceremonies.certificates import needs_share_proofs
+from tss.ceremonies.failure_reasons import ABORTED, quote_node
 from tss.documents import (
     get_dealing_context,
     get_signing_context,
@@ -148,11 +149,9 @@ def check_abort(ceremony: Ceremony, envelope: Envelope) -> BlameVerdict | None:
     try:
         abort = Abort.parse(envelope.body)
     except (CanonicalError, WireError):
-        return BlameVerdict(f"{sender} aborted the ceremony with a malformed message", [envelope.sender])
-    reason = (
-        f"{sender} aborted the ceremony in round {envelope.round + 1} of {ceremony.rounds}: {abort.message} "
-        f"({abort.code})"
-    )
+        return BlameVerdict(f"{sender}{ABORTED}with a malformed message", [envelope.sender])
+    quoted = quote_node(abort.message, abort.code, ceremony.request, names)
+    reason = f"{sender}{ABORTED}in round {envelope.round + 1} of {ceremony.rounds}: {quoted}"
     if abort.blamed not in names:
         return BlameVerdict(reason, [])
     if abort.proof and not ceremony.changes_shares:

@@ -5,6 +5,7 @@ from django.db import IntegrityError, transaction
 from mpc.dealing_messages import ROUND_ACTIVATED
 from tss import webhook_events
 from tss.ceremonies import supervisor
+from tss.ceremonies.failure_reasons import ABANDONED
 from tss.documents import get_dealing_context, load_participant_names
 from tss.errors import ItemRefused
 from tss.models import Ceremony, CeremonyState, Message, Participant, SetStatement, ShareSet
@@ -53,7 +54,7 @@ def accept_share_statement(*, node: Node, value: Json) -> None:
         _check_abandoned(ceremony, participant.index)
     _store_statement(ceremony, node, statement)
     if statement.state == share_set_statement.ABANDONED:
-        reason = f"{load_participant_names(ceremony)[participant.index]} abandoned the new key share"
+        reason = load_participant_names(ceremony)[participant.index] + ABANDONED
         supervisor.abandon_ceremony(
             ceremony, actor=Actor.of_node(node), reason=reason, blamed=[participant.index]
         )

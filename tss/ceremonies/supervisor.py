@@ -22,6 +22,7 @@ from tss import job_queue
 from tss.approval_cache import get_voters
 from tss.ceremonies import attempts, blame, certificates, presence, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
+from tss.ceremonies.failure_reasons import STALLED_PREFIX
 from tss.ceremonies.startup import get_next_check_time, restart_timeouts
 from tss.documents import load_participant_ids, load_participant_names, parse_intent
 from tss.errors import ITEM_ERRORS, ItemRefused, StaleRowError
@@ -268,7 +269,7 @@ def fail_ceremony(
         if not final and _is_certified(ceremony):
             return False
         stalled = not final and _may_be_activated(ceremony)
-        full_reason = f"all holders have stored their new key shares, but {reason}" if stalled else reason
+        full_reason = STALLED_PREFIX + reason if stalled else reason
         retry = NextAttempt(False)
         if not final:
             retry = _plan_retry(fresh, ceremony, failure, stalled=stalled, only_dealing=only_dealing)

@@ -1,18 +1,19 @@
 """The explanation of a request's state and next step, as text for users and as codes for API clients."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, datetime
-from typing import Unpack
+from typing import NamedTuple, Unpack
 
 from django.template.defaultfilters import pluralize
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
 from tss.ceremonies import attempts, presence, rounds, startup
+from tss.ceremonies.failure_reasons import REFUSED, FailureCode, name_nodes
 from tss.documents import load_participant_names, parse_intent
+from tss.freezes import is_stopped_by_freeze
 from tss.models import (
     Approval,
-    Ban,
     Ceremony,
     CeremonyState,
     Decision,
@@ -23,15 +24,25 @@ from tss.models import (
     State,
     TssRequest,
 )
+from tss.reports.advice import (
+    NEW_REQUEST,
+    advise,
+    advise_on_failure,
+    advise_on_refusals,
+    get_code,
+    load_current_refusals,
+)
+from tss.reports.advice_table import ADVICE, DATABASE_BEHIND, DECIDE_ON_NODE, FROZEN, UNKNOWN, Retry
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, list_erasure_progress, list_other_memberships
 from tss.reports.review_flags import list_review_flags
 from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds, tallies_or_empty
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.stalled import list_contradicting
-from tss.responses import Explanation, RetryPlan, WaitReason, WaitReasonDetails
+from tss.responses import AdviceStep, Explanation, RetryPlan, WaitReason, WaitReasonDetails
 from tss.signals import waits_for_restore
 from tss.sync import node_capacity, reported_epochs
+from tss.vault_state import load_vault_state
 from tss.vote_tally import find_missing_signatures
 from vaults.models import Node
 from vaults.representation import is_online
@@ -39,55 +50,58 @@ from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.erase_proof import valid_until
+from wire.node_api.node_api_limits import WRONG_CODE
 from wire.software_version import parse_version
 
-_NEW_REQUEST = "Create a new request if you still need it."
-_RESTORE_ADVICE = (
-    "Keep the holders' nodes running. The coordinator's database was restored from an older backup, and "
-    "recovers the missing data from the nodes within minutes. Then create the request again. If the "
-    "problem persists, restore a newer database backup."
-)
 _STALLED_ADVICE = (
     "Bring the missing nodes online. The unfinished request then completes, and you may have to create this "
     "request again. If a node is lost or hostile, name its replacement, or request a Recovery or a change of "
     "the Main group that leaves it out. If the node was only joining, retire it or delete its new group."
 )
-# A node refuses with these codes if it knows a later share set or policy than the request is based on.
-_DATABASE_BEHIND_CODES = ("source_superseded", "target_superseded", "unknown_policy")
+# These refusals say nothing about the next request.
+_OF_ONE_REQUEST = (WRONG_CODE, "expired", "not_automatic")
+
+
+class _Account(NamedTuple):
+    """The parts of an explanation that depend on the state. `next` is what follows the `advice`."""
+
+    summary: str
+    waiting_for: list[WaitReason]
+    next: str
+    advice: Sequence[AdviceStep] = ()
+    retry: RetryPlan | None = None
 
 
 def explain_request(request: TssRequest) -> Explanation:
     """Return a summary of the request's state, the reasons why it waits, and advice on what to do next."""
     try:
         parse_intent(request.intent)
-        summary, waiting_for, advice = _BY_STATE.get(State(request.state), _explain_ended)(request)
-        damaged = False
+        told, damaged = _BY_STATE.get(State(request.state), _explain_ended)(request), False
     except (CanonicalError, WireError) as error:
+        told = _Account(f"The request's stored documents are corrupt: {error}.", [], NEW_REQUEST)
         damaged = True
-        summary, waiting_for, advice = (
-            f"The request's stored documents are corrupt: {error}.",
-            [],
-            _NEW_REQUEST,
-        )
+    for reason in told.waiting_for:
+        reason["message"] = name_nodes(reason["message"], request)
+    next_step = " ".join(filter(None, [*(step["message"] for step in told.advice), told.next]))
     return {
         "tss_request_id": request.id,
         "type": request.type,
         "state": request.state,
         "state_reason": request.state_reason,
-        "summary": summary,
-        "waiting_for": waiting_for,
-        "next": advice,
+        "summary": name_nodes(told.summary, request),
+        "waiting_for": told.waiting_for,
+        "next": name_nodes(next_step, request),
+        "advice": list(told.advice),
         "flags": list_review_flags(request),
         "attempt": request.attempt,
         "expires_timestamp": milliseconds(request.expires_at),
-        "retry": None if damaged or request.state != State.FAILED else _describe_retry(request),
+        "retry": told.retry,
         "erasure": [] if damaged else list_erasure_progress(request),
         "also_holds": [] if damaged else list_other_memberships(request),
         "evidence": Evidence.objects.filter(ceremony__request=request).count(),
     }
 
 
-_StateExplanation = tuple[str, list[WaitReason], str]
 # These texts describe an approval that has only one of its two signatures, by the missing kind.
 _MISSING_SIGNATURE_TEXTS = {
     SignedBy.PASSKEY: "the node has approved, but the passkey approval is still missing",
@@ -95,7 +109,7 @@ _MISSING_SIGNATURE_TEXTS = {
 }
 
 
-def _explain_awaiting(request: TssRequest) -> _StateExplanation:
+def _explain_awaiting(request: TssRequest) -> _Account:
     names = get_voter_names(request)
     waiting: list[WaitReason] = []
     if problem := find_unsatisfiable_reason(request):
@@ -112,7 +126,8 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
                 f"{_join_names(open_ids, names) or 'none'}"
             )
             waiting.append(_build_reason("approval_missing", message, open_ids, side=tally.vote.side))
-    waiting += _find_vetoed_id(request) + _find_node_problems(request, list(missing), names)
+    refusals = _load_refusals(request, missing)
+    waiting += _find_vetoed_id(request) + _find_node_problems(request, list(missing), names, refusals)
     if full_nodes := node_capacity.find_full_nodes(request, missing):
         full_ids = [node.pk for node in full_nodes]
         message = (
@@ -124,7 +139,9 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
     waiting += behind + _find_stalled(request)
     time = request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC")
     if timezone.now() >= request.expires_at:
-        return f"The request expired at {time}. Its state will be updated shortly.", waiting, _NEW_REQUEST
+        return _Account(
+            f"The request expired at {time}. Its state will be updated shortly.", waiting, NEW_REQUEST
+        )
     if missing:
         summary = (
             f"The request is waiting for approval from {_join_names(missing, names)}. It expires at {time}."
@@ -140,12 +157,19 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
             waiting.append(
                 _build_reason("signature_missing", f"{_join_names(node_ids, names)}: {message}", node_ids)
             )
-    if behind or any(reason.get("refusal_code") in _DATABASE_BEHIND_CODES for reason in waiting):
-        return summary, waiting, _RESTORE_ADVICE
+    steps = [advise(request, DATABASE_BEHIND)] if behind else advise_on_refusals(request, refusals)
     signer = app_settings.SIGNER_COMMAND
     approve = f"Approve the request on the holders' nodes: run {signer} requests, then {signer} approve."
-    advice = _full_node_advice(full_nodes, names) or _trust_anchor_advice(request, waiting, names)
-    return summary, waiting, advice or approve
+    if steps:
+        # A node reports a refusal but not its end, so the advice has to cover what follows too.
+        approve = f"Then run {signer} requests to see whether the request still needs an approval."
+        if all(ADVICE.get(step["code"], UNKNOWN).retry == Retry.NO for step in steps):
+            approve = f"These nodes will not approve this request. {NEW_REQUEST}"
+    return _Account(summary, waiting, _full_node_advice(full_nodes, names) or approve, steps)
+
+
+def _load_refusals(request: TssRequest, node_ids: Collection[str]) -> list[Refusal]:
+    return [each for each in load_current_refusals(request).values() if each.node_id in node_ids]
 
 
 def _find_vetoed_id(request: TssRequest) -> list[WaitReason]:
@@ -185,21 +209,7 @@ def _full_node_advice(nodes: list[Node], names: dict[str, str]) -> str:
     return advice
 
 
-def _trust_anchor_advice(request: TssRequest, waiting: list[WaitReason], names: dict[str, str]) -> str:
-    """Return the advice for nodes that cannot approve until they pin the vault's trust anchor, or ""."""
-    joining = [reason["node_ids"][0] for reason in waiting if reason.get("refusal_code") == "no_anchor"]
-    if not joining:
-        return ""
-    signer = app_settings.SIGNER_COMMAND
-    # A node reports a refusal but not its end, so the advice has to cover what follows too.
-    return (
-        f"Confirm the vault's trust anchor on the nodes of {_join_names(joining, names)}: run {signer} "
-        f"anchor join {request.vault_id}, and compare the fingerprint with an existing holder of the key. "
-        f"Then run {signer} requests to see whether the request still needs an approval."
-    )
-
-
-def _explain_approved(request: TssRequest) -> _StateExplanation:
+def _explain_approved(request: TssRequest) -> _Account:
     waiting: list[WaitReason] = []
     if problem := find_unsatisfiable_reason(request):
         waiting.append(_build_reason("obstacle", problem))
@@ -213,7 +223,9 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
     if waits_for_restore(request):
         message = "the database was restored, and the vault's nodes must first say what they have signed"
         advice = "Keep the holders' nodes running. The vault's page shows what is open."
-        return f"The request is approved, but {message}.", [_build_reason("database_behind", message)], advice
+        return _Account(
+            f"The request is approved, but {message}.", [_build_reason("database_behind", message)], advice
+        )
     behind, stalled = _find_database_behind(request), _find_stalled(request)
     waiting += behind + stalled
     names = get_voter_names(request)
@@ -222,7 +234,8 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
         message = f"these holders' nodes must come online: {_join_names(awaited, names)}"
         waiting.append(_build_reason("node_offline", message, awaited))
     # The request does not wait for the other offline nodes.
-    problems = _find_node_problems(request, list(needed), names)
+    refusals = _load_refusals(request, needed)
+    problems = _find_node_problems(request, list(needed), names, refusals)
     waiting += [problem for problem in problems if problem["code"] != "node_offline"]
     if not waiting:
         waiting.append(_build_reason("queued", "a worker will start the request shortly"))
@@ -230,15 +243,18 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
         "No action is needed. The request starts automatically if the nodes and the coordinator's workers "
         "are running."
     )
+    steps = [advise(request, DATABASE_BEHIND)] if behind else advise_on_refusals(request, refusals)
     if stalled:
         default_advice = _STALLED_ADVICE
     elif awaited:
+        steps.append(advise(request, FailureCode.NODE_OFFLINE, awaited))
         default_advice = (
-            f"Ask {_join_names(awaited, names)} to turn on the computer that runs their node, and keep the "
-            "other nodes online. The request then starts by itself. Waiting uses no attempt."
+            "The request starts by itself when all its nodes are online. Waiting uses no attempt."
         )
-    advice = _RESTORE_ADVICE if behind else _trust_anchor_advice(request, waiting, names) or default_advice
-    return f"The request is approved and is waiting to start: {waiting[0]['message']}.", waiting, advice
+    elif steps:
+        default_advice = ""
+    summary = f"The request is approved and is waiting to start: {waiting[0]['message']}."
+    return _Account(summary, waiting, default_advice, steps)
 
 
 def _find_stalled(request: TssRequest) -> list[WaitReason]:
@@ -266,15 +282,17 @@ def _find_database_behind(request: TssRequest) -> list[WaitReason]:
     )
 
 
-def _explain_running(request: TssRequest) -> _StateExplanation:
+def _explain_running(request: TssRequest) -> _Account:
     ceremony = request.ceremonies.filter(state=CeremonyState.OPEN).first()
     if ceremony is None:
-        return "The request is running.", [], "Nothing."
+        return _Account("The request is running.", [], "Nothing.")
     names = load_participant_names(ceremony)
     silent = rounds.find_silent_participants(ceremony)
     if not silent:
         message = "all messages have arrived, and the coordinator is verifying the result"
-        return f"{message[0].upper()}{message[1:]}.", [_build_reason("certificate", message)], "Nothing."
+        return _Account(
+            f"{message[0].upper()}{message[1:]}.", [_build_reason("certificate", message)], "Nothing."
+        )
     ids = dict(ceremony.members.values_list("index", "node_id"))
     silent_names = ", ".join(names[index] for index in silent)
     message = (
@@ -284,57 +302,65 @@ def _explain_running(request: TssRequest) -> _StateExplanation:
     silent_ids = [ids[index] for index in silent]
     waiting = [
         _build_reason("round", message, silent_ids),
-        *_find_node_problems(request, silent_ids, get_voter_names(request)),
+        *_find_node_problems(
+            request, silent_ids, get_voter_names(request), _load_refusals(request, silent_ids)
+        ),
     ]
-    return (
+    return _Account(
         f"The request is running: {message}.",
         waiting,
         f"Check that the nodes of these holders are running: {silent_names}.",
     )
 
 
-def _explain_failed(request: TssRequest) -> _StateExplanation:
+def _explain_failed(request: TssRequest) -> _Account:
+    """Explain a failure, what another attempt would do, and which holders it would use (R20, R21)."""
+    blamed = attempts.collect_blame(request.ceremonies.all())
+    dealers = attempts.choose_next_dealers(request, blamed) or ()
+    step, helps, then = advise_on_failure(request, dealers)
+    retry: RetryPlan = {
+        "possible": request.retryable,
+        "helps": helps.value,
+        "same_ceremony": is_past_commit_point(request),
+        "attempts_left": MAX_ATTEMPTS - request.attempt,
+        "dealers": list(dealers),
+        "leaves_out": sorted(blamed.all_blamed & set(parse_intent(request.intent).eligible) - set(dealers)),
+    }
     reason = _build_reason("failed", request.state_reason, request.failed_node_ids)
-    summary = f"The request failed: {request.state_reason}."
-    accusers = request.ceremonies.filter(attempt=request.attempt, changes_shares=False)
-    bans = Ban.objects.filter(peer__group=request.target_group_id, peer__node__in=request.failed_node_ids)
-    if bans.filter(holder__node__in=accusers.values("accuser_node_id")).exists():
-        advice = (
-            "One node has banned another, which may be compromised. Find out why, and then replace that node "
-            "or rotate the group's key shares. Until then, other holders must sign."
-        )
-        return summary, [reason], advice
-    if not request.retryable:
-        return summary, [reason], f"The request cannot be retried. {_NEW_REQUEST}"
-    if is_past_commit_point(request):
-        message = "All holders have stored their new key shares, so a retry resumes the same ceremony"
-        return summary, [reason], f"{message}. Bring the failed nodes back online, then retry."
-    advice = (
-        "Bring the failed nodes back online, then retry. A retry leaves them out if other holders who "
-        "approved can replace them."
-    )
-    return summary, [reason], advice
+    return _Account(f"The request failed: {request.state_reason}.", [reason], then, [step], retry)
 
 
-def _explain_ended(request: TssRequest) -> _StateExplanation:
+def _explain_ended(request: TssRequest) -> _Account:
     reason = f": {request.state_reason}" if request.state_reason else f" (state: {request.state})"
     outcome = "is no longer possible" if request.state == State.UNSATISFIABLE else "has ended"
-    return f"The request {outcome}{reason}.", [], _NEW_REQUEST
+    # A new request would meet the same freeze, and the refusals for which this request has waited in vain.
+    steps = []
+    if load_vault_state(request).frozen_by is not None and is_stopped_by_freeze(
+        request.type, request.vault_id
+    ):
+        steps = [advise(request, FROZEN)]
+    elif request.state == State.EXPIRED:
+        refusals = load_current_refusals(request).values()
+        steps = advise_on_refusals(request, [each for each in refusals if each.code not in _OF_ONE_REQUEST])
+    return _Account(f"The request {outcome}{reason}.", [], NEW_REQUEST, steps)
 
 
-def _explain_erased(request: TssRequest) -> _StateExplanation:
+def _explain_erased(request: TssRequest) -> _Account:
     """Explain a successful Erase, which is complete only when the group's nodes have erased their shares."""
     [progress] = list_erasure_progress(request)
     count = f"{progress['erased']} of {progress['participants']} nodes have erased their shares"
     missing = progress["not_erased"]
     if not missing:
         advice = f"Ask the group's holders to destroy their old backups. {SAVE_OTHER_SHARES}"
-        return f"The request succeeded: {count}.", [], advice
+        return _Account(f"The request succeeded: {count}.", [], advice)
     names = dict(request.target_group.holders.values_list("node", "name"))
     message = (
         f"these holders have not yet confirmed that they erased their shares: {_join_names(missing, names)}"
     )
-    waiting = [_build_reason("erasure", message, missing), *_find_node_problems(request, missing, names)]
+    waiting = [
+        _build_reason("erasure", message, missing),
+        *_find_node_problems(request, missing, names, _load_refusals(request, missing)),
+    ]
     until = datetime.fromtimestamp(valid_until(parse_intent(request.intent)) / 1000, UTC)
     advice = (
         "Keep these holders' nodes running. Each node erases its share after the grace period at the "
@@ -350,15 +376,15 @@ def _explain_erased(request: TssRequest) -> _StateExplanation:
         else f"can still be used until {needed} {pluralize(needed, 'node has,nodes in total have')} "
         f"erased {pluralize(needed, 'its share,theirs')}"
     )
-    return f"The request succeeded: {count}. The remaining shares {usability}.", waiting, advice
+    return _Account(f"The request succeeded: {count}. The remaining shares {usability}.", waiting, advice)
 
 
-def _explain_succeeded(request: TssRequest) -> _StateExplanation:
+def _explain_succeeded(request: TssRequest) -> _Account:
     if request.type == RequestType.ERASE:
         return _explain_erased(request)
     usable_sets = [progress for progress in list_erasure_progress(request) if not progress["worthless"]]
     if not usable_sets:
-        return "The request succeeded.", [], "Nothing."
+        return _Account("The request succeeded.", [], "Nothing.")
     waiting = [
         _build_reason(
             "erasure",
@@ -369,7 +395,7 @@ def _explain_succeeded(request: TssRequest) -> _StateExplanation:
         )
         for progress in usable_sets
     ]
-    return (
+    return _Account(
         "The request succeeded, but the old key shares can still be used.",
         waiting,
         "Save a backup of each new share. The nodes erase their old shares after the grace period at the "
@@ -377,7 +403,7 @@ def _explain_succeeded(request: TssRequest) -> _StateExplanation:
     )
 
 
-_BY_STATE: dict[State, Callable[[TssRequest], _StateExplanation]] = {
+_BY_STATE: dict[State, Callable[[TssRequest], _Account]] = {
     State.AWAITING_APPROVAL: _explain_awaiting,
     State.APPROVED: _explain_approved,
     State.RUNNING: _explain_running,
@@ -386,22 +412,9 @@ _BY_STATE: dict[State, Callable[[TssRequest], _StateExplanation]] = {
 }
 
 
-def _describe_retry(request: TssRequest) -> RetryPlan:
-    """Return what another attempt would do, and which holders it would use (R20, R21)."""
-    blamed = attempts.collect_blame(request.ceremonies.all())
-    same_ceremony = is_past_commit_point(request)
-    dealers = attempts.choose_next_dealers(request, blamed) or ()
-    eligible = parse_intent(request.intent).eligible
-    return {
-        "possible": request.retryable,
-        "same_ceremony": same_ceremony,
-        "attempts_left": MAX_ATTEMPTS - request.attempt,
-        "dealers": list(dealers),
-        "leaves_out": sorted(blamed.all_blamed & set(eligible) - set(dealers)),
-    }
-
-
-def _find_node_problems(request: TssRequest, node_ids: list[str], names: dict[str, str]) -> list[WaitReason]:
+def _find_node_problems(
+    request: TssRequest, node_ids: list[str], names: dict[str, str], refusals: list[Refusal]
+) -> list[WaitReason]:
     """Return the wait reasons for those of the nodes that are offline, are outdated or have refused."""
     nodes = Node.objects.in_bulk(node_ids)
     offline = [node_id for node_id in node_ids if not is_online(nodes[node_id])]
@@ -422,9 +435,16 @@ def _find_node_problems(request: TssRequest, node_ids: list[str], names: dict[st
             f"these holders' nodes must be upgraded to version {minimum} or newer: {_join_names(old, names)}"
         )
         reasons.append(_build_reason("software_too_old", message, old))
-    for refusal in Refusal.objects.filter(request=request, node__in=node_ids).order_by("received_at"):
-        message = f"{names[refusal.node_id]}'s node refused to take part: {refusal.message}"
-        reasons.append(_build_reason("node_refused", message, [refusal.node_id], refusal_code=refusal.code))
+    for refusal in refusals:
+        name = names[refusal.node_id]
+        if get_code(refusal) == DECIDE_ON_NODE:
+            message = f"{name}'s node accepts no confirmation code for this request"
+            reasons.append(_build_reason(DECIDE_ON_NODE, message, [refusal.node_id]))
+        else:
+            message = name + REFUSED + refusal.message
+            reasons.append(
+                _build_reason("node_refused", message, [refusal.node_id], refusal_code=refusal.code)
+            )
     return reasons
 
 

@@ -3,6 +3,8 @@
 from contextlib import suppress
 from typing import Any
 
+from django.utils import timezone
+
 from tss.builders import RequestParams
 from tss.builders.first_history import (
     PROVED,
@@ -11,6 +13,7 @@ from tss.builders.params import ImportedKeys
 from tss.documents import parse_intent, parse_manifest
 from tss.models import RequestType, State, TssRequest
 from tss.notes import is_bitcoin_transfer
+from tss.requests.preconditions import is_past_commit_point
 from tss.services.creation import create_request
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies
@@ -44,7 +47,8 @@ def can_resubmit(request: TssRequest) -> bool:
 
 def _has_ended_without_effect(request: TssRequest) -> bool:
     if request.state == State.FAILED:
-        return not request.retryable
+        has_expired = timezone.now() >= request.expires_at
+        return not request.retryable or (has_expired and not is_past_commit_point(request))
     return request.state in (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 
 

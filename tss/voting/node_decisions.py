@@ -9,6 +9,7 @@ from foundation.audit import throttle
 from foundation.db import CompiledQuery, execute_batch
 from tss.approval_cache import cache_voters, get_voters
 from tss.ceremonies import supervisor
+from tss.ceremonies.failure_reasons import CANNOT_DEAL, REFUSED, quote_node
 from tss.documents import get_holder_cards, load_certificate, parse_intent, parse_manifest
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import (
@@ -35,13 +36,11 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 from wire.history.proofs import has_proofs, needs_target_proof, needs_vote_proof
 from wire.holders.holder_card import HolderCard
-from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON
+from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, WRONG_CODE
 from wire.votes import approval as wire_approval
 
 # A node may change its refusal while its operator fixes the problem, but it must not fill the log.
 _MAX_REFUSALS = 20
-# A node that refuses with these codes has no valid share to deal from, but can still receive a share (R30).
-_CANNOT_DEAL = ("quarantined", "no_share")
 # This many of a node's newest requests are searched for the request to which a wrong signature belongs.
 _MAX_CANDIDATES = 20
 # The subquery finds the request first. Otherwise Postgres might scan all requests that the node ever voted
@@ -205,6 +204,8 @@ def accept_refusal(*, node: Node, value: Json) -> None:
     if proof_cache.retry_with_more_proofs(voter, code) or not (voter.source or voter.target):
         return
     retry_on_conflict(voter.request_id, step)
+    if code == WRONG_CODE:  # This is only feedback, which the holder's approval may have overtaken.
+        return
     ceremony = (
         Ceremony.objects.select_related("request")
         .filter(request=voter.request_id, state=CeremonyState.OPEN, members__node=node)
@@ -215,9 +216,9 @@ def accept_refusal(*, node: Node, value: Json) -> None:
         supervisor.fail_ceremony(
             ceremony,
             actor=Actor.of_node(node),
-            reason=f"{voter.name}'s node refused to take part: {message} ({code})",
+            reason=voter.name + REFUSED + quote_node(message, code, voter.request),
             blamed=[ceremony.members.get(node=node).index],
-            only_dealing=code in _CANNOT_DEAL,
+            only_dealing=code in CANNOT_DEAL,
         )
 
 

@@ -55,6 +55,15 @@ export type AddressList = {
   type: string;
 };
 
+/** What somebody must do about a node's refusal or about a failure. `code` names the cause. */
+export type AdviceStep = {
+  /** Who must act: the holders of `node_ids`, all holders, the requester or the coordinator's operator */
+  actor: "holder" | "group" | "requester" | "operator";
+  code: string;
+  message: string;
+  node_ids: Array<string>;
+};
+
 /** An EVM address. It is only the coordinator's claim: check it against a node's extended public key. */
 export type AllocatedAddress = {
   address: string;
@@ -911,6 +920,7 @@ export type Evidence = {
 };
 
 export type Explanation = {
+  advice: Array<AdviceStep>;
   /** Other groups in which a replaced node holds shares */
   also_holds: Array<NodeMembership>;
   attempt: number;
@@ -2268,6 +2278,8 @@ export type RetiredNode = {
 export type RetryPlan = {
   attempts_left: number;
   dealers: Array<string>;
+  /** `after_fix`: only after `advice` was followed */
+  helps: "now" | "after_fix" | "no";
   leaves_out: Array<string>;
   possible: boolean;
   same_ceremony: boolean;

@@ -55,6 +55,9 @@ def compose(email: Letter) -> tuple[str, str]:
     if email.kind == LetterKind.OBJECTED:
         subject = "a holder objects"
         text = "A holder without a vote objects, which does not stop the request. Read the reason"
+    elif request.state not in OPEN_STATES:
+        subject = "a request about your group has ended"
+        text = "You had no vote on it. If you did not expect it, call the other holders, and read it"
     else:
         subject = "you can object"
         text = "The request changes your group, and you have no vote. While it is open, you can object"

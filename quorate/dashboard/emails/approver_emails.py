@@ -24,14 +24,19 @@ from quorate.dashboard.emails import alert_emails, offline_emails
 from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
 from quorate.dashboard.onboarding.node_setup import node_page_url
 from quorate.dashboard.requests.summaries import summary_sentence
+from quorate.dashboard.requests.vote_options import may_get_code
 from quorate.dashboard.selectors import open_votes
 from quorate.webhooks import smtp_errors
 from tss.models import Refusal, State, Voter
+from tss.reports.advice import advise, get_code, load_current_refusals
+from tss.reports.advice_table import DECIDE_ON_NODE
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from vaults import upgrades
+from vaults.models import Node
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.node_api.node_api_limits import WRONG_CODE
 
 logger = logging.getLogger(__name__)
 
@@ -198,13 +203,32 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
     subject_suffix = (
         "request expires soon" if email.kind == LetterKind.REMINDER else "your approval is needed"
     )
+    obstacles, takes_code = _advise_recipient(email)
+    in_console = (
+        "With a confirmation code from your node, you can use" if takes_code else "You can follow it in"
+    )
     # Include no free text, because a mail client lacks the dashboard's protections against deceptive text.
     body = (
         f"{sentence}\n\n"
-        f"Approve or reject it on the computer that runs your node:\n{node_link}\n\n"
-        f"With a confirmation code from your node, you can use the web console:\n{request_url(request)}\n\n"
+        f"{obstacles}Approve or reject it on the computer that runs your node:\n{node_link}\n\n"
+        f"{in_console} the web console:\n{request_url(request)}\n\n"
         f"Request {request.id} expires at {expiry}.\n\n"
         "Opening a link does not approve anything. Decide by what your own node shows, because this\n"
         "e-mail and the web console could be forged.\n"
     )
     return f"{request_title(request)}: {subject_suffix}", body
+
+
+def _advise_recipient(email: Letter) -> tuple[str, bool]:
+    """Return a paragraph on each refusal of the recipient's nodes, and whether a code may approve."""
+    request, refusals = email.request, load_current_refusals(email.request)
+    nodes = Node.objects.filter(owner=email.member, votes__request=request).select_related("setup")
+    codes = {get_code(refusals[node.pk]) for node in nodes if node.pk in refusals} - {
+        WRONG_CODE,
+        DECIDE_ON_NODE,
+    }
+    paragraphs = [
+        f"Your node has refused this request. {advise(request, code, holder='You')['message']}\n\n"
+        for code in sorted(codes)
+    ]
+    return "".join(paragraphs), any(may_get_code(request, node, refusals.get(node.pk)) for node in nodes)

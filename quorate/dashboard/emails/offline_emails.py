@@ -15,7 +15,9 @@ from foundation.runtime import db_clock
 from quorate.dashboard.display.labels import request_title
 from quorate.dashboard.models import Letter, LetterKind
 from tss.ceremonies import presence
+from tss.ceremonies.failure_reasons import FailureCode
 from tss.models import Ceremony, CeremonyState, State, TssRequest, Voter
+from tss.reports.advice import advise
 from tss.representation import request_url
 from vaults import upgrades
 from vaults.models import Member, Node, Role
@@ -69,11 +71,7 @@ def compose(request: TssRequest, member: Member) -> tuple[str, str] | None:
         return None
     is_own = any(node.owner_id == member.pk for node in nodes)
     names = ", ".join(plain_name(node.name) or node.pk for node in nodes)
-    advice = (
-        "Turn on the computer that runs your node, and keep it online until the request is finished."
-        if is_own
-        else "Ask these holders to turn on the computers that run their nodes."
-    )
+    advice = advise(request, FailureCode.NODE_OFFLINE, holder="You" if is_own else "These holders")["message"]
     body = (
         f"Request {request.id} is approved, and waits for these holders' nodes to come online: {names}.\n\n"
         f"{advice}\n"

@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_DEAL, ROUND_HELLO, ROUND_PREPARED
 from tss.archive import list_participants
+from tss.ceremonies.failure_reasons import classify_failure, name_nodes
 from tss.models import Ceremony, CeremonyState, Message
 from vaults.representation import is_online
 from wire.ceremonies.envelope import ROUND_MESSAGE
@@ -42,8 +43,8 @@ class RoundStatus:
 class NodeProgress:
     """The progress of one node through all rounds.
 
-    `blamed` is true if the node is named as the cause of a failure. `dealer` is true if the node deals new
-    shares from its old share.
+    `blamed` is true if the node is named as the cause of a failure, unless it has openly declined to go on.
+    `dealer` is true if the node deals new shares from its old share.
     """
 
     index: int
@@ -91,7 +92,9 @@ class CeremonyProgress:
         if ceremony.state == CeremonyState.SUCCEEDED:
             return f"Attempt {ceremony.attempt} succeeded after {self.span / 1000:.1f} seconds."
         blamed = ", ".join(lane.name for lane in self.lanes if lane.blamed)
-        details = f": {ceremony.reason.removesuffix('.')}." if ceremony.reason else "."
+        # The page's status already gives the request's own reason.
+        reason = "" if ceremony.reason == ceremony.request.state_reason else ceremony.reason
+        details = f": {name_nodes(reason, ceremony.request).removesuffix('.')}." if reason else "."
         details += (
             f" Blamed nodes ({'with' if ceremony.proven else 'without'} proof): {blamed}." if blamed else ""
         )
@@ -115,14 +118,14 @@ def load_progress(ceremony: Ceremony) -> CeremonyProgress:
     messages = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE)
     for sender, round, time in messages.values_list("sender", "round", "received_at"):
         arrival_times[sender, round] = _milliseconds(ceremony.started_at, time)
-    members = list_participants(ceremony)
+    members, blamed = list_participants(ceremony), list_blamed(ceremony)
     lanes = tuple(
         NodeProgress(
             member.index,
             member.name,
             member.node_id,
             is_online(member.node),
-            member.node_id in ceremony.blamed_node_ids,
+            member.node_id in blamed,
             ceremony.changes_shares and member.node_id in ceremony.dealers,
             tuple(
                 _round_status(
@@ -143,6 +146,12 @@ def load_progress(ceremony: Ceremony) -> CeremonyProgress:
         _milliseconds(ceremony.started_at, ceremony.finished_at or timezone.now()),
         messages_deleted=ceremony.state in _ENDED and not arrival_times and ceremony.round > 0,
     )
+
+
+def list_blamed(ceremony: Ceremony) -> list[str]:
+    """Return the ids of the nodes that pages show as blamed. An open refusal is not a fault."""
+    blamed: list[str] = ceremony.blamed_node_ids
+    return blamed if blamed and not classify_failure(ceremony).is_declined else []
 
 
 def _round_status(ceremony: Ceremony, number: int, after: int | None, *, offline: bool) -> RoundStatus:

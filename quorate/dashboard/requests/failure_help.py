@@ -42,10 +42,6 @@ def explain_failure(request: TssRequest, explanation: Explanation) -> FailureHel
             + " Do not change or remove any node or its data until the ceremony is complete."
         )
         return FailureHelp(True, reason, next_step)
-    if any(ceremony.proven for ceremony in ceremonies):
-        next_step = (
-            f"There is proof that a node violated the protocol. Contact its operator first. {next_step}"
-        )
     return FailureHelp(True, _describe_old_shares(request), next_step)
 
 

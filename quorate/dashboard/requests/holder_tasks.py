@@ -1,21 +1,20 @@
 """The holders for whom a request waits, and what each of them must do next."""
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from quorate.dashboard.actions import ActionLink, joining_link, pairing_links
 from quorate.dashboard.onboarding.node_setup import can_pair, node_page_url
 from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.requests.vote_options import may_get_code
+from tss.ceremonies.failure_reasons import name_nodes
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Refusal, SignedBy, State, TssRequest, Voter
+from tss.reports.advice import advise, get_code, load_current_refusals
+from tss.reports.advice_table import ADVICE, DECIDE_ON_NODE, NO_ANCHOR, UNKNOWN, UNPINNED
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.responses import Explanation
 from tss.vote_tally import Tally, find_missing_signatures
-
-_TIME = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC")
-# These refusal codes of a node have their own advice. Any other refusal is quoted.
-_NO_ANCHOR, _UNPINNED, _DELAYED, _NO_RULE = "no_anchor", "unpinned_node", "delayed", "no_rule"
 
 
 @dataclass(frozen=True)
@@ -54,34 +53,30 @@ def list_waiting_holders(
         undecided |= set(tally.counting) - set(tally.received)
     # Once the votes are won, only the holders who approved take part.
     involved = undecided if is_voting else {node_id for tally in tallies for node_id in tally.received}
-    refusals, lacking = _load_current_refusals(request), find_missing_signatures(request)
+    refusals, lacking = load_current_refusals(request), find_missing_signatures(request)
     holders = {}
     for voter in (voter for voter in request.voters.all() if voter.node_id in involved):
         codes = {each["code"] for each in explanation["waiting_for"] if voter.node_id in each["node_ids"]}
-        found = list(_find_problems(request, voter, codes, refusals.get(voter.node_id)))
+        refusal = refusals.get(voter.node_id)
+        refusal = refusal if refusal and get_code(refusal) != DECIDE_ON_NODE else None
+        found = list(_find_problems(request, voter, codes, refusal))
         tasks = [task for _, task in found]
-        cannot_sign = voter.node_id in refusals and refusals[voter.node_id].code == REFRESH_NEEDED
+        cannot_sign = refusal is not None and refusal.code == REFRESH_NEEDED
         # The page already says who has not voted, so only the viewer is asked to review the request.
         if is_voting and not cannot_sign and (voter.node_id in lacking or viewer.owns(voter.node)):
-            tasks.append(_approval_task(request, lacking.get(voter.node_id, "")))
+            tasks.append(
+                _approval_task(
+                    request,
+                    lacking.get(voter.node_id, ""),
+                    gets_no_code=not may_get_code(request, voter.node, refusals.get(voter.node_id)),
+                )
+            )
         elif "round" in codes and not tasks:
             tasks.append(HolderTask("Keep the node running. Its next message has not arrived yet."))
         if tasks or is_voting:
             problems = tuple(label for label, _ in found if label)
-            holders[voter.node_id] = WaitingHolder(problems, tuple(tasks), voter.node_id in refusals)
+            holders[voter.node_id] = WaitingHolder(problems, tuple(tasks), refusal is not None)
     return holders
-
-
-def _load_current_refusals(request: TssRequest) -> dict[str, Refusal]:
-    """Return the refusals by node id. A node never retracts a refusal, but a later approval ends it."""
-    approved_at = {
-        row.node_id: row.received_at for row in request.approvals.all() if row.kind == SignedBy.NODE
-    }
-    return {
-        refusal.node_id: refusal
-        for refusal in request.refusals.all()
-        if refusal.node_id not in approved_at or approved_at[refusal.node_id] < refusal.received_at
-    }
 
 
 def _find_problems(
@@ -96,56 +91,36 @@ def _find_problems(
         version = parse_intent(request.intent).min_software
         yield "upgrade needed", HolderTask(f"Upgrade the node to version {version} or newer.")
     if refusal is not None:
-        yield from _explain_refusal(request, refusal)
+        yield _explain_refusal(request, refusal)
 
 
-def _explain_refusal(request: TssRequest, refusal: Refusal) -> Iterator[tuple[str, HolderTask]]:
+def _explain_refusal(request: TssRequest, refusal: Refusal) -> tuple[str, HolderTask]:
     nodes = [voter.node for voter in request.voters.all() if voter.source or voter.target]
-    compare = pairing_links(*nodes)[0]
-    if refusal.code in (_NO_ANCHOR, _UNPINNED) and all(map(can_pair, nodes)):
+    link = {NO_ANCHOR: joining_link(request.vault_id, nodes), UNPINNED: pairing_links(*nodes)[0]}.get(
+        refusal.code
+    )
+    # A node that has approved knew everybody then. Pairing cannot pin what its holder has unpinned since.
+    has_approved = any(
+        row.node_id == refusal.node_id and row.kind == SignedBy.NODE for row in request.approvals.all()
+    )
+    if has_approved or parse_intent(request.intent).export:
+        link = link and ActionLink("Compare fingerprints", node_page_url("/holders"))
+    elif link and all(map(can_pair, nodes)):
         text = "Meet the other holders in one call, and compare the code that the nodes' pages show."
-        yield "not paired yet", HolderTask(text, compare)
-    elif refusal.code == _NO_ANCHOR:
-        text = (
-            "Join the vault: open this request on the node's page, and compare the vault's fingerprint with "
-            "a current holder by telephone or in person. That holder finds it under “Vaults” on their node's "
-            "page."
-        )
-        yield "has not joined the vault", HolderTask(text, joining_link(request.vault_id, nodes))
-        # A node reports only its first reason, so the coordinator cannot know yet whether pins are missing.
-        text = (
-            "Compare fingerprints with the holders that are listed under “Other holders” on the node's page."
-        )
-        yield "", HolderTask(text, compare)
-    elif refusal.code == _UNPINNED:
-        # The message may be truncated, so the advice refers to the complete list on the node's page.
-        names = [voter.node.name for voter in request.voters.all() if voter.node_id in refusal.message]
-        text = (
-            f"The node reported that it has not pinned {', '.join(names) or 'another node'}. Open “Other "
-            "holders” on the node's page, and compare fingerprints by telephone or in person."
-        )
-        yield "fingerprints not compared", HolderTask(text, compare)
-    elif refusal.code == _DELAYED:
-        time = _TIME.search(refusal.message)
-        text = (
-            f"Wait until {time[0] if time else 'the delay has passed'}. The node's rules delay this request, "
-            "so that the other holders have time to object."
-        )
-        yield "delayed", HolderTask(text)
-    elif refusal.code == _NO_RULE:
-        text = f"Allow this request in the node's rules (policy.toml). The node reported: “{refusal.message}”"
-        yield "not allowed by its rules", HolderTask(text)
-    else:
-        text = f"Resolve the problem that the node reported: “{refusal.message}”"
-        yield "refused", HolderTask(text)
+        if refusal.code == UNPINNED:
+            text += " A node that was unpinned must be pinned again under “Other holders”."
+        return "not paired yet", HolderTask(text, link)
+    advice = advise(request, refusal.code, [refusal.node_id])["message"]
+    text = f"The node reported: “{name_nodes(refusal.message, request)}”. {advice}"
+    return ADVICE.get(refusal.code, UNKNOWN).label, HolderTask(text, link)
 
 
-def _approval_task(request: TssRequest, missing_signature: str) -> HolderTask:
+def _approval_task(request: TssRequest, missing_signature: str, *, gets_no_code: bool) -> HolderTask:
     """Return the task of approving. `missing_signature` is the half that an approval still lacks, or ""."""
     if missing_signature == SignedBy.PASSKEY:
         return HolderTask("The node has approved. Approve with the passkey on this page too.")
     link = ActionLink("Review on my node", node_page_url(f"/request/{request.digest}"))
     if missing_signature == SignedBy.NODE:
-        text = "The passkey has approved. Enter the node's confirmation code, or approve on the node's page."
-        return HolderTask(text, link)
+        how = "Approve" if gets_no_code else "Enter the node's confirmation code, or approve"
+        return HolderTask(f"The passkey has approved. {how} on the node's page.", link)
     return HolderTask("Review the request, and approve or reject it.", link)

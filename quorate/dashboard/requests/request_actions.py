@@ -23,11 +23,14 @@ from quorate.dashboard.forms.typed_fields import NoteField
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests import request_page, summaries
+from quorate.dashboard.templatetags.quorate import plain
 from quorate.dashboard.vaults.signing_groups import explain_new_signing_group
 from quorate.dashboard.views import get_request_or_404
 from tss import services
 from tss.abilities import CREATE_REQUEST_SCOPE
 from tss.models import RequestType, TssRequest
+from tss.reports.advice_table import Retry
+from tss.reports.explanation import explain_request
 from tss.reports.review_flags import describe_consequences
 from tss.services.resubmit import check_resubmitted_tokens
 from vaults.errors import ServiceError
@@ -127,8 +130,8 @@ _ACTIONS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
     ),
     "retry": (
         "Retry",
-        "The existing approvals stay valid. Nodes that provably violated the protocol or did not respond "
-        "are left out if other nodes are available.",
+        "The existing approvals stay valid. Nodes that have refused or failed are left out if other holders "
+        "can take their place.",
         services.retry_request,
     ),
     "again": (
@@ -137,6 +140,16 @@ _ACTIONS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
         services.resubmit_request,
     ),
 }
+
+
+def _warn_of_retry(request: TssRequest) -> str:
+    """Return a warning if a retry cannot help, or can help only after somebody has acted, or else ""."""
+    explanation = explain_request(request)
+    if (retry := explanation["retry"]) is None or retry["helps"] == Retry.NOW:
+        return ""
+    counts = retry["helps"] == Retry.AFTER_FIX and not retry["same_ceremony"]
+    left = f" Attempts left: {retry['attempts_left']}." if counts else ""
+    return plain(explanation["next"] + left)
 
 
 def _make_action_view(name: str) -> Callable[..., HttpResponse]:
@@ -163,6 +176,7 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
             title=title,
             lead=lead,
             about=labels.replace_ids_with_names(summary, row),
+            caution=_warn_of_retry(row) if name == "retry" else "",
             button=title,
             back=back,
         )

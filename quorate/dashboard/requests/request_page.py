@@ -20,7 +20,10 @@ from quorate.dashboard.requests.replacement_links import load_replacement_links
 from quorate.dashboard.requests.request_progress import load_request_progress, vote_title
 from quorate.dashboard.requests.vote_options import load_vote_options
 from tss.approval_cache import get_approvals
+from tss.ceremonies.failure_reasons import name_nodes
+from tss.documents import load_participant_names
 from tss.models import OPEN_STATES, Ceremony, Decision, RequestType, SignedBy, State, TssRequest
+from tss.reports.advice_table import Retry
 from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
 from tss.reports.verification_documents import get_voter_names, serialize_evidence
@@ -30,6 +33,7 @@ from tss.vote_tally import Tally, get_holder_decisions
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import grouped_code
+from wire.node_api.node_api_limits import WRONG_CODE
 from wire.summaries.changes import MemberChange
 from wire.summaries.descriptor_previews import add_previews, has_unlisted_previews
 from wire.summaries.intent_summary import IntentSummary
@@ -128,7 +132,10 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "less_protection": summary is not None and any(change.alarm for change in summary.changes),
         "vault_name": request.vault.name,
         "acts": actions.request_actions(
-            viewer, request, unfinished=any(message.unfinished for message in messages)
+            viewer,
+            request,
+            unfinished=any(message.unfinished for message in messages),
+            retry_helps=explanation["retry"] is not None and explanation["retry"]["helps"] != Retry.NO,
         ),
         "meters": _list_holders_once(meters, request_progress.waiting if request_progress else {}),
         "own_decision": _own_decision_text(meters),
@@ -137,11 +144,27 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "is_open": is_open,
         "progress": progress,
         "request_progress": request_progress,
-        "timeline": [_timeline_entry(entry, names | actor_names) for entry in entries],
+        "timeline": _list_timeline(request, entries, ceremonies, names | actor_names),
         "objections": [each for each in entries if each["kind"] == "objected"],
         "may_be_objected": is_open and any(not (x.source or x.target) for x in request.voters.all()),
-        "evidence": serialize_evidence(request)["evidence"],
+        "evidence": _list_evidence(request, ceremonies, names),
     }
+
+
+def _list_evidence(
+    request: TssRequest, ceremonies: list[Ceremony], names: dict[str, str]
+) -> list[dict[str, Any]]:
+    """Return the request's evidence, with the names of its senders and reporters."""
+    rows = serialize_evidence(request)["evidence"]
+    members = {each.pk: load_participant_names(each) for each in ceremonies if rows}
+    return [
+        {
+            **each,
+            "sender": members[each["session_id"]].get(each["sender"], ""),
+            "reporter": names.get(each["reporter"] or ""),
+        }
+        for each in rows
+    ]
 
 
 def _list_holders_once(meters: tuple[VoteMeter, ...], waiting: dict[str, WaitingHolder]) -> list[VoteMeter]:
@@ -231,7 +254,7 @@ def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
 
 def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
     """Return the context of the ceremony page: the request's attempts, newest first, each with a diagram."""
-    rows = Ceremony.objects.filter(request=request).order_by("-attempt")
+    rows = request.ceremonies.order_by("-attempt")
     attempts = [ceremony_progress.load_progress(row) for row in rows]
     explanation = explain_request(request)
     return {
@@ -312,9 +335,28 @@ def _digest_context(digest: str) -> dict[str, Any]:
     }
 
 
-def _timeline_entry(entry: TimelineEntry, names: dict[str, str]) -> dict[str, Any]:
+def _list_timeline(
+    request: TssRequest, entries: list[TimelineEntry], ceremonies: list[Ceremony], names: dict[str, str]
+) -> list[dict[str, Any]]:
+    """Return the context of the timeline, which leaves out the reasons that the page has already given."""
+    blamed = {each.pk: ceremony_progress.list_blamed(each) for each in ceremonies}
+    given, rows = {request.state_reason} if request.state == State.FAILED else set(), []
+    for entry in entries:
+        detail = dict(entry.get("detail", {}))
+        if detail.get("code") == WRONG_CODE:
+            continue
+        reason = detail.get("reason", "")
+        detail["reason"] = "" if reason in given else name_nodes(reason, request)
+        if entry["kind"] == "ceremony_ended":
+            detail["blamed_node_ids"] = blamed.get(detail["session_id"])
+        if entry["kind"] == "ceremony_ended" or entry.get("state") == State.FAILED:
+            given.add(reason)
+        rows.append(_timeline_entry(entry, detail, names))
+    return rows
+
+
+def _timeline_entry(entry: TimelineEntry, detail: dict[str, Any], names: dict[str, str]) -> dict[str, Any]:
     """Return the context of one timeline entry. `names` maps node ids and audit log labels to names."""
-    detail = entry.get("detail", {})
     details = [str(detail[name]) for name in ("ended", "reason") if detail.get(name)]
     if entry["kind"] == "introduced":
         details.append(names.get(detail["node"], detail["node"]))

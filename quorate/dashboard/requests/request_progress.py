@@ -45,6 +45,7 @@ class RequestProgress:
         "node_offline",
         "software_too_old",
         "node_refused",
+        "decide_on_node",
         "signature_missing",
         "round",
         "erasure",

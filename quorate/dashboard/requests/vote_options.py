@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from django.db.models import Count, OuterRef, Subquery
+from django.db.models import Count
 from django.urls import reverse
 
 from quorate.dashboard import account_urls, selectors
@@ -12,11 +12,14 @@ from quorate.dashboard.onboarding.node_setup import card_passkey_ids, current_re
 from quorate.dashboard.permissions import Viewer
 from tss.abilities import Ability, find_holder_ability
 from tss.documents import get_holder_cards
-from tss.models import Refusal, SignedBy, State, TssRequest, Voter
+from tss.models import Refusal, RequestType, SignedBy, State, TssRequest, Voter
+from tss.reports.advice import get_code, load_current_refusals
+from tss.reports.advice_table import DECIDE_ON_NODE, NO_ANCHOR, UNPINNED
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.vote_tally import find_missing_signatures
 from vaults.models import Member, Node
 from vaults.scopes import VOTING_ROLES
+from wire.holders.holder_card import BOTH
 from wire.intents.intent import SHARING_TYPES
 
 
@@ -39,6 +42,8 @@ class VoteOptions:
       passkey counts only on the holder's own node (R33).
     * `obstacle` is the first thing that prevents an approval on this page.
     * `needs_only_passkey` is true if a holder's node has approved, and only the passkey's vote is missing.
+    * `takes_code` is false if none of the holders' nodes sends or accepts a confirmation code.
+    * `can_approve` is false if a passkey's approval would achieve nothing without that code.
     """
 
     voters: tuple[Voter, ...] = ()
@@ -47,6 +52,8 @@ class VoteOptions:
     unlisted: tuple[Voter, ...] = ()
     obstacle: VoteObstacle | None = None
     needs_only_passkey: bool = False
+    takes_code: bool = True
+    can_approve: bool = True
 
 
 def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None:
@@ -81,14 +88,39 @@ def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None
         voter for voter in voters if voter.node_id not in listed and card_passkey_ids(voter.node)
     )
     has_passkey = bool(can_use_passkey or awaiting_node or unlisted)
+    refusals = load_current_refusals(request)
+    takes_code = any(may_get_code(request, voter.node, refusals.get(voter.node_id)) for voter in voters)
+    # A node without notifications does not report whether its rules accept a passkey alone.
+    passkey_counts = any(
+        cards[voter.node_id].needs_passkey or _has_notifications_off(voter.node)
+        for voter in voters
+        if voter.node_id in can_use_passkey
+    )
     return VoteOptions(
         voters,
         account_urls.vote_urls(request) if has_passkey else None,
         () if can_use_passkey else awaiting_node,
         unlisted,
-        _find_setup_obstacle(request, voters, has_passkey=has_passkey),
+        _find_setup_obstacle(request, voters, refusals, has_passkey=has_passkey),
         any(lacking.get(node_id) == SignedBy.PASSKEY for node_id in can_use_passkey),
+        takes_code,
+        takes_code or passkey_counts,
     )
+
+
+def may_get_code(request: TssRequest, node: Node, refusal: Refusal | None) -> bool:
+    """Return whether a confirmation code from the node may approve the request, as far as is known (R33)."""
+    if _has_notifications_off(node):
+        return False
+    # Nodes before 0.7.0 report that a request gets no code only after somebody has entered one.
+    if request.type in (RequestType.EXPORT, RequestType.ERASE) or node.holder_card["card"]["method"] == BOTH:
+        return False
+    return refusal is None or get_code(refusal) != DECIDE_ON_NODE
+
+
+def _has_notifications_off(node: Node) -> bool:
+    report = current_report(node)
+    return report is not None and not report.notifications
 
 
 def _explain_no_vote(viewer: Viewer, request: TssRequest) -> VoteObstacle | None:
@@ -121,28 +153,23 @@ def _explain_no_vote(viewer: Viewer, request: TssRequest) -> VoteObstacle | None
 
 
 def _find_setup_obstacle(
-    request: TssRequest, voters: tuple[Voter, ...], *, has_passkey: bool
+    request: TssRequest, voters: tuple[Voter, ...], refusals: dict[str, Refusal], *, has_passkey: bool
 ) -> VoteObstacle | None:
     """Return the first setup step that the viewer's nodes lack for an approval on this page."""
-    refusals = Refusal.objects.filter(request=request, node=OuterRef("pk"))
-    rows = Node.objects.filter(pk__in=[voter.node_id for voter in voters]).select_related("setup")
-    nodes = list(rows.annotate(refusal=Subquery(refusals.values("code"))))
-    targets = {voter.node_id for voter in request.voters.all() if voter.target}
+    nodes = [voter.node for voter in voters]
+    codes = {refusals[node.pk].code if node.pk in refusals else "" for node in nodes}
     voting_nodes = [voter.node for voter in request.voters.all() if voter.source or voter.target]
-    if all(node.refusal == REFRESH_NEEDED for node in nodes):
+    if codes == {REFRESH_NEEDED}:
         return VoteObstacle(
             "Your node cannot sign this request, because it was restored from a backup. Other holders must "
             "approve it. You can still reject it."
         )
-    for node in nodes:
-        # A refusal stays on record after its cause is fixed, so the node's newer report overrides it.
-        report = current_report(node)
-        if node.refusal == "no_anchor" and not (report and report.trusts(str(request.vault_id))):
-            link = joining_link(request.vault_id, nodes=voting_nodes)
-            return VoteObstacle("Your node must join this vault before you can approve.", link)
-        if node.refusal == "unpinned_node" and not (report and all(map(report.trusts, targets - {node.pk}))):
-            link = pairing_links(*voting_nodes)[0]
-            return VoteObstacle("Your node must pin the other holders before you can approve.", link)
+    if NO_ANCHOR in codes:
+        link = joining_link(request.vault_id, nodes=voting_nodes)
+        return VoteObstacle("Your node must join this vault before you can approve.", link)
+    if UNPINNED in codes:
+        link = pairing_links(*voting_nodes)[0]
+        return VoteObstacle("Your node must pin the other holders before you can approve.", link)
     if not has_passkey:
         reason = "You cannot approve on this page yet, because no passkey is linked to your node."
         if request.type in SHARING_TYPES and any(voter.target for voter in voters):
@@ -150,7 +177,7 @@ def _find_setup_obstacle(
             reason += " Linking one now would invalidate this request, so decide on your node's page first."
             return VoteObstacle(reason, ActionLink("Setup checklist", reverse("admin:setup")))
         return VoteObstacle(reason, ActionLink("Link a passkey", account_urls.PASSKEYS))
-    if all((report := current_report(node)) and not report.notifications for node in nodes):
+    if all(map(_has_notifications_off, nodes)):
         link = ActionLink("Set up notifications", node_page_url("/messages"))
         return VoteObstacle("Your node sends no confirmation codes, because its notifications are off.", link)
     return None

@@ -12,6 +12,7 @@ from quorate.dashboard.display import labels
 from quorate.dashboard.display.untrusted_text import SanitizedText, sanitize_text
 from quorate.dashboard.payments import payment_status
 from tss.models import TssRequest
+from tss.representation import compatible_status
 from vaults.representation import is_online
 from vaults.time_zones import current_time_zone
 
@@ -19,6 +20,7 @@ register = template.Library()
 register.filter("name_of", labels.label_for)
 register.filter("as_sentence", labels.as_sentence)
 register.filter("status_of", payment_status.request_status)
+register.filter("api_status", compatible_status)
 register.filter("is_online", is_online)
 register.simple_tag(current_time_zone, name="time_zone")
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d(?::\d\d)?) UTC")

@@ -84,7 +84,7 @@ def test_a_node_without_the_trust_anchor_is_told_to_join_and_not_to_approve(
         node=dora.row, value={"digest": request.digest, "code": "no_anchor", "message": "unknown"}
     )
     advice = explanation_of(request)["next"]
-    assert "on the nodes of Dora: run " in advice
+    assert advice.startswith("Dora must join the vault")
     assert f" anchor join {request.vault_id}," in advice
     assert "Approve" not in advice
     dora.decide(request)

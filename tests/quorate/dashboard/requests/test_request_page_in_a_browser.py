@@ -7,12 +7,14 @@ from django.db import connection
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from tests.quorate.dashboard.conftest import browser_of
+from tests.quorate.dashboard.conftest import browser_of, recently_logged_in
 from tests.quorate.dashboard.live_server import serve
 from tests.quorate.dashboard.onboarding.setup_steps import link_passkey
+from tests.quorate.dashboard.requests.live_progress import refuse
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.services.browser import PHONE, chromium, tab
-from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.request_helpers import assign_nodes, create_member, replace_holder
+from vaults.models import Member
 
 __all__ = ["pipeline"]
 
@@ -56,5 +58,38 @@ def test_the_request_page_fits_three_phone_screens_without_repeating_details(pip
         at.open(reverse("admin:tss_tssrequest_changelist"))
         assert at.page.locator(".results").evaluate("table => table.scrollWidth <= table.clientWidth")
         assert max(heights.values()) <= 3 * PHONE["height"], heights
+        at.check()
+        connection.close()
+
+
+@pytest.mark.django_db(transaction=True)
+def test_advice_and_warnings_fit_a_desktop_and_a_phone(keyed, recovery_group, monkeypatch):
+    (a, lost, c), (dora,) = keyed.signers, keyed.join("Dora")
+    User.objects.filter(username="ann").update(is_staff=True, is_superuser=True)
+    Member.objects.filter(user__username="ann").update(role="admin")
+    failed = keyed.started(type="Refresh").request
+    refuse(c, failed, "unpinned_node", f"these nodes are not pinned on this node: {a.node_id}")
+    link_passkey(a, "ann")
+    replace_holder(keyed, lost, dora)
+    recovery = keyed.request(type="Recovery", source_group_id=str(recovery_group.id))
+    refuse(a, recovery, "wrong_code", "you must decide on your node, because it has a warning")
+    refuse(c, recovery, "no_rule", "no rule in policy.toml allows this Recovery request")
+    session = recently_logged_in("ann").cookies[settings.SESSION_COOKIE_NAME]
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
+    connection.close()
+    with serve() as origin, chromium() as browser, tab(browser, origin) as at:
+        at.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
+        for name, url, text in (
+            ("failed", reverse("admin:request", args=[failed.id]), "Holder C must pin"),
+            ("retry", reverse("desk:retry", args=[failed.id]), "Holder C must pin"),
+            ("list", reverse("admin:requests"), "Recovery · PendingKeyHolderConfirmation"),
+            ("recovery", reverse("admin:request", args=[recovery.id]), "gets no confirmation code"),
+        ):
+            at.open(url)
+            expect(at.page.locator("#content")).to_contain_text(text)
+            if name == "failed":
+                at.page.get_by_text("API details").click()
+            at.keep_all(f"advice-{name}")
+        expect(at.page.locator("#vote-code")).to_be_hidden()
         at.check()
         connection.close()

@@ -41,7 +41,7 @@ def test_the_steps_follow_a_key_generation_to_its_success(coordinator, ann):
     assert step_states(html) == ["done", "current", "later", "later"]
     assert "2 more needed" in html
     assert "2 more needed" in as_text(html)
-    assert (html.count("Review the request"), "A refusal stays listed" in html) == (1, False)
+    assert (html.count("Review the request"), "A refusal may stay listed" in html) == (1, False)
     assert list(tasks_by_holder(html)) == ["Holder A", "Holder C"]
 
     for signer in coordinator.signers[::2]:
@@ -72,10 +72,10 @@ def test_each_holder_is_told_what_to_do_next(keyed, recovery_group, ann):
     # Holder C approves for both groups, so Erin is the only further holder who is needed.
     assert "4 more needed" in html
     assert "This vote includes Holder C, listed above." in as_text(html)
-    assert "A refusal stays listed" in html
+    assert "A refusal may stay listed" in html
     assert "not paired yet" in tasks["Dora"]
     assert "http://127.0.0.1:47113/pairing" in tasks["Holder A"]
-    assert 'Wait until <time datetime="2031-02-03T04:05:06' in tasks["Holder C"]
+    assert 'before <time datetime="2031-02-03T04:05:06' in tasks["Holder C"]
     assert "&lt;b&gt;evil<mark>[U+202E]</mark>" in tasks["Erin"]
     # A link to 127.0.0.1 reaches only the viewer's own node.
     assert [name for name, each in tasks.items() if "http://127.0.0.1:47113/" in each] == ["Holder A"]
@@ -83,8 +83,10 @@ def test_each_holder_is_told_what_to_do_next(keyed, recovery_group, ann):
     Node.objects.filter(pk=dora.node_id).update(last_seen_at=None, software="0.0.1")
     tasks = tasks_by_holder(progress_html(ann, request))
     assert "has not joined the vault" in tasks["Dora"]
-    assert "has not pinned Dora." in tasks["Holder A"]
-    assert re.search("not voted yet.*Start the node.*Upgrade the node.*Join the vault", tasks["Dora"], re.S)
+    assert "not pinned on this node: Dora" in tasks["Holder A"]
+    assert re.search(
+        "not voted yet.*Start the node.*Upgrade the node.*must join the vault", tasks["Dora"], re.S
+    )
 
 
 def test_all_holders_who_could_complete_the_quorum_are_listed(keyed, ann):
