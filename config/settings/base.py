@@ -94,7 +94,7 @@ WHITENOISE_USE_FINDERS = True
 # evidence, which contains two envelopes of up to 2.5 MiB each, and Base64 adds a third to that.
 MAX_BODY_BYTES = 8 * 1024 * 1024
 # This lower limit applies to the /v2 API and the wallet API, except for a body with an address book, a
-# PSBT or rates.
+# PSBT, a batch of transfers or rates.
 MAX_API_BODY_BYTES = 256 * 1024
 DATA_UPLOAD_MAX_MEMORY_SIZE = MAX_BODY_BYTES
 
