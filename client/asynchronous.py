@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
+from datetime import date
 from types import TracebackType
 from typing import Any, Self, TypeVar, Unpack
 
@@ -40,7 +41,7 @@ from .responses import (
     ResponseBody,
     TransferData,
 )
-from .statements import DailyRate, StatementParams, get_statement, list_movements, save_rates
+from .statements import DailyRate, StatementParams, delete_rates, get_statement, list_movements, save_rates
 from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
@@ -104,6 +105,11 @@ class AsyncQuorate:
 
     async def save_rates(self, rates: Iterable[DailyRate]) -> int:
         return await self.run(save_rates(rates))
+
+    async def delete_rates(
+        self, asset: str, currency: str, first_day: date | str, last_day: date | str
+    ) -> int:
+        return await self.run(delete_rates(asset, currency, first_day, last_day))
 
     async def deposit(self, id: str) -> Deposit:
         return await self.run(get_deposit(id))

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterable
+from datetime import date
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
 
@@ -40,7 +41,7 @@ from .responses import (
     ResponseBody,
     TransferData,
 )
-from .statements import DailyRate, StatementParams, get_statement, list_movements, save_rates
+from .statements import DailyRate, StatementParams, delete_rates, get_statement, list_movements, save_rates
 from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
@@ -128,6 +129,10 @@ class Quorate:
     def save_rates(self, rates: Iterable[DailyRate]) -> int:
         """Save daily rates for the organisation's statements, and return their number."""
         return self.run(save_rates(rates))
+
+    def delete_rates(self, asset: str, currency: str, first_day: date | str, last_day: date | str) -> int:
+        """Delete an asset's daily rates from `first_day` through `last_day`, and return their number."""
+        return self.run(delete_rates(asset, currency, first_day, last_day))
 
     def deposit(self, id: str) -> Deposit:
         """Fetch the current state of the deposit with this id."""

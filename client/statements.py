@@ -45,5 +45,10 @@ def save_rates(rates: Iterable[DailyRate]) -> Steps[int]:
     return int((yield from request_json("POST", "/rates", body={"rates": rows}))["saved"])
 
 
+def delete_rates(asset: str, currency: str, first_day: date | str, last_day: date | str) -> Steps[int]:
+    body = {"asset": asset, "currency": currency, "first_day": str(first_day), "last_day": str(last_day)}
+    return int((yield from request_json("POST", "/rates/delete", body=body))["deleted"])
+
+
 def _query(params: StatementParams) -> dict[str, str]:
     return {name: str(value) for name, value in to_api_fields(params, StatementParams).items()}

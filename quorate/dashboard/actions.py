@@ -12,6 +12,7 @@ from quorate.dashboard.onboarding.node_setup import can_pair, node_page_url
 from quorate.dashboard.payments.payment_status import AnyTransfer, list_attempts
 from quorate.dashboard.payments.transfer_details import find_gap, is_unmined
 from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.vaults.archiving import is_archived
 from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import AttemptState, Transfer
 from tss.models import RequestType, State, TssRequest
@@ -141,7 +142,10 @@ def primary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...
 def secondary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:
     """Return the links of the "More" menu in the header of a vault's tabs. Prefetch `root_keys`."""
     if not vault.root_keys.all():
-        return _vault_actions(viewer, vault, ("Import private key", "import"), ("Rename", "rename"))
+        pages = [("Import private key", "import"), ("Rename", "rename")]
+        if vault.organisation_id in viewer.administers:
+            pages.append(("Unarchive", "unarchive") if is_archived(vault) else ("Archive", "archive"))
+        return _vault_actions(viewer, vault, *pages)
     rpc_keys = [("RPC keys", "tools")] if vault.organisation_id in viewer.administers else []
     signing = (("Send bitcoin", "bitcoins"), ("Sign message", "message"))
     return _vault_actions(viewer, vault, *signing, *rpc_keys, ("Rename", "rename"))

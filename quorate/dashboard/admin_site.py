@@ -65,6 +65,7 @@ class QuorateAdminSite(AdminSite):
         from quorate.dashboard.deposits import deposit_page
         from quorate.dashboard.exports import verification_files
         from quorate.dashboard.onboarding import setup_page
+        from quorate.dashboard.overview import treasury
         from quorate.dashboard.payments import transfer_pages
         from quorate.dashboard.vaults import vault_pages
 
@@ -72,6 +73,7 @@ class QuorateAdminSite(AdminSite):
             return self.admin_view(views.dashboard_view(self, view))
 
         dashboard_urls: list[URLPattern | URLResolver] = [
+            path("live/", page(treasury.overview_live), name="index_live"),
             path("inbox/", page(views.inbox), name="inbox"),
             path("setup/", page(setup_page.setup), name="setup"),
             path("setup/live/", page(setup_page.setup_live), name="setup_live"),

@@ -29,6 +29,7 @@ from quorate.dashboard.payments import (
 from quorate.dashboard.requests import request_actions, sign_forms
 from quorate.dashboard.statements import rates_form
 from quorate.dashboard.vaults import (
+    archive_forms,
     history_forms,
     key_import_export,
     policy_form,
@@ -63,6 +64,7 @@ urlpatterns = [
     path("node/<id:tss_node_id>/replace/", replace_node.replace, name="replace"),
     path(f"{_ORGANISATION}keys/", api_keys.api_keys, name="api_keys"),
     path(f"{_ORGANISATION}keys/new/", api_keys.new_key, name="new_key"),
+    path("key/<id:key_id>/", api_keys.show_key, name="api_key"),
     path("key/<id:key_id>/revoke/", api_keys.revoke_key, name="revoke_key"),
     path(f"{_ORGANISATION}tokens/new/", api_keys.new_token, name="new_token"),
     path("token/<id:token_id>/revoke/", api_keys.revoke_token, name="revoke_token"),
@@ -76,6 +78,7 @@ urlpatterns = [
     path(f"{_ORGANISATION}payments/", payments_csv.export_payments, name="payments"),
     path(f"{_ORGANISATION}payments/export/", export_form.choose_export, name="payments_form"),
     path(f"{_ORGANISATION}rates/", rates_form.upload_rates, name="rates"),
+    path(f"{_ORGANISATION}rates/delete/", rates_form.delete_rates, name="delete_rates"),
     path(f"{_VAULT}pay/", pay_form.pay, name="pay"),
     path(f"{_VAULT}payout/", payout_form.pay_batch, name="payout"),
     path(f"{_VAULT}restore/", restore_pages.restore_page, name="restore"),
@@ -92,6 +95,8 @@ urlpatterns = [
     path(f"{_VAULT}history/prove/", history_forms.prove_history, name="prove_history"),
     path(f"{_VAULT}history/settle/", history_forms.settle_conflict, name="settle_conflict"),
     path(f"{_VAULT}rename/", vault_forms.rename, name="rename"),
+    path(f"{_VAULT}archive/", archive_forms.archive, name="archive"),
+    path(f"{_VAULT}unarchive/", archive_forms.unarchive, name="unarchive"),
     path(f"{_VAULT}key/", vault_forms.first_key, name="first_key"),
     path(f"{_VAULT}import/", key_import_export.import_key, name="import"),
     path(f"{_VAULT}export/", key_import_export.export_key, name="export"),

@@ -19,6 +19,7 @@ from quorate.dashboard.display.fingerprints import Fingerprint, node_fingerprint
 from quorate.dashboard.payments.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.requests.summaries import summary_sentence
+from quorate.dashboard.vaults.archiving import HAS_KEY, in_archive
 from quorate.waas.models import Environment
 from tss.models import (
     OPEN_STATES,
@@ -190,16 +191,24 @@ def recently_failed_requests(viewer: Viewer, limit: int = 5) -> list[TssRequest]
     """Return the failed requests of the last seven days that the viewer may see, newest first."""
     rows = viewer.filter_visible(TssRequest.objects.filter(state=State.FAILED), "organisation")
     since = timezone.now() - timedelta(days=7)
-    rows = rows.filter(created_at__gt=since, id__gte=since.strftime("%Y%m%d%H%M%S"))
+    rows = rows.filter(~in_archive("vault"), created_at__gt=since, id__gte=since.strftime("%Y%m%d%H%M%S"))
     return list(newest_first(viewer, rows.select_related("vault", "target_group"))[:limit])
 
 
-def list_vaults(viewer: Viewer, name: str) -> tuple[list[Vault], bool]:
-    """Return the newest visible vaults whose name contains `name`, and whether there are more."""
-    rows = viewer.filter_visible(Vault.objects.filter(name__icontains=name), "organisation")
-    rows = rows.select_related("organisation").prefetch_related("root_keys")
-    vaults = list(rows.order_by("-created_at", "-id")[: _LIST_LIMIT + 1])
+def list_vaults(viewer: Viewer, name: str, *, archived: bool = False) -> tuple[list[Vault], bool]:
+    """Return the visible vaults whose name contains `name`, and whether there are more.
+
+    Vaults with a key come first, so that no number of unused vaults can displace them, and then the newest.
+    """
+    rows = Vault.objects.filter(in_archive() if archived else ~in_archive(), name__icontains=name)
+    rows = viewer.filter_visible(rows, "organisation").select_related("organisation")
+    rows = rows.prefetch_related("root_keys").order_by(HAS_KEY.desc(), "-created_at", "-id")
+    vaults = list(rows[: _LIST_LIMIT + 1])
     return vaults[:_LIST_LIMIT], len(vaults) > _LIST_LIMIT
+
+
+def count_archived(viewer: Viewer) -> int:
+    return viewer.filter_visible(Vault.objects.filter(in_archive()), "organisation").count()
 
 
 def count_awaiting_approval(vaults: Sequence[Vault]) -> dict[uuid.UUID, int]:

@@ -65,6 +65,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST account/requests/<id:request_id>/code": (403, 404, 404, 403, 404),
     "GET account/requests/<id:request_id>/receipt": (403, 404, 404, 403, 404),
     "GET admin/": PEOPLE,
+    "GET admin/live/": PEOPLE,
     "GET admin/inbox/": PEOPLE,
     "GET admin/setup/": PEOPLE,
     "GET admin/setup/live/": PEOPLE,

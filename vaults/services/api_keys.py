@@ -122,14 +122,25 @@ def revoke_api_key(*, actor: Actor, api_key: ApiKey) -> ApiKey:
     return api_key
 
 
+def find_response_key(api_key: ApiKey) -> str:
+    """Return the public key, in hex, that verifies the responses to this client."""
+    keys = _list_response_keys()
+    return api_key.response_key if api_key.response_key in keys else keys[0]
+
+
+def _list_response_keys() -> list[str]:
+    """Return the coordinator's current public key, and the next key during a rotation."""
+    seeds = (app_settings.RESPONSE_SIGNING_KEY, app_settings.NEXT_RESPONSE_SIGNING_KEY)
+    return [bytes(SigningKey(seed).verify_key).hex() for seed in seeds if seed]
+
+
 def set_response_key(*, actor: Actor, api_key: ApiKey, response_key: str) -> ApiKey:
     """Choose the key that signs the responses to this client, during a rotation of the response key.
 
     `response_key` is the public key in hex. Raises ServiceError 2006 unless it is the coordinator's current
     or next key.
     """
-    seeds = (app_settings.RESPONSE_SIGNING_KEY, app_settings.NEXT_RESPONSE_SIGNING_KEY)
-    if response_key not in {bytes(SigningKey(seed).verify_key).hex() for seed in seeds if seed}:
+    if response_key not in _list_response_keys():
         raise invalid(
             "response_key",
             "is not the coordinator's current or next public key; see /.well-known/quorate-response-key",

@@ -76,6 +76,11 @@ export class Quorate {
     return (await this.post<api.SavedRates>("/rates", { rates })).saved;
   }
 
+  /** Delete an asset's daily rates from `first_day` through `last_day`, and return their number. */
+  async deleteRates(rates: api.RateDeletion): Promise<number> {
+    return (await this.post<api.DeletedRates>("/rates/delete", rates)).deleted;
+  }
+
   async #vaultById(id: string): Promise<api.Vault> {
     const vault = await this.get<api.Vault>(`/wallets/mpc/vaults/${id}`);
     if (vault.vault_id !== id) {

@@ -830,6 +830,10 @@ export type Cursors = {
   before: string;
 };
 
+export type DeletedRates = {
+  deleted: number;
+};
+
 export type Deposit = {
   address_index: number;
   address_label: string;
@@ -2212,6 +2216,13 @@ export type Queries = {
   "/webhooks/events/definitions": {
     native?: "true" | "false";
   };
+};
+
+export type RateDeletion = {
+  asset: string;
+  currency: string;
+  first_day: string;
+  last_day: string;
 };
 
 export type Receipt = {

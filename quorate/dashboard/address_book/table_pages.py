@@ -16,7 +16,7 @@ from quorate.dashboard.address_book.drafts import Draft, edit_draft, load_draft
 from quorate.dashboard.address_book.edits import Edit, content_id
 from quorate.dashboard.address_book.row_notes import RowNotes
 from quorate.dashboard.address_book.tables import RECIPIENTS, TABLES, TIERS, Row, Table
-from quorate.dashboard.exports.csv_writer import csv_response
+from quorate.dashboard.exports.csv_writer import csv_response, name_owner
 from quorate.dashboard.forms.base import MemberContext, form_view
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss.abilities import CREATE_REQUEST_SCOPE
@@ -197,4 +197,6 @@ def export_table(request: HttpRequest, vault_id: str) -> HttpResponse:
         messages.error(request, "The address book cannot be exported while it is missing from the database.")
         return HttpResponseRedirect(table_url(vault, table))
     rows = export_rows(table, table.rows_of(policy))
-    return csv_response(table.name, [column.headings[0] for column in table.columns], rows)
+    # The file has no column for the vault, because it is made to be imported, also into another vault.
+    name = f"{table.name}-{name_owner(vault.organisation, vault)}"
+    return csv_response(name, [column.headings[0] for column in table.columns], rows)

@@ -1,9 +1,11 @@
 """The filters of the audit log's page and of its exports."""
 
+from collections import defaultdict
+from collections.abc import Sequence
 from typing import Any
 
 from django import forms
-from django.db.models import Case, OuterRef, Q, QuerySet, Subquery, UUIDField, Value, When
+from django.db.models import Case, Model, OuterRef, Q, QuerySet, Subquery, UUIDField, Value, When
 from django.db.models.functions import Cast, Replace, Substr
 from django.db.models.lookups import Exact
 from django.http import QueryDict
@@ -14,11 +16,17 @@ from quorate.bitcoin.models import BitcoinTransfer
 from quorate.dashboard.audit.audit_sentences import SENTENCES
 from quorate.dashboard.forms.date_range import DateRangeForm, TimeZoneField, in_period
 from quorate.payments.models import Transfer
+from quorate.rpc.models import RpcKey
 from tss.models import Ceremony, TssRequest
 from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
+from vaults.selectors import parse_id
 
 # A page compares about this many events with a text or a vault, and then offers the older events.
 _MAX_EXAMINED = 20_000
+_OF_A_VAULT: tuple[tuple[str, type[Model]], ...] = (
+    *(("vault", Vault), ("group", Group), ("rpc_key", RpcKey), ("tss_request", TssRequest)),
+    *(("ceremony", Ceremony), ("transfer", Transfer), ("transfer", BitcoinTransfer)),
+)
 
 
 class AuditFilterForm(DateRangeForm):
@@ -131,6 +139,21 @@ def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[Audi
         | _belongs_to(vault, Transfer.objects.filter(pk=OuterRef("of_transfer")))
         | _belongs_to(vault, BitcoinTransfer.objects.filter(pk=OuterRef("of_transfer")))
     )
+
+
+def find_vaults(rows: Sequence[AuditRow], organisation: Organisation) -> dict[str, str]:
+    """Return the vault's name for each actor and subject of the events that `_filter_by_vault` assigns."""
+    keys, found = defaultdict[str, list[str]](list), dict[str, str]()
+    for label in {label for row in rows for label in (row.actor, row.subject)}:
+        kind, _, key = label.partition(":")
+        keys[kind].append(key)
+    for kind, model in _OF_A_VAULT:
+        path = "" if model is Vault else "vault__"
+        # The subject of a refused request can be any text.
+        ids = [key for key in keys[kind] if not isinstance(model._meta.pk, UUIDField) or parse_id(key)]
+        own = model._default_manager.filter(pk__in=ids, **{f"{path}organisation": organisation})
+        found |= {f"{kind}:{key}": name for key, name in own.values_list("pk", f"{path}name")}
+    return found
 
 
 def _belongs_to(vault: Vault, subject: "QuerySet[Any]") -> Q:

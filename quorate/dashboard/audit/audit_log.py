@@ -15,15 +15,15 @@ from foundation.audit import display_names, selectors, services
 from foundation.audit.hash_chain import BrokenChainError
 from foundation.audit.models import AuditRow
 from quorate.dashboard.audit.audit_events import describe_events
-from quorate.dashboard.audit.audit_filters import AuditExportForm, AuditFilterForm
-from quorate.dashboard.exports.csv_writer import csv_response
+from quorate.dashboard.audit.audit_filters import AuditExportForm, AuditFilterForm, find_vaults
+from quorate.dashboard.exports.csv_writer import as_attachment, csv_response, name_owner
 from quorate.dashboard.forms.base import MemberContext, form_view, require_member
 from quorate.dashboard.forms.date_range import zone_of_period
-from vaults.models import Role
+from vaults.models import Organisation, Role
 
 _PAGE_SIZE = 100
 # Spreadsheets refer to columns by position, so new columns go at the end.
-_COLUMNS = ("number", "time", "who", "did", "to what", "details", "sentence")
+_COLUMNS = ("number", "time", "who", "did", "to what", "details", "sentence", "organisation", "vault")
 # Verifying more rows would take too long for a page. The operator can run `audit verify` instead.
 _MAX_VERIFIED_ROWS = 200_000
 
@@ -64,24 +64,26 @@ def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
     filters = AuditExportForm(request.GET, ctx.organisation)
     if not filters.is_valid():
         return _render_log(ctx, filters)
-    rows, today = filters.matching_rows().order_by("sequence"), f"{timezone.now():%Y-%m-%d}"
+    rows = filters.matching_rows().order_by("sequence")
+    name = f"audit-{name_owner(ctx.organisation, filters.cleaned_data['vault'])}-{timezone.now():%Y-%m-%d}"
     if request.GET.get("as") == "json":
         response = StreamingHttpResponse(
             map(_as_json, rows.iterator(_PAGE_SIZE)), content_type="application/jsonl"
         )
-        response.headers["Content-Disposition"] = f'attachment; filename="audit-{today}.jsonl"'
-        return response  # type: ignore[return-value]
-    return csv_response(f"audit-{today}", _COLUMNS, _csv_rows(rows))
+        return as_attachment(response, f"{name}.jsonl")  # type: ignore[return-value]
+    return csv_response(name, _COLUMNS, _csv_rows(rows, ctx.organisation))
 
 
-def _csv_rows(rows: "QuerySet[AuditRow]") -> Iterator[tuple[Any, ...]]:
+def _csv_rows(rows: "QuerySet[AuditRow]", organisation: Organisation) -> Iterator[tuple[Any, ...]]:
     """Yield the CSV rows, looking up names for one batch at a time."""
     remaining = rows.iterator(_PAGE_SIZE)
     while batch := list(islice(remaining, _PAGE_SIZE)):
         names = display_names.resolve_labels(label for row in batch for label in (row.actor, row.subject))
+        vaults = find_vaults(batch, organisation)
         for row, event in zip(batch, describe_events(batch), strict=True):
             who, what = (names.get(label, label) for label in (row.actor, row.subject))
-            yield row.sequence, event.time, who, row.act, what, row.detail, event.sentence
+            owners = organisation.name, vaults.get(row.subject) or vaults.get(row.actor, "")
+            yield row.sequence, event.time, who, row.act, what, row.detail, event.sentence, *owners
 
 
 def _as_json(row: AuditRow) -> str:

@@ -8,17 +8,21 @@ from datetime import datetime
 from decimal import Decimal
 from itertools import islice
 from tempfile import TemporaryFile
-from typing import Any
+from typing import Any, TypeVar
 
 from asgiref.sync import sync_to_async
 from django.db.models import Q, QuerySet
-from django.http import HttpResponse, StreamingHttpResponse
+from django.http import HttpResponse, HttpResponseBase, StreamingHttpResponse
+from django.utils.http import content_disposition_header
+from django.utils.text import slugify
 
 from quorate.payments.csv_reader import mark_inner_formulas
+from vaults.models import Organisation, Vault
 
 # A spreadsheet evaluates a cell that starts with one of these characters, or with a full-width form.
 _FORMULA_PREFIXES = ("=", "+", "-", "@", "\t", "\r", "\n", *"\uff1d\uff0b\uff0d\uff20")
 _ROWS_PER_CHUNK = 200
+_Response = TypeVar("_Response", bound=HttpResponseBase)
 
 
 class _IncrementalResponse(StreamingHttpResponse):
@@ -42,6 +46,17 @@ def format_cell(value: Any) -> str:
 def format_id(text: str) -> str:
     """Mark an id as text if a spreadsheet would turn it into a number or a date, and thereby lose digits."""
     return f"'{text}" if re.fullmatch(r"[0-9][0-9eE .,:/+-]*", text) else text
+
+
+def name_owner(organisation: Organisation, vault: Vault | None) -> str:
+    """Return the part of a file's name that names its organisation, and its vault if it has only one."""
+    owners = (organisation, vault) if vault else (organisation,)
+    return "-".join(slugify(each.name, allow_unicode=True)[:30] or each.pk.hex[:8] for each in owners)
+
+
+def as_attachment(response: _Response, name: str) -> _Response:
+    response.headers["Content-Disposition"] = str(content_disposition_header(True, name))
+    return response
 
 
 def read_newest_first(rows: "QuerySet[Any]") -> Iterator[Any]:
@@ -84,8 +99,7 @@ def _format_lines(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> Iter
 
 def _download(name: str, lines: Iterable[str | bytes]) -> HttpResponse:
     response = _IncrementalResponse(lines, content_type="text/csv; charset=utf-8")
-    response.headers["Content-Disposition"] = f'attachment; filename="{name}.csv"'
-    return response  # type: ignore[return-value]
+    return as_attachment(response, f"{name}.csv")  # type: ignore[return-value]
 
 
 def _format_row(values: Sequence[Any]) -> str:

@@ -114,6 +114,7 @@ def _address_cells(row: AddressBalance | Adjustment | AnyDeposit) -> dict[str, A
         chain, symbol = display_name(evm_chain(row.chain_id)), row.asset or "coins"
     return {
         "vault": row.vault.name,
+        "vault id": row.vault.pk,
         "to": row.address.label,
         "address": address,
         "chain": chain,

@@ -20,7 +20,7 @@ from quorate.bitcoin.naming import NETWORK_NAMES, format_script, get_coin
 from quorate.bitcoin.representation import format_btc
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.exports import deposit_rows
-from quorate.dashboard.exports.csv_writer import csv_response, format_id, read_newest_first
+from quorate.dashboard.exports.csv_writer import csv_response, format_id, name_owner, read_newest_first
 from quorate.dashboard.exports.export_form import EXPORT_SCOPE, ExportForm, render_export_form
 from quorate.dashboard.forms.base import form_view, require_member
 from quorate.dashboard.forms.date_range import in_period
@@ -69,6 +69,8 @@ _COLUMNS = (
     "external id",
     "amount received",
     *deposit_rows.COLUMNS,
+    "organisation",
+    "vault id",
 )
 
 
@@ -96,8 +98,10 @@ def export_payments(request: HttpRequest, organisation_id: str) -> HttpResponse:
         key=itemgetter("time (UTC)"),
         reverse=True,
     )
-    rows = ([row.get(column, "") for column in _COLUMNS] for row in merged)
-    return csv_response(f"payments-{timezone.now():%Y-%m-%d}", _COLUMNS, rows)
+    named = (row | {"organisation": ctx.organisation.name} for row in merged)
+    rows = ([row.get(column, "") for column in _COLUMNS] for row in named)
+    owner = name_owner(ctx.organisation, form.cleaned_data["vault"])
+    return csv_response(f"payments-{owner}-{timezone.now():%Y-%m-%d}", _COLUMNS, rows)
 
 
 def _mark_internal(rows: Iterator[dict[str, Any]]) -> Iterator[dict[str, Any]]:

@@ -9,6 +9,7 @@ from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 
 from quorate.dashboard import selectors
 from quorate.dashboard.deposits.deposit_addresses import address_choices, parse_address_query
+from quorate.dashboard.exports.csv_writer import as_attachment
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.requests.sign_details import FILE_EXTENSIONS, load_message_details
 from quorate.dashboard.views import get_request_or_404, get_vault_or_404
@@ -61,7 +62,7 @@ def signed_payment(
     if not value:
         raise Http404("file")
     content = b64decode(value) if form == FILE_EXTENSIONS["psbt"] else value
-    return _as_attachment(
+    return as_attachment(
         HttpResponse(content, content_type="application/octet-stream"), f"{row.id}-{number}.{form}"
     )
 
@@ -78,9 +79,4 @@ def address_list(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpRes
 
 
 def _json_download(content: Mapping[str, Any], name: str) -> HttpResponse:
-    return _as_attachment(JsonResponse(content, json_dumps_params={"indent": 1, "ensure_ascii": True}), name)
-
-
-def _as_attachment(response: HttpResponse, name: str) -> HttpResponse:
-    response.headers["Content-Disposition"] = f'attachment; filename="{name}"'
-    return response
+    return as_attachment(JsonResponse(content, json_dumps_params={"indent": 1, "ensure_ascii": True}), name)

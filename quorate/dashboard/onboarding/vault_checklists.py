@@ -16,6 +16,7 @@ from quorate.dashboard.onboarding.checklists import Checklist, OnboardingStep, S
 from quorate.dashboard.onboarding.node_setup import can_pair, current_report
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.vaults.archiving import in_archive
 from quorate.payments.evm import provider
 from tss.models import RequestType, TssRequest
 from vaults.models import Member, Node
@@ -39,7 +40,12 @@ def list_vault_checklists(viewer: Viewer, *, has_key: bool) -> list[Checklist]:
 
 def _first_vault_step(viewer: Viewer) -> OnboardingStep:
     requests = TssRequest.objects.filter(organisation__in=viewer.works_in, type=RequestType.KEY_GEN)
-    if request_id := requests.order_by("-id").values_list("id", flat=True).first():
+    if (
+        request_id := requests.exclude(in_archive("vault"))
+        .order_by("-id")
+        .values_list("id", flat=True)
+        .first()
+    ):
         link = ActionLink("Open the request", reverse("admin:request", args=[request_id]))
         detail = "The key has been requested. The request shows what is still missing."
         return OnboardingStep("Key generated", StepState.OPEN, detail, (link,))

@@ -29,6 +29,7 @@ from quorate.dashboard.forms.base import (
 from quorate.dashboard.forms.holder_fields import RequesterVotesField
 from quorate.dashboard.models import KeyPlan
 from quorate.dashboard.onboarding import key_plans
+from quorate.dashboard.onboarding.role_field import HolderRolesField
 from quorate.dashboard.organisation.member_fields import require_exclusive_user
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.payments.evm import provider
@@ -66,6 +67,7 @@ class InvitedHoldersForm(forms.Form):
         max_length=500 * MAX_PARTICIPANTS,
         widget=forms.Textarea({"rows": 4}),
     )
+    roles = HolderRolesField()
     threshold = forms.IntegerField(
         label="Threshold",
         help_text="The number of holders who must approve a payment. With 2 of 3, one holder can be away or "
@@ -79,6 +81,13 @@ class InvitedHoldersForm(forms.Form):
         if not 2 <= len(entries) <= MAX_PARTICIPANTS:
             raise forms.ValidationError(f"Enter between 2 and {MAX_PARTICIPANTS} holders, one on each line.")
         return entries
+
+    def clean_roles(self) -> list[str]:
+        roles: list[str] = self.cleaned_data["roles"]
+        count = len(self.cleaned_data.get("holders", roles))
+        if any(roles[count:]):
+            raise forms.ValidationError(f"You have chosen more roles than there are holders, {count}.")
+        return (roles + [""] * count)[:count]
 
     def clean_threshold(self) -> int:
         threshold: int = self.cleaned_data["threshold"]
@@ -97,7 +106,7 @@ class VaultSetupForm(InvitedHoldersForm):
         "other networks too. Balances and broadcasting need an RPC provider, which the operator sets.",
         choices=_list_networks,
     )
-    field_order: tuple[str, ...] = ("name", "holders", "threshold", "requester_votes", "network")
+    field_order: tuple[str, ...] = ("name", "holders", "roles", "threshold", "requester_votes", "network")
 
     def __init__(self, data: Any, organisation: Organisation) -> None:
         super().__init__(data)
@@ -142,7 +151,11 @@ def change_invited_holders(request: HttpRequest, vault_id: str) -> HttpResponse:
     initial: dict[str, object] = {}
     if plan := KeyPlan.objects.filter(vault=vault).first():
         usernames = plan.holders.order_by("name").values_list("user__username", flat=True)
-        initial = {"holders": "\n".join(usernames), "threshold": plan.threshold}
+        initial = {
+            "holders": "\n".join(usernames),
+            "roles": [""] * len(usernames),
+            "threshold": plan.threshold,
+        }
     form = InvitedHoldersForm(ctx.post_data, initial=initial)
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form), transaction.atomic():
@@ -208,8 +221,8 @@ def _check_preset_tokens(network: str) -> tuple[dict[str, Any], str]:
 def _invite_holders(ctx: MemberContext, vault: Vault, values: dict[str, Any]) -> HttpResponse:
     """Plan the key and invite its holders, in the caller's transaction. Raises ServiceError."""
     members: list[Member] = []
-    for text in values["holders"]:
-        member = _find_or_create_member(ctx, holder_list.parse_entry(text))
+    for text, role in zip(values["holders"], values["roles"], strict=True):
+        member = _find_or_create_member(ctx, holder_list.parse_entry(text), role)
         if member in members:
             raise invalid("holders", f"“{text}” is listed twice")
         if any(other.name.casefold() == member.name.casefold() for other in members):
@@ -228,8 +241,14 @@ def _invite_holders(ctx: MemberContext, vault: Vault, values: dict[str, Any]) ->
     return HttpResponseRedirect(reverse("admin:setup"))
 
 
-def _find_or_create_member(ctx: MemberContext, entry: HolderEntry) -> Member:
+def _find_or_create_member(ctx: MemberContext, entry: HolderEntry, role: str) -> Member:
     if member := holder_list.find_member(ctx.organisation, entry):
+        if role not in ("", member.role):
+            raise invalid(
+                "roles",
+                f"“{member.name}” is already a member, with the role {member.get_role_display()}; change "
+                "that role under “Members”",
+            )
         return member
     if not entry.email:
         raise invalid("holders", f"“{entry.name}” is neither an e-mail address nor a member's username")
@@ -240,7 +259,7 @@ def _find_or_create_member(ctx: MemberContext, entry: HolderEntry) -> Member:
             username=entry.username,
             name=entry.name,
             email=entry.email,
-            role=Role.APPROVER,
+            role=role or Role.APPROVER,
         )
     except ServiceError as error:
         # Otherwise an error about the member's name would appear at the vault's name.

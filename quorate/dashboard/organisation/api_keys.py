@@ -18,6 +18,7 @@ from quorate.dashboard.forms.date_range import end_of_day
 from vaults import services
 from vaults.models import ApiKey, Member, ReadToken
 from vaults.scopes import ALL_SCOPES, READ_SCOPES, SWEEP_SCOPE, WALLET_SCOPES
+from vaults.services.api_keys import find_response_key
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 from vaults.text_validation import split_commas
 
@@ -110,12 +111,10 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
         }
         with as_form_errors(form):
             if values["public_key"]:
-                services.register_api_key(public_key=values["public_key"], **arguments)
-                return HttpResponseRedirect(reverse("desk:api_keys", args=[organisation_id]))
+                key = services.register_api_key(public_key=values["public_key"], **arguments)
+                return HttpResponseRedirect(reverse("desk:api_key", args=[key.pk]))
             generated = services.generate_api_key(**arguments)
-            return ctx.render(
-                "api_key_secret", title=f"API secret of {generated.api_key.name}", made=generated
-            )
+            return _render_key(ctx, generated.api_key, generated.secret)
     return ctx.render_form(
         form,
         title="New API key",
@@ -123,6 +122,18 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
         back=reverse("desk:api_keys", args=[organisation_id]),
         needs_recent=True,
     )
+
+
+@form_view
+def show_key(request: HttpRequest, key_id: str) -> HttpResponse:
+    """Show everything that an API client needs, except for the secret."""
+    api_key = get_or_404(ApiKey.objects.all(), key_id)
+    return _render_key(require_member(request, api_key.organisation_id), api_key)
+
+
+def _render_key(ctx: MemberContext, key: ApiKey, secret: str = "") -> HttpResponse:
+    title = f"API key {key.name}"
+    return ctx.render("api_key", title=title, key=key, secret=secret, response_key=find_response_key(key))
 
 
 @form_view

@@ -26,8 +26,8 @@ def edit_time_zone(request: HttpRequest, organisation_id: str) -> HttpResponse:
     return ctx.render_form(
         form,
         title=f"Time zone of {ctx.organisation.name}",
-        lead="All members see the console and the admin in this time zone, and statements start with it. "
-        "The API, e-mails and the other exports keep using UTC.",
+        lead="All members see the console and the admin in this time zone, and it is the default of "
+        "statements. The API, e-mails and the other exports keep using UTC.",
         button="Save",
         back=back,
     )

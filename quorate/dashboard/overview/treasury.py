@@ -2,10 +2,12 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from fractions import Fraction
 from typing import Any
 
 from django.db.models import Count
-from django.http import HttpRequest
+from django.http import HttpRequest, JsonResponse
+from django.urls import reverse
 
 from quorate.dashboard import selectors
 from quorate.dashboard.display.amounts import shorten
@@ -14,6 +16,7 @@ from quorate.dashboard.overview.prices import Prices
 from quorate.dashboard.payments.vault_balances import has_balances, load_totals
 from quorate.dashboard.permissions import Viewer, get_viewer
 from quorate.dashboard.vaults import vault_health
+from quorate.dashboard.views import live_update_response
 from quorate.deposits.evm.selectors import IS_HELD
 from quorate.deposits.models import Deposit
 from quorate.payments.evm import balance_cache
@@ -38,24 +41,42 @@ def load_overview(request: HttpRequest) -> dict[str, Any]:
         "under_way": selectors.running_ceremonies(viewer),
         "failed": selectors.recently_failed_requests(viewer),
         "newest": selectors.newest_requests(viewer),
+        "live_url": f"{reverse('admin:index_live')}?{request.GET.urlencode()}",
     }
+
+
+def overview_live(request: HttpRequest, viewer: Viewer) -> JsonResponse:
+    """Return the current HTML of the overview's figures, for live.js, until all balances have been read."""
+    context = load_overview(request)
+    state, announcement = ("reading", "") if context["is_live"] else ("read", "The balances have been read.")
+    return live_update_response(request, state, announcement, context, ("treasury",))
 
 
 def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
     """Return the context of the overview's figures, and wake a worker for balances that were never read."""
     vaults, more = selectors.list_vaults(viewer, "")
     totals, health, prices = load_totals(vaults), vault_health.assess(vaults), Prices(vaults)
-    unread = [each for each in vaults if each.pk not in totals and has_balances(each)]
+    unread = [
+        each
+        for each in vaults
+        if has_balances(each) and (each.pk not in totals or totals[each.pk].is_partial)
+    ]
     for vault in unread[:_SHOWN]:
         balance_cache.request_refresh(vault, [], balance_cache.MIN_AGE)
     funds = {each: totals[each.pk].sums if each.pk in totals else Counter() for each in vaults}
-    shown = sorted(vaults, key=lambda each: (-prices.add_up(funds[each]), not funds[each]))[:_SHOWN]
     sums = sum(funds.values(), Counter[str]())
+
+    def money_at_risk(vault: Vault) -> tuple[object, ...]:
+        # Assets without a rate cannot be added up, so each counts by the vault's part of that asset's total.
+        part = sum(Fraction(amount, sums[symbol]) for symbol, amount in funds[vault].items())
+        # A vault with a key may have funds on a network that is not connected.
+        return prices.add_up(funds[vault]), part, bool(vault.root_keys.all()), health[vault.pk].level == "bad"
+
+    ranked = sorted(vaults, key=money_at_risk, reverse=True)
+    shown = ranked[:_SHOWN]
     assets = sorted(sums.items(), key=lambda each: -(prices.convert(*each) or 0))
     return {
-        "problems": [
-            (x, health[x.pk]) for bad in ("bad", "warn") for x in vaults if health[x.pk].level == bad
-        ],
+        "problems": [(x, health[x.pk]) for x in ranked if health[x.pk].level != "good"],
         "held": count_held_deposits(vaults),
         "vaults": [(x, health[x.pk], totals.get(x.pk), prices.appraise(funds[x])) for x in shown],
         "vault_limit": more and len(vaults),
@@ -63,6 +84,7 @@ def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
         "worth": prices.appraise(sums),
         "read_at": min((each.read_at for each in totals.values() if each.read_at), default=None),
         "unread": len(unread),
+        "is_live": bool(unread),
         "is_stale": any(each.failed for each in totals.values()),
         "chart": load_chart([each for each in shown if has_balances(each)], prices, chart),
     }

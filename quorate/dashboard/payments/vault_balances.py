@@ -81,11 +81,15 @@ class VaultBalances:
 
 @dataclass(frozen=True)
 class VaultTotal:
-    """A vault's assets over all chains. `read_at` is the oldest reading. `failed` means a refresh failed."""
+    """A vault's assets over all chains. `read_at` is the oldest reading. `failed` means a refresh failed.
+
+    `is_partial` means that a chain's first reading is still missing.
+    """
 
     sums: Counter[str]
     read_at: datetime | None
     failed: bool
+    is_partial: bool
 
     @property
     def amounts(self) -> list[str]:
@@ -159,7 +163,12 @@ def load_totals(vaults: Sequence[Vault]) -> dict[uuid.UUID, VaultTotal]:
             MAX_DECIMALS - DECIMALS
         )
         read_at = min(filter(None, (total.read_at, cursor.caught_up_at)), default=None)
-        totals[account.vault_id] = VaultTotal(+total.sums, read_at, total.failed or bool(cursor.error))
+        totals[account.vault_id] = VaultTotal(
+            +total.sums,
+            read_at,
+            total.failed or bool(cursor.error),
+            total.is_partial or not (read_at or cursor.error),
+        )
     return totals
 
 
@@ -192,6 +201,7 @@ def _total(snapshots: Sequence[BalanceSnapshot]) -> VaultTotal:
         +sums,
         min((snapshot.read_at for snapshot in snapshots if snapshot.read_at), default=None),
         any(snapshot.error for snapshot in snapshots),
+        len(snapshots) < len(configured_chains()),
     )
 
 

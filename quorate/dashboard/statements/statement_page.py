@@ -1,5 +1,6 @@
 """A vault's Statement tab, and its CSV file."""
 
+import re
 from collections.abc import Iterator, Mapping
 from datetime import date, datetime, timedelta
 from decimal import ROUND_HALF_UP, Decimal, localcontext
@@ -12,7 +13,7 @@ from django.http import HttpResponse, QueryDict
 from django.utils import timezone
 
 from chains.evm_networks import evm_chain
-from quorate.dashboard.exports.csv_writer import csv_file_response, format_id
+from quorate.dashboard.exports.csv_writer import csv_file_response, format_id, name_owner
 from quorate.dashboard.forms.base import as_form_errors
 from quorate.dashboard.forms.date_range import StrictDateRangeForm, TimeZoneField
 from quorate.deposits.representation import format_signed
@@ -23,6 +24,8 @@ from vaults.models import Vault
 from vaults.time_zones import current_time_zone, load_time_zone, start_of_day
 
 MAX_SHOWN = 500
+# `PaymentForm` gives such an external id to a payment that has none. It tells a reader nothing.
+_ONE_TIME_ID = re.compile(r"console-[0-9a-f]{32}(-[0-9]+)?")
 _DAY_LIMITS = MinValueValidator(date(2000, 1, 1)), MaxValueValidator(date(2999, 12, 31))
 _LINES = {
     "opening": "Opening balance",
@@ -35,10 +38,12 @@ _LINES = {
     "unexplained": "Unexplained",
     "closing": "Closing balance",
 }
+# Spreadsheets refer to columns by position, so new columns go at the end.
 _COLUMNS = (
     *("time", "time zone", "network", "asset", "kind", "amount", "balance"),
     *("currency", "rate", "value", "balance value"),
     *("address", "counterparty", "hash", "block", "token contract", "external id", "note"),
+    *("organisation", "vault", "vault id"),
 )
 
 
@@ -78,8 +83,10 @@ class StatementForm(StrictDateRangeForm):
 @snapshot()
 def load_context(vault: Vault, query: QueryDict) -> dict[str, Any]:
     form = StatementForm(query, vault, current_time_zone())
+    last_month = timezone.localdate().replace(day=1) - timedelta(days=1)
+    choice = {"filters": form, "last_month": (str(last_month.replace(day=1)), str(last_month))}
     if (report := form.build_report(vault)) is None:
-        return {"filters": form}
+        return choice
     statement: Any = report.summarise()
     names = {each["network"]: each["name"] for each in statement["networks"]}
     for network in statement["networks"]:
@@ -93,11 +100,12 @@ def load_context(vault: Vault, query: QueryDict) -> dict[str, Any]:
             "time": _format_time(report, each["mined_timestamp"]),
             "kind": "internal move" if each["kind"].startswith("internal") else each["kind"],
             "network": names[each["network"]],
+            "external_id": "" if _ONE_TIME_ID.fullmatch(each["external_id"] or "") else each["external_id"],
         }
         for each in islice(report.list_movements(), MAX_SHOWN + 1)
     ]
     has_more = len(movements) > MAX_SHOWN
-    return {"filters": form, "statement": statement, "movements": movements[:MAX_SHOWN], "has_more": has_more}
+    return {**choice, "statement": statement, "movements": movements[:MAX_SHOWN], "has_more": has_more}
 
 
 @snapshot()
@@ -106,8 +114,10 @@ def export_csv(vault: Vault, query: QueryDict) -> HttpResponse | None:
     form = StatementForm(query, vault, "UTC")
     if (report := form.build_report(vault)) is None:
         return None
-    rows = ([row.get(column, "") for column in _COLUMNS] for row in _list_rows(report))
-    return csv_file_response("statement-{since}-to-{until}".format_map(form.cleaned_data), _COLUMNS, rows)
+    owner = {"organisation": vault.organisation.name, "vault": vault.name, "vault id": vault.pk}
+    rows = ([row.get(column, owner.get(column, "")) for column in _COLUMNS] for row in _list_rows(report))
+    period = "{since}-to-{until}".format_map(form.cleaned_data)
+    return csv_file_response(f"statement-{name_owner(vault.organisation, vault)}-{period}", _COLUMNS, rows)
 
 
 def _list_rows(report: Report) -> Iterator[dict[str, Any]]:

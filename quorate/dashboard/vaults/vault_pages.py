@@ -19,6 +19,7 @@ from quorate.dashboard.payments import payment_history, transfer_pages, vault_ba
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.statements import statement_page
 from quorate.dashboard.vaults import group_page, loss_tolerance, policy_overview, vault_health
+from quorate.dashboard.vaults.archiving import is_archived
 from quorate.dashboard.vaults.freeze_panel import load_freeze_panel
 from quorate.dashboard.vaults.history_panel import load_history_panel
 from quorate.dashboard.vaults.old_shares_panel import load_old_shares_panel
@@ -51,18 +52,19 @@ class VaultSearchForm(forms.Form):
     """The search of the vault list."""
 
     name = forms.CharField(label="Vault name", required=False, max_length=100)
+    archived = forms.BooleanField(required=False, widget=forms.HiddenInput)
 
 
 def vault_list(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     """Show the vaults with their cached balances, the number of waiting requests, and their health."""
     search = VaultSearchForm(request.GET)
-    vaults, more = (
-        selectors.list_vaults(viewer, search.cleaned_data["name"]) if search.is_valid() else ([], False)
-    )
+    vaults, more = selectors.list_vaults(viewer, **search.cleaned_data) if search.is_valid() else ([], False)
     totals, waiting = vault_balances.load_totals(vaults), selectors.count_awaiting_approval(vaults)
-    health = vault_health.assess(vaults)
+    health, in_archive = vault_health.assess(vaults), search.cleaned_data.get("archived")
     return "dashboard/vaults.html", {
-        "title": "Vaults",
+        "title": "Archived vaults" if in_archive else "Vaults",
+        "in_archive": in_archive,
+        "archived": 0 if in_archive else selectors.count_archived(viewer),
         "search": search,
         "lines": [
             {
@@ -240,6 +242,7 @@ def _tab_context(viewer: Viewer, vault: Vault, tab: str) -> dict[str, Any]:
         "is_member": vault.organisation_id in viewer.organisations,
         "may_act": vault.organisation_id in viewer.works_in,
         "exported_at": exported_at(vault),
+        "is_archived": is_archived(vault),
     }
 
 

@@ -17,6 +17,7 @@ MAX_MOVEMENTS = 1000
 REQUEST_BODIES = {
     "NewRescan": strict_object({"chain_id": CHAIN_ID, "from_block": _BLOCK}, {"to_block": _BLOCK}),
     "NewRates": strict_object({"rates": array(_RATE, minItems=1, maxItems=MAX_RATES)}),
+    "RateDeletion": strict_object({"asset": TEXT, "currency": TEXT, "first_day": _DAY, "last_day": _DAY}),
 }
 
 DEPOSIT_PARAMETERS = (

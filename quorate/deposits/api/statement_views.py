@@ -71,6 +71,22 @@ class RatesView(ApiView):
         return {"saved": listed.save(request.actor, request.organisation)}
 
 
+class RateDeletionView(ApiView):
+    @ApiOperation(
+        rates.RATE_SCOPE,
+        "Delete the daily rates of an asset in a currency",
+        _TAG,
+        body=ref("RateDeletion"),
+        description="Both days are included. Days without a rate are not counted.",
+    )
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.DeletedRates:
+        with as_api_errors():
+            body = ClientFields(request.body().fields(), "")
+            fields = {name: body.text(name) for name in ("asset", "currency", "first_day", "last_day")}
+            body.end()
+            return {"deleted": rates.delete_rates(request.actor, request.organisation, fields)}
+
+
 def _parse_report(request: ApiRequest, vault_id: str) -> Report:
     vault, zone = require_vault(request, vault_id), request.query_value("time_zone") or "UTC"
     check_time_zone(zone)

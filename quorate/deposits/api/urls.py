@@ -9,6 +9,7 @@ urlpatterns = [
     path("vaults/<id:vault_id>/statement", statement_views.StatementView.as_view()),
     path("vaults/<id:vault_id>/statement/movements", statement_views.MovementListView.as_view()),
     path("rates", statement_views.RatesView.as_view()),
+    path("rates/delete", statement_views.RateDeletionView.as_view()),
     path("vaults/<id:vault_id>/sweeps", sweep_views.VaultSweepsView.as_view()),
     path("sweeps/<id:sweep_id>", sweep_views.SweepDetailView.as_view()),
 ]

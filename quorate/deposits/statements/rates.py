@@ -41,6 +41,36 @@ def parse_currency(text: str) -> str:
     return text.upper()
 
 
+def _parse_asset(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}(?<!\.)", text):
+        raise WireError("asset", "must be a symbol as in the address book, such as ETH")
+    return text.upper()
+
+
+@transaction.atomic
+def delete_rates(actor: Actor, organisation: Organisation, fields: Mapping[str, str]) -> int:
+    """Delete an asset's rates in a currency, and return their number. Raises `WireError`.
+
+    `fields` has `asset`, `currency`, `first_day` and `last_day`. Both days are included.
+    """
+    asset, currency = _parse_asset(fields["asset"]), parse_currency(fields["currency"])
+    first, last = (parse_day(fields[name], name) for name in ("first_day", "last_day"))
+    if last < first:
+        raise WireError("last_day", "must not be before the first day")
+    rows = Rate.objects.filter(organisation=organisation, asset=asset, currency=currency)
+    if count := rows.filter(day__range=(first, last)).delete()[0]:
+        detail = {
+            "pair": f"{asset} in {currency}",
+            "count": count,
+            "first_day": str(first),
+            "last_day": str(last),
+        }
+        actor.record_audit_event(
+            "organisation.rates_deleted", f"organisation:{organisation.pk}", detail, organisation.pk
+        )
+    return count
+
+
 class RateList:
     """Validated rates, which are saved all together or not at all."""
 
@@ -49,9 +79,8 @@ class RateList:
 
     def add(self, fields: Mapping[str, str], units: int) -> None:
         """Add the rate of a date, asset and currency. `units` has `RATE_DECIMALS`. Raises `WireError`."""
-        if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}(?<!\.)", fields["asset"]):
-            raise WireError("asset", "must be a symbol as in the address book, such as ETH")
-        key = parse_day(fields["date"], "date"), fields["asset"].upper(), parse_currency(fields["currency"])
+        asset = _parse_asset(fields["asset"])
+        key = parse_day(fields["date"], "date"), asset, parse_currency(fields["currency"])
         rate = format_amount(units, RATE_DECIMALS)
         if self.rates.setdefault(key, rate) != rate:
             raise WireError(

@@ -72,3 +72,7 @@ class StatementMovementPage(TypedDict):
 
 class SavedRates(TypedDict):
     saved: Count
+
+
+class DeletedRates(TypedDict):
+    deleted: Count

@@ -18,6 +18,7 @@ assert.equal((await vault.totalBalances({ chain_id: 1 }))[0].chain_id, 1);
 const date = new Date(deposit.mined_timestamp).toISOString().slice(0, 10);
 const period = { first_day: date, last_day: date, currency: "EUR" };
 assert.equal(await quorate.saveRates([{ date, asset: "ETH", currency: "EUR", rate: "3" }]), 1);
+assert.equal(await quorate.deleteRates({ asset: "ETH", currency: "GBP", first_day: date, last_day: date }), 0);
 assert.equal((await vault.statement(period)).networks[0].assets[0].asset, "ETH");
 assert.equal((await vault.statementMovements(period)).find((each) => each.address === own.address)?.value, "3");
 assert.equal((await vault.rescan({ chain_id: 1, from_block: 1, to_block: 1 })).next_block, 1);

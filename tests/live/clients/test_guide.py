@@ -120,6 +120,7 @@ def test_both_python_clients_reach_every_endpoint(exchange, kind, index):
         assert next(each.balance for each in total.assets if each.asset == "ETH") >= deposit.amount
         day = datetime.fromtimestamp(deposit.mined_timestamp // 1000, UTC).date()
         assert result(quorate.save_rates([{"date": day, "asset": "ETH", "currency": "USD", "rate": 2}])) == 1
+        assert result(quorate.delete_rates("ETH", "GBP", day, day)) == 0
         period = {"first_day": day, "last_day": day, "currency": "USD"}
         assert (
             Decimal(result(vault.statement(**period))["networks"][0]["assets"][0]["receipts"]["value"]) >= 2

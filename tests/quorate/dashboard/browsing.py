@@ -20,7 +20,7 @@ from foundation.audit.sequencer import append_pending, current_rows
 from tss.models import TssRequest
 from vaults.models import Group
 
-PLAIN = ("index", "inbox", "setup", "setup_live", "requests", "vaults", "nodes", "states")
+PLAIN = ("index", "index_live", "inbox", "setup", "setup_live", "requests", "vaults", "nodes", "states")
 OF_A_REQUEST = (
     *("request", "request_live", "ceremony", "ceremony_live"),
     *("request_intent", "request_audit", "request_book"),

@@ -10,17 +10,20 @@ from django.urls import reverse
 from django.utils import timezone
 from playwright.sync_api import expect
 
+from quorate.dashboard import selectors
 from quorate.deposits.models import BalanceReading, DayTotals, Deposit, HoldReason, Outflow, Rate
 from quorate.payments.models import BalanceSnapshot, Transfer
 from tests.foundation.db.query_plans import analyse, copy_row, count_rows_read
 from tests.quorate.dashboard.live_server import serve
 from tests.quorate.deposits.books import OUTSIDE, Books
-from tests.quorate.deposits.recorded import SENDER, allocate, visible_text
+from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, visible_text
 from tests.quorate.payments.conftest import BOOK, RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.services.browser import SCREENSHOTS, chromium, tab
 from tests.tss.request_helpers import overwrite_policy
-from vaults.models import Member, Node, Organisation
+from tests.tss.simulation import SYSTEM
+from vaults.models import Member, Node, Organisation, Vault
+from vaults.services import create_vault
 
 pytestmark = pytest.mark.paired
 _PICTURE = {"x": 60, "y": 0, "width": 1160, "height": 824}
@@ -104,6 +107,41 @@ def test_both_overviews_show_balances_flows_and_only_values_that_have_a_rate(boo
     assert "Overview No vaults yet" in read(ada, books.urls[0])
 
 
+@pytest.mark.core
+def test_problems_are_ranked_by_the_money_at_risk(books, vault, ada, monkeypatch):
+    def ranking():
+        return [each.name for each, _ in ada.get(books.urls[0]).context["problems"]]
+
+    snapshot, ether = BalanceSnapshot.objects.get(), BalanceSnapshot.objects.get().holdings[0]
+    # These vaults have no holders, so their problem is worse than the first vault's missing backups.
+    Node.objects.update(last_seen_at=books.now + timedelta(hours=1))
+    for name, amount in {"Rich": 8 * ETHER, "Dust": 1, "Empty": 0}.items():
+        snapshot.pk, snapshot.vault = None, create_twin(vault)
+        snapshot.holdings = [ether | {"balance": str(amount)}]
+        snapshot.save()
+        Vault.objects.filter(name="Twin").update(name=name)
+    for number in range(5):
+        create_vault(actor=SYSTEM, organisation=vault.organisation, name=f"Trial {number}", type=vault.type)
+    monkeypatch.setattr(selectors, "_LIST_LIMIT", 5)
+    assert ranking() == ["Treasury", "Rich", "Dust", "Empty", "Trial 4"]
+    books.rate(0, "ETH", "2000")
+    books.rate(0, "USDC", "1")
+    assert ranking() == ["Rich", "Treasury", "Dust", "Empty", "Trial 4"]
+
+
+def test_the_overview_polls_until_every_chain_has_been_read(books, ada, monkeypatch):
+    def poll():
+        update = ada.get(reverse("admin:index_live")).json()
+        return update["open"], "USDC</strong>" in update["parts"]["treasury"]
+
+    BalanceSnapshot.objects.all().delete()
+    assert (poll(), "live.js" in ada.get(books.urls[0]).content.decode()) == ((True, False), True)
+    books.cache_balances(500 * 10**6)
+    assert (poll(), "live.js" in ada.get(books.urls[0]).content.decode()) == ((False, True), False)
+    monkeypatch.setitem(settings.QUORATE["ETHEREUM_NODES"], 5, "https://five.example")
+    assert poll() == (True, True)
+
+
 def test_the_list_has_signs_names_and_fees_and_rounds_only_after_the_approval(books, pipeline, ada):
     url = reverse("admin:transfers", args=[books.vault.pk])
     transfer = pipeline.create(to=books.customer, amount="1.23456789")
@@ -180,7 +218,11 @@ def test_the_chart_and_its_table_work_in_a_browser(month, ada, monkeypatch):
     connection.close()
     with serve() as origin, chromium() as browser, tab(browser, origin) as at:
         at.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
+        BalanceSnapshot.objects.update(checked_at=None)
         at.open(month.urls[0])
+        expect(at.page.get_by_text("are being read")).to_be_visible()
+        BalanceSnapshot.objects.update(checked_at=month.now)
+        expect(at.page.get_by_role("region", name="Balances")).to_contain_text("USDC", timeout=30_000)
         at.page.screenshot(path=SCREENSHOTS / "console-overview.png", clip=_PICTURE)
         at.keep_all("treasury")
         at.open(month.urls[1])

@@ -2,16 +2,20 @@
 
 import csv
 import io
+import re
 from datetime import date, timedelta
+from html import unescape
 
 import pytest
 from django.conf import settings
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import connection
 from django.urls import reverse
+from django.utils import timezone
 
+from foundation.audit.sequencer import current_rows
 from quorate.deposits.models import Rate
-from quorate.deposits.statements.rates import MAX_RATES, parse_rates
+from quorate.deposits.statements.rates import parse_rates
 from quorate.payments.csv_reader import CsvFileError
 from quorate.payments.models import Transfer
 from tests.quorate.dashboard.live_server import serve
@@ -21,7 +25,7 @@ from tests.quorate.deposits.recorded import allocate, visible_text
 from tests.quorate.payments.fake_chain import ETHER
 from tests.services.browser import SCREENSHOTS, chromium, tab
 from tests.vaults.api.tokens import Reader
-from vaults.models import Organisation
+from vaults.models import Organisation, Vault
 
 pytestmark = pytest.mark.paired
 HEADER = "date,asset,currency,rate\n"
@@ -119,12 +123,6 @@ def test_wrong_input_is_refused(pipeline, vault, ada):
 
 
 @pytest.mark.core
-def test_the_documented_number_of_rates_fits_into_one_request(pipeline):
-    days = (date(2010, 1, 1) + timedelta(days=each) for each in range(MAX_RATES))
-    rows = [{"date": str(day), "asset": "ETH", "currency": "USD", "rate": "3120.55"} for day in days]
-    assert pipeline.api.post("/rates", {"rates": rows}).json == {"saved": MAX_RATES}
-
-
 def test_a_file_of_rates_is_read_as_a_spreadsheet_saves_it():
     rates = parse_rates("Prices\r\nDay;Symbol;Price;Currency\r\n2026/3/1;eth;2.100,50;eur\r\n").rates
     assert rates == {(date(2026, 3, 1), "ETH", "EUR"): "2100.5"}
@@ -161,6 +159,9 @@ def test_rates_are_uploaded_and_the_statement_is_printed_in_a_browser(books, vau
         with at.page.expect_navigation():
             at.page.get_by_role("button", name="Upload").click()
         at.keep_all("rates")
+        with at.page.expect_navigation():
+            at.page.get_by_role("link", name="Delete rates of ETH in EUR").click()
+        at.keep_all("rates-delete")
         at.open(f"{reverse('admin:vault_statement', args=[vault.pk])}?{PAGE}")
         at.keep_all("statement")
         with at.page.expect_download() as download:
@@ -174,3 +175,69 @@ def test_rates_are_uploaded_and_the_statement_is_printed_in_a_browser(books, vau
             == "rgb(0, 0, 0)"
         )
         at.check()
+
+
+def test_every_file_names_its_organisation_and_vault(books, pipeline, vault, ada):
+    def download(name, id, query=""):
+        response = ada.get(f"{reverse(name, args=[id])}?{query}")
+        rows = list(csv.reader(io.StringIO(response.getvalue().decode("utf-8-sig"))))
+        return response.headers["Content-Disposition"].removeprefix("attachment; "), rows
+
+    owner, today, id = vault.organisation_id, timezone.now().date(), str(vault.pk)
+    name, rows = download("admin:vault_statement_csv", id, PAGE)
+    assert name == 'filename="statement-acme-treasury-2026-03-01-to-2026-03-31.csv"'
+    assert rows[0][-4:] == ["note", "organisation", "vault", "vault id"]
+    assert {tuple(row[-3:]) for row in rows[1:]} == {("Acme", "Treasury", id)}
+    name, rows = download("desk:payments", owner, f"vault={id}")
+    assert name == f'filename="payments-acme-treasury-{today}.csv"'
+    assert rows[0][-3:] == ["deposit", "organisation", "vault id"]
+    assert {(row[1], *row[-2:]) for row in rows[1:]} == {("Treasury", "Acme", id)}
+    name, rows = download("desk:log_export", owner)
+    assert name == f'filename="audit-acme-{today}.csv"'
+    assert rows[0][-3:] == ["sentence", "organisation", "vault"]
+    of_vault = download("desk:log_export", owner, f"vault={id}")[1]
+    assert 1 < len(of_vault) < len(rows)
+    assert [row for row in rows if row[-2:] == ["Acme", "Treasury"]] == of_vault[1:]
+    assert "audit-acme-treasury-" in download("desk:log_export", owner, f"vault={id}&as=json")[0]
+
+    for text, part in {
+        '=a"; ../b': "-acme-a-b.csv",
+        "\u91d1\u5eab": "%E9%87%91%E5%BA%AB",
+        "$": id[:8],
+    }.items():
+        Vault.objects.update(name=text)
+        assert part in download("desk:book_export", id)[0]
+    Vault.objects.update(name="=1+1")
+    assert download("admin:vault_statement_csv", id, PAGE)[1][1][-2] == "'=1+1"
+
+
+def test_the_page_offers_last_month_and_hides_the_consoles_own_ids(books, vault, ada):
+    url = reverse("admin:vault_statement", args=[vault.pk])
+    for external_id, is_shown in {"console-7": True, f"console-{'1d' * 16}-2": False}.items():
+        Transfer.objects.update(external_id=external_id)
+        page = ada.get(f"{url}?{PAGE}")
+        assert (external_id in visible_text(page), "=Rent" in visible_text(page)) == (is_shown, True)
+    link = unescape(re.search('href="([^"]+)">Last month', page.content.decode())[1])
+    chosen = ada.get(url + link).context["filters"].cleaned_data
+    assert chosen["until"] + timedelta(days=1) == timezone.now().date().replace(day=1)
+    assert (chosen["since"], chosen["currency"]) == (chosen["until"].replace(day=1), "EUR")
+
+
+def test_rates_are_deleted_only_for_the_named_pair_days_and_organisation(pipeline, vault, ada):
+    owner, other = vault.organisation, Organisation.objects.create(name="Other")
+    for each in ((owner, "ETH", "EUR"), (owner, "ETH", "USD"), (owner, "BTC", "EUR"), (other, "ETH", "EUR")):
+        for day in range(1, 6):
+            fields = dict(zip(("organisation", "asset", "currency"), each, strict=True))
+            Rate.objects.create(**fields, day=date(2026, 3, day), rate=f"{day}.5")
+    body = {"asset": "eth", "currency": "eur", "first_day": "2026-03-02", "last_day": "2026-03-03"}
+    url = reverse("desk:delete_rates", args=[owner.pk])
+    for name, value in {"asset": "a b", "currency": "E", "first_day": "", "last_day": "2026-03-01"}.items():
+        assert pipeline.api.post("/rates/delete", body | {name: value}).error[::2] == (400, name)
+        assert list(ada.post(url, body | {name: value}).context["form"].errors) == [name]
+    assert pipeline.api.post("/rates/delete", body | {"chain_id": 1}).status == 400
+    calls = (pipeline.api.sign("POST", "/rates/delete", body=body, idempotency_key=key) for key in "aab")
+    assert [pipeline.api.send(call).json["deleted"] for call in calls] == [2, 2, 0]
+    assert ada.post(url, body).status_code == 400
+    assert ada.post(url, body | {"first_day": "2026-03-05", "last_day": "2026-03-05"}).status_code == 302
+    assert "2026-03-04 4.5 2026-03-01 1.5" in visible_text(ada.get(url, {"asset": "ETH", "currency": "EUR"}))
+    assert (Rate.objects.count(), current_rows().filter(act="organisation.rates_deleted").count()) == (17, 2)

@@ -173,8 +173,9 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
         "/vaults/{vault_id}/transfers/estimate",
         "/transfers/{transfer_id}/speed_up",
         "/transfers/{transfer_id}/cancel",
-        # Saving the same rates again changes nothing: tests/quorate/deposits/test_statements.py.
+        # These are in tests/quorate/deposits/test_statements.py.
         "/rates",
+        "/rates/delete",
         # These are in tests/quorate/cobo/.
         "/wallets",
         "/wallets/{wallet_id}/addresses",

@@ -38,6 +38,7 @@ CALLS = {
         "POST /vaults/{vault_id}/addresses",
         "POST /vaults/{vault_id}/deposits/rescan",
         "POST /rates",
+        "POST /rates/delete",
         "PUT /vaults/{vault_id}/policy",
         "PUT /wallets/mpc/vaults/{vault_id}",
     ),

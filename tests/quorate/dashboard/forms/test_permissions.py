@@ -17,7 +17,15 @@ from tss.services import cancel_request
 from vaults import services as vaults
 
 ADMINISTRATORS = {"people", "invite", "person", "new_node", "owner", "api_keys", "new_key", "revoke_key"}
-ADMINISTRATORS |= {"new_token", "revoke_token", "vault_defaults"}
+ADMINISTRATORS |= {
+    "new_token",
+    "revoke_token",
+    "vault_defaults",
+    "time_zone",
+    "api_key",
+    "archive",
+    "unarchive",
+}
 ADMINISTRATORS |= {
     "tools",
     "new_tool",

@@ -115,7 +115,14 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
         admin.open(reverse("admin:vaults"))
         admin.page.get_by_role("link", name="Set up a vault").click()
         admin.page.get_by_label("Vault name").fill("Payroll")
-        admin.page.get_by_label("Holders' e-mail addresses").fill("ada\nben\nCleo <cleo@example.com>")
+        holders, roles = (
+            admin.page.get_by_label("Holders' e-mail addresses"),
+            admin.page.locator("[name=roles]"),
+        )
+        holders.fill("ada\nCleo <cleo@example.com>")
+        roles.last.select_option("Administrator")
+        holders.fill("ada\nben\nCleo <cleo@example.com>")
+        assert [each.input_value() for each in roles.all()] == ["", "", "admin"]
         admin.keep_all("onboarding-vault-form")
         admin.page.get_by_role("button", name="Invite the holders").click()
         expect(admin.page.get_by_text("/#node=")).to_be_visible(timeout=_PATIENCE_MS)

@@ -298,3 +298,19 @@ def test_an_old_node_outside_the_plan_does_not_keep_the_key_unproved(coordinator
     for _ in range(2):
         tasks.advance_plans_and_index()
     assert parse_intent(TssRequest.objects.get(type="KeyGen").intent).history is not None
+
+
+@pytest.mark.core
+def test_each_new_holder_gets_the_chosen_role(coordinator, ada):
+    holders = "\n".join(("ada", "ann", *ADDRESSES))
+    before = database_snapshot()
+    for roles in (["", "admin"], [""] * 5 + ["admin"], ["", "", "auditor"]):
+        assert list(submit(ada, coordinator, holders=holders, roles=roles).context["form"].errors) == [
+            "roles"
+        ]
+    assert database_snapshot() == before
+    assert (
+        submit(ada, coordinator, holders=holders, roles=["admin", "", "operator", "admin"]).status_code == 200
+    )
+    roles = Member.objects.order_by("name").values_list("role", flat=True)
+    assert list(roles) == ["admin", "approver", "operator", "admin", "approver"]
