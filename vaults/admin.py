@@ -64,6 +64,7 @@ class MemberAdmin(ReadOnlyAdmin):
 
 @admin.register(ApiKey)
 class ApiKeyAdmin(ReadOnlyAdmin):
+    plural_name = "API keys"
     organisation_path = "organisation"
     list_display = ("name", "public_key", "organisation", "member", "expires_at", "revoked_at")
     readonly_fields = ("id", "created_at")

@@ -1,0 +1,1 @@
+"""The formats of dates in Django's tables, by language (`FORMAT_MODULE_PATH`)."""
