@@ -74,7 +74,8 @@ def test_every_relative_link_points_to_an_existing_file_and_anchor(page: Path) -
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_every_file_path_in_the_manual_exists(page: Path) -> None:
     named = set(re.findall(r"`([\w./-]+/[\w.-]+\.(?:py|md|json|toml|in|yml))`", page.read_text()))
-    folders = {path.name for path in ROOT.iterdir()}
+    # The files in var/ are those that a reader or a command creates.
+    folders = {path.name for path in ROOT.iterdir()} - {"var"}
     assert not [name for name in named if name.split("/")[0] in folders and not (ROOT / name).exists()]
 
 
