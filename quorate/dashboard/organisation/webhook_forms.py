@@ -19,7 +19,7 @@ from vaults.errors import ServiceError
 # Each section has the patterns of its groups of event types, with their titles.
 SECTIONS = {
     "Requests": {
-        "wallets.mpc.tss_request.*": "KeyGen, KeyGenFromKeyGroup and Recovery",
+        "wallets.mpc.tss_request.*": "Key generation, shares for a new group, and recovery",
         "quorate.tss_request.*": "All other requests, including Sign",
         "quorate.approval.*": "Approvals, rejections and objections",
     },
