@@ -52,19 +52,20 @@ def record_attempts(lease: Lease[WebhookEndpoint], attempts: list[AttemptResult]
     now = db_clock.now()
     with transaction.atomic():
         lease.renew()
-        endpoint = lease.row
+        endpoint, sent_to = lease.row, lease.row.url
         # The row is locked from here until the commit, so the status that is read now cannot change.
-        endpoint.refresh_from_db(fields=["status", "failing_since"])
+        endpoint.refresh_from_db(fields=["status", "failing_since", "url"])
         delivered_ids = [attempt.delivery.pk for attempt in attempts if attempt.success]
         Delivery.objects.filter(pk__in=delivered_ids).update(
             status=DeliveryStatus.SUCCESS, next_attempt_at=None, tries=F("tries") + 1
         )
-        Attempt.objects.bulk_create(_build_attempt_row(attempt, endpoint.url) for attempt in attempts)
+        Attempt.objects.bulk_create(_build_attempt_row(attempt, sent_to) for attempt in attempts)
         last = attempts[-1]
         if delivered_ids and endpoint.failing_since is not None:
             lease.fenced_row().update(failing_since=None)
             endpoint.failing_since = None
-        if not last.success:
+        # If the URL has changed meanwhile, the delivery stays due, and goes to the new URL.
+        if not last.success and endpoint.url == sent_to:
             _handle_failure(lease, last, now)
 
 

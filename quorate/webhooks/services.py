@@ -109,10 +109,10 @@ def update_endpoint(
     if description:
         detail["description"] = normalize("NFC", description)  # The audit log is canonical JSON.
     is_enabled = "disabled_reason" in changes
-    if is_enabled:
-        changes["failing_since"] = None
     if url is not None and url != endpoint.url:
         changes["url"], detail["host"] = url, _check_url(url)
+    if is_enabled or "url" in changes:
+        changes["failing_since"] = None
     sealed = custom_headers.seal(endpoint, changes.get("url", endpoint.url), headers)
     if sealed != endpoint.sealed_headers:
         changes["sealed_headers"], detail["headers"] = sealed, sorted(sealed)

@@ -83,7 +83,8 @@ class EndpointDetailView(ApiView):
             status=body.optional_text("status"),
             # An empty string clears the description; null leaves it unchanged.
             description=None if fields.get("description") is None else body.optional_text("description"),
-            url=body.text("url") if body.has("url") else None,
+            # Clients of releases that ignored this field may send it empty.
+            url=body.optional_text("url") or None,
             headers=body.optional_dict("headers"),
         )
         return representation.endpoint(changed)
