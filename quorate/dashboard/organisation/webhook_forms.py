@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from django import forms
-from django.core.validators import MinValueValidator
 
 from foundation.events import subscriptions
 from foundation.events.catalogue import EVENT_TYPES
@@ -149,17 +148,20 @@ class EndpointForm(forms.Form):
         return {"pattern": pattern, "title": title, "types": types, "is_open": types.keys() & self.chosen}
 
 
-def _time_field(label: str, *, required: bool) -> forms.DateTimeField:
-    return forms.DateTimeField(
-        label=label,
-        required=required,
-        validators=[MinValueValidator(datetime(2000, 1, 1, tzinfo=UTC), "Enter a time after the year 2000.")],
-        widget=forms.DateTimeInput({"type": "datetime-local", "step": 1}, format="%Y-%m-%dT%H:%M:%S"),
-    )
+class _TimeField(forms.DateTimeField):
+    """A time, which is returned in UTC because Postgres refuses some offsets that Python accepts."""
+
+    widget = forms.DateTimeInput({"type": "datetime-local", "step": 1}, format="%Y-%m-%dT%H:%M:%S")
+
+    def clean(self, value: Any) -> datetime | None:
+        time: datetime | None = super().clean(value)
+        if time and not 2000 <= time.year < 3000:
+            raise forms.ValidationError("Enter a time between the years 2000 and 2999.")
+        return time and time.astimezone(UTC)
 
 
 class ResendForm(forms.Form):
     """A period in Django's current time zone."""
 
-    since = _time_field("Since", required=True)
-    until = _time_field("Until (optional)", required=False)
+    since = _TimeField(label="Since")
+    until = _TimeField(label="Until (optional)", required=False)

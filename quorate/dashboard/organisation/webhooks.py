@@ -2,20 +2,21 @@
 
 import json
 from collections.abc import Callable
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
 from django import forms
 from django.contrib import messages
 from django.core.paginator import Page, Paginator
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.defaultfilters import pluralize
 from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.debug import sensitive_post_parameters
 
+from foundation.audit.sequencer import current_rows
 from foundation.events import subscriptions
 from foundation.events.models import DeliveryStatus, EndpointStatus, WebhookEndpoint
 from quorate.dashboard.forms.base import (
@@ -162,10 +163,27 @@ def webhook_event(request: HttpRequest, endpoint_id: str, event_id: str) -> Http
 
 
 def _suggest_since(endpoint: WebhookEndpoint) -> datetime:
-    """Return the time of the oldest undelivered event, or else a day ago."""
-    undelivered = selectors.deliveries(endpoint=endpoint, statuses=_UNDELIVERED).order_by("created_at")
-    oldest = undelivered.values_list("created_at", flat=True).first()
+    """Return the time from which the endpoint may have missed events, or else a day ago."""
+    # With one status in each query, the index has the oldest delivery first.
+    failed = (selectors.deliveries(endpoint=endpoint, statuses=[each]) for each in _UNDELIVERED)
+    times = [rows.order_by("created_at").values_list("created_at", flat=True).first() for rows in failed]
+    oldest = min(filter(None, [*times, _find_start_of_gap(endpoint)]), default=None)
     return oldest or max(endpoint.created_at, timezone.now() - timedelta(days=1))
+
+
+def _find_start_of_gap(endpoint: WebhookEndpoint) -> datetime | None:
+    """Return when the endpoint was first disabled after the last resend of a period.
+
+    A disabled endpoint gets no deliveries, so only the audit log has this time.
+    """
+    log = current_rows().filter(subject=f"webhook_endpoint:{endpoint.pk}")
+    resends = log.filter(act="webhook_endpoint.resent", detail__contains='"since":')
+    disabled = Q(act="webhook_endpoint.disabled") | Q(
+        detail__contains=f'"status":"{EndpointStatus.INACTIVE}"'
+    )
+    last_resend = max(resends.values_list("sequence", flat=True), default=0)
+    first = min(log.filter(disabled, sequence__gt=last_resend).values_list("time", flat=True), default=None)
+    return None if first is None else datetime.fromtimestamp(first / 1000, UTC)
 
 
 def _paginate(request: HttpRequest, rows: "QuerySet[Any]") -> "Page[Any]":

@@ -1,6 +1,7 @@
 """The webhook pages: repairing an endpoint, and what they show to whom."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
+from functools import partial
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -117,7 +118,32 @@ def test_the_period_of_a_resend_is_in_the_current_time_zone():
     with timezone.override(ZoneInfo("Asia/Tokyo")):
         form = ResendForm({"since": "2026-03-01T09:00"})
         assert form.is_valid()
-    assert form.cleaned_data["since"].utcoffset() == timedelta(hours=9)
+    assert form.cleaned_data["since"] == datetime(2026, 3, 1, tzinfo=UTC)
+
+
+def test_an_extreme_period_is_honoured_or_refused(tenant):
+    endpoint, operator = add_endpoint(tenant), member(tenant, "operator")
+    resend = partial(submit_form, operator, "webhook", endpoint.pk, act="resend")
+    assert resend(since="2020-01-01T00:00+23:59").status_code == 302
+    for period in ({"since": "0001-01-01"}, {"since": "2020-01-01", "until": "9999-12-31T23:59-05:00"}):
+        assert "between the years" in words(resend(**period), 400)
+
+
+def test_the_suggested_period_has_all_events_from_while_the_endpoint_was_disabled(tenant, monkeypatch):
+    endpoint, operator = add_endpoint(tenant), member(tenant, "operator")
+    services.update_endpoint(actor=ACTOR, endpoint=endpoint, status="STATUS_INACTIVE")
+    missed = emit(tenant)
+    services.update_endpoint(actor=ACTOR, endpoint=endpoint, status="STATUS_ACTIVE")
+
+    def suggestion():
+        return operator.get(reverse("desk:webhook", args=[endpoint.pk])).context["period"].initial["since"]
+
+    monkeypatch.setattr(timezone, "now", lambda now=timezone.now: now() + timedelta(days=2))
+    assert suggestion() <= missed.created_at
+    emit(tenant)
+    assert services.resend_since(actor=ACTOR, endpoint=endpoint, since=suggestion()) == 2
+    Delivery.objects.update(status="Success", next_attempt_at=None)
+    assert suggestion() > missed.created_at
 
 
 def test_older_events_are_on_further_pages_that_keep_the_filter(tenant):
