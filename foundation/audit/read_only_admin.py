@@ -110,9 +110,14 @@ class ReadOnlyAdmin(_ModelAdmin):
         By default Django accepts pattern lookups on every column, including hidden ones, which would let a
         user read a secret one character at a time.
         """
+        if "\0" in value:  # Postgres cannot compare a text with U+0000.
+            return False
         filters = (entry[0] if isinstance(entry, tuple) else entry for entry in self.list_filter)
         names = (str(getattr(entry, "parameter_name", entry)) for entry in filters)
         return any(lookup in (name, f"{name}__exact", f"{name}__isnull") for name in names)
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
+        return None if "\0" in object_id else super().get_object(request, object_id, from_field)
 
     def get_list_select_related(self, request: HttpRequest) -> list[str]:
         """Return the foreign keys that the table displays, so that they are loaded in the same query."""

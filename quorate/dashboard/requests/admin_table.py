@@ -44,11 +44,12 @@ def _viewer_of(request: HttpRequest) -> Viewer:
 
 
 class _ListedValueFilter(admin.SimpleListFilter):
-    """A list filter that refuses a value that it does not offer."""
+    """A list filter that refuses a value that it does not offer, and a second value."""
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        if self.value() not in (None, *dict(self.lookup_choices)):
+    def __init__(self, request: HttpRequest, *arguments: Any) -> None:
+        super().__init__(request, *arguments)
+        is_repeated = len(request.GET.getlist(str(self.parameter_name))) > 1
+        if is_repeated or self.value() not in (None, *dict(self.lookup_choices)):
             raise IncorrectLookupParameters
 
 
@@ -76,7 +77,12 @@ class StatusFilter(_ListedValueFilter):
 
 
 class ApiValueFilter(admin.ChoicesFieldListFilter):
-    """A list filter that offers a column's values as the API writes them."""
+    """A list filter that offers a column's values as the API writes them, and refuses other values."""
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any] | None:
+        if not set(request.GET.getlist(self.lookup_kwarg)) <= dict(self.field.flatchoices).keys():
+            raise IncorrectLookupParameters
+        return super().queryset(request, queryset)
 
     def choices(self, changelist: Any) -> Iterator[Any]:
         every, *choices = super().choices(changelist)

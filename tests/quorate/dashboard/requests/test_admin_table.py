@@ -107,7 +107,8 @@ def test_the_rest_of_a_search_text_is_searched_as_in_the_console(coordinator, an
 
 def test_an_unknown_filter_value_and_an_overlong_search_are_refused(coordinator, ann):
     coordinator.request()
-    for query in ({"status": "Succeeded"}, {"waiting": "you"}, {"status": ""}):
+    unknown = ({"status": "Succeeded"}, {"waiting": "you"}, {"status": ""}, {"type__exact": "keygen"})
+    for query in (*unknown, {"status": ["PendingKeyHolderConfirmation", "Success"]}):
         assert ann.get(TABLE, query).url == f"{TABLE}?e=1"
     page = ann.get(TABLE, {"q": "KeyGen " * 50})
     assert (list(page.context["cl"].result_list), "at most 300 characters" in page.text) == ([], True)
@@ -153,3 +154,8 @@ def test_a_request_with_corrupt_documents_is_still_shown(coordinator, ann):
     TssRequest.objects.filter(pk=request.pk).update(intent="{}")
     assert listed(ann) == [request.pk]
     assert "votes cannot be counted" in row_page(ann, request).text
+
+
+def test_a_nul_character_in_a_filter_or_an_id_is_refused(coordinator, ann):
+    assert [ann.get(TABLE, {name: "\0"}).status_code for name in ("type", "type__exact")] == [400, 400]
+    assert ann.get(f"{TABLE}%00/change/").status_code == 302
