@@ -76,8 +76,9 @@ def current_text(store: NodeStore, notice: HolderNotice) -> str:
     if kind not in (TAKEOVER, REFUSED, OBJECTED) or not (outcome := describe_end(store, digest)):
         return notice.text
     warning, _, advice = notice.text.rpartition("\n\n")
-    request = "" if kind == OBJECTED else f"{advice.partition('. ')[0]}. "
-    end = f"\n\n{request}{outcome} If you did not expect it, contact the other holders immediately."
+    request_id = advice.partition(" request ")[2].partition(" ")[0]
+    request = f"Request {request_id}" if kind == OBJECTED else advice.partition(". ")[0]
+    end = f"\n\n{request}. {outcome} If you did not expect it, contact the other holders immediately."
     return truncate(warning, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
 
 

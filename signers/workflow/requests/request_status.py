@@ -123,7 +123,7 @@ def is_own_request(store: NodeStore, record: RequestRecord) -> bool:
 
 def is_uncounted(store: NodeStore, record: RequestRecord) -> bool:
     """Return whether the coordinator says that it ignores this node's approval. No check depends on that."""
-    return record.state == OPEN and record.digest in store.setting(UNCOUNTED_SETTING)
+    return record.state == OPEN and not record.result and record.digest in store.setting(UNCOUNTED_SETTING)
 
 
 def explain_declined(store: NodeStore, digest: str) -> str:

@@ -55,6 +55,9 @@ class Coordinator:
 
     def _answer(self) -> dict[str, Any]:
         response, self._response = self._response, {}
+        # No check may depend on this claim, so every response makes it about every decision.
+        if digests := sorted({each.digest.hex() for each in self.decisions}):
+            response = {"uncounted": digests, **response}
         return {**{name: [] for name in _LISTS}, "errors": [], "audit": None, "server_time": 0, **response}
 
     def _keep_decision(self, decision: NodeApproval) -> None:

@@ -8,6 +8,7 @@ from contextlib import closing
 import pytest
 
 from signers.store.tables.undelivered import CODE_FEEDBACK
+from signers.workflow.notifications.event_notices import current_text, notify_objection
 from tests.signers.holder_actions import change_policy
 from tests.signers.notifications import NotificationInbox
 from tests.signers.web.page_client import Browser
@@ -66,6 +67,30 @@ def test_an_approval_that_is_said_not_to_count_can_still_be_withdrawn(world):
                 assert ("no longer counts" in text) == bool(uncounted)
                 assert ("Keep this computer on" in text) != bool(uncounted)
             assert "Withdraw my approval" in page
+
+
+@pytest.mark.security
+def test_a_claim_that_an_approval_does_not_count_does_not_hide_a_verified_result(world):
+    request, store = world.open_request(), world.store("a")
+    world.approve(request, "a")
+    world.mailbox.tamper = lambda _, answer: answer.update(uncounted=[request.digest], closed=[])
+    world.sync("a")
+    store.requests.set_result(request.digest, "Succeeded")
+    with closing(Browser(world)) as browser:
+        browser.open()
+        page = browser.get(f"/request/{request.digest}")[1]
+    assert ("Result: Succeeded." in page, "no longer counts" in page) == (True, False)
+
+
+@pytest.mark.security
+def test_r17_a_claim_that_a_request_has_ended_leaves_its_id_in_the_notice_of_an_objection(keyed):
+    request, store = reshare_without_a(keyed), keyed.store("a")
+    notify_objection(store, store.requests.get(request.digest), "node", "Bob objects.")
+    store.request_ids.close(request.digest, "Cancelled")
+    (notice,) = (each for each in store.notices.recent(store.now()) if each.kind == "objected")
+    assert current_text(store, notice).startswith(
+        f"Bob objects.\n\nRequest {request.intent.request_id}. The coordinator reports"
+    )
 
 
 def test_r33_a_node_reports_that_it_sends_no_code_but_not_after_its_holders_decision(world, monkeypatch):
