@@ -45,6 +45,8 @@ class FailureCode(StrEnum):
     RESULT_UNUSABLE = "result_unusable"
 
 
+# A node chooses its own code, and must not pass off an accusation as a proof. Only bans come from nodes.
+_OWN_FINDINGS = frozenset(FailureCode) - {FailureCode.PEER_BANNED}
 _BY_REASON = {
     r".*, who went offline$": FailureCode.NODE_OFFLINE,
     r"the ceremony .* while waiting for |the coordinator is still waiting for ": FailureCode.TIMED_OUT,
@@ -78,9 +80,11 @@ def classify_failure(ceremony: Ceremony) -> Failure:
         if reason.startswith(member.name + REFUSED):
             # Earlier releases cut the code off a long reason.
             refusals = Refusal.objects.filter(request=ceremony.request_id, node__in=blamed)
-            return Failure(code or refusals.values_list("code", flat=True).first() or "", blamed, True)
+            code = code or refusals.values_list("code", flat=True).first() or ""
+            return Failure("" if code in _OWN_FINDINGS else code, blamed, True)
         if reason.startswith(member.name + ABORTED):
-            return Failure(code, (member.node_id, *(each for each in blamed if each != member.node_id)))
+            node_ids = (member.node_id, *(each for each in blamed if each != member.node_id))
+            return Failure("" if code in _OWN_FINDINGS else code, node_ids)
         if reason == member.name + ABANDONED:
             return Failure(FailureCode.SHARE_ABANDONED, blamed, True)
     found = (code for pattern, code in _BY_REASON.items() if re.match(pattern, reason))

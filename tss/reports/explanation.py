@@ -43,7 +43,7 @@ from tss.responses import AdviceStep, Explanation, RetryPlan, WaitReason, WaitRe
 from tss.signals import waits_for_restore
 from tss.sync import node_capacity, reported_epochs
 from tss.vault_state import load_vault_state
-from tss.vote_tally import find_missing_signatures
+from tss.vote_tally import Tally, find_missing_signatures
 from vaults.models import Node
 from vaults.representation import is_online
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
@@ -115,7 +115,7 @@ def _explain_awaiting(request: TssRequest) -> _Account:
     if problem := find_unsatisfiable_reason(request):
         waiting.append(_build_reason("obstacle", problem))
     missing: dict[str, None] = {}
-    for tally in tallies_or_empty(request):
+    for tally in (tallies := tallies_or_empty(request)):
         open_ids = [node_id for node_id in tally.counting if node_id not in tally.received]
         if not tally.won:
             missing |= dict.fromkeys(open_ids)
@@ -158,14 +158,28 @@ def _explain_awaiting(request: TssRequest) -> _Account:
                 _build_reason("signature_missing", f"{_join_names(node_ids, names)}: {message}", node_ids)
             )
     steps = [advise(request, DATABASE_BEHIND)] if behind else advise_on_refusals(request, refusals)
-    signer = app_settings.SIGNER_COMMAND
-    approve = f"Approve the request on the holders' nodes: run {signer} requests, then {signer} approve."
-    if steps:
-        # A node reports a refusal but not its end, so the advice has to cover what follows too.
-        approve = f"Then run {signer} requests to see whether the request still needs an approval."
-        if all(ADVICE.get(step["code"], UNKNOWN).retry == Retry.NO for step in steps):
-            approve = f"These nodes will not approve this request. {NEW_REQUEST}"
+    approve = _advise_on_approving(tallies, steps, is_behind=bool(behind))
     return _Account(summary, waiting, _full_node_advice(full_nodes, names) or approve, steps)
+
+
+def _advise_on_approving(tallies: Sequence[Tally], steps: Sequence[AdviceStep], *, is_behind: bool) -> str:
+    """Return what follows the `steps`. A second request beside one that can still run could pay twice."""
+
+    def can_win_without(refused: Iterable[AdviceStep]) -> bool:
+        node_ids = {node_id for step in refused for node_id in step["node_ids"]}
+        return all(each.won or len(set(each.counting) - node_ids) >= each.vote.needed for each in tallies)
+
+    signer = app_settings.SIGNER_COMMAND
+    commands = f"run {signer} requests, then {signer} approve."
+    if not steps:
+        return f"Approve the request on the holders' nodes: {commands}"
+    final = [step for step in steps if ADVICE.get(step["code"], UNKNOWN).retry == Retry.NO]
+    if is_behind or (final and not can_win_without(final)):
+        return "The nodes will not approve this request. Cancel it, and create a new one if you need it."
+    if can_win_without(steps):
+        return f"The other holders can still approve the request: {commands}"
+    # A node reports a refusal but not its end, so the advice has to cover what follows too.
+    return f"Then run {signer} requests to see whether the request still needs an approval."
 
 
 def _load_refusals(request: TssRequest, node_ids: Collection[str]) -> list[Refusal]:

@@ -30,6 +30,7 @@ from vaults.responses import AddressAttestation
 from vaults.selectors import groups_in_use
 from wire.ceremonies.envelope import ROUND_MESSAGE
 from wire.codec.fields import WireError
+from wire.node_api.node_api_limits import NO_CODE, WRONG_CODE
 from wire.policy.vault_policy import list_attachment_hashes
 from wire.summaries.descriptions import Describer
 
@@ -166,6 +167,7 @@ def serialize_decisions(request: TssRequest) -> responses.Approvals:
                 "received_timestamp": milliseconds(row.received_at),
             }
             for row in Refusal.objects.filter(request=request).order_by("received_at", "pk")
+            if not (row.code == WRONG_CODE and row.message.startswith(NO_CODE))
         ],
     }
 

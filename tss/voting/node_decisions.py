@@ -36,7 +36,7 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 from wire.history.proofs import has_proofs, needs_target_proof, needs_vote_proof
 from wire.holders.holder_card import HolderCard
-from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, WRONG_CODE
+from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, NO_CODE, WRONG_CODE
 from wire.votes import approval as wire_approval
 
 # A node may change its refusal while its operator fixes the problem, but it must not fill the log.
@@ -193,6 +193,9 @@ def accept_refusal(*, node: Node, value: Json) -> None:
                 node=node,
                 defaults={"code": code, "message": message, "received_at": timezone.now()},
             )
+            # The node has refused nothing, so this belongs neither in the audit log nor in a webhook.
+            if code == WRONG_CODE and message.startswith(NO_CODE):
+                return
             record_event(
                 request=fresh,
                 kind="refused",

@@ -55,6 +55,8 @@ _WINDOW_MS = 60_000
 MAX_SAVED_STATEMENTS = 8192
 # A node sends its feedback on confirmation codes as a refusal with this code.
 WRONG_CODE = "wrong_code"
+# Feedback that starts with these words only says that the request gets no code.
+NO_CODE = "you must decide on your node, because "
 
 
 def rotating_window(items: Sequence[T], limit: int, now: int) -> list[T]:

@@ -30,13 +30,13 @@ from signers.workflow.notifications.approval_notification import (
 from signers.workflow.notifications.event_notices import CHANNEL_SETTING, current_text
 from signers.workflow.requests import request_status
 from signers.workflow.requests.decisions import RequestDecisions
+from wire.node_api.node_api_limits import NO_CODE
 from wire.votes.approval import APPROVE
 
 log = logging.getLogger("quorate.node")
 
 _CODE_TAG = "quorate/holder-code/v1"
 _DIGITS = 6
-_ON_NODE = "you must decide on your node, because "
 _HOUR_MS = 3600 * 1000
 # A hostile coordinator can create requests, but it must not be able to notify the holder all night.
 _MAX_PER_HOUR = 20
@@ -151,7 +151,7 @@ class HolderNotifier(NodePart):
             advice = f"{request_status.OWN_REQUEST.capitalize()}."
         elif node_only_reason := self._node_only_reason(checked):
             # The web console then offers no field for a code.
-            self._store.notifications.set_code_feedback(record.digest, _ON_NODE + node_only_reason)
+            self._store.notifications.set_code_feedback(record.digest, NO_CODE + node_only_reason)
             advice = (
                 f"You must decide on your node, because {node_only_reason}. Press Approve or Reject on its"
                 f" page, or run `approve {request_id}` there."
@@ -234,7 +234,7 @@ class HolderNotifier(NodePart):
             self._decisions.refuse(record.digest, refusal)
             return False
         if node_only_reason := self._node_only_reason(checked):
-            notifications.set_code_feedback(record.digest, _ON_NODE + node_only_reason)
+            notifications.set_code_feedback(record.digest, NO_CODE + node_only_reason)
             return False
         self._decisions.approve_by_code(checked)
         return True

@@ -18,10 +18,11 @@ from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request
 from tss import services
 from tss.ceremonies import publish, rounds, supervisor
 from tss.ceremonies.failure_reasons import FailureCode, classify_failure, name_nodes
-from tss.models import Ceremony, TssRequest
+from tss.models import Ceremony, RequestEvent, TssRequest
 from tss.reports import advice_table
 from tss.reports.advice import advise
 from tss.reports.advice_table import ADVICE
+from tss.reports.verification_documents import serialize_decisions
 from tss.voting.node_decisions import accept_refusal
 from vaults.models import Node
 from vaults.services import HolderChoice
@@ -244,6 +245,27 @@ def test_the_rarer_reasons_of_the_coordinator_have_their_codes(coordinator, sour
     assert classify_failure(ceremony).code == code
 
 
+@pytest.mark.parametrize("fail", [abort("protocol_violation", 2), refusal("coordinator_error")])
+def test_a_node_cannot_claim_a_finding_of_the_coordinator(coordinator, fail):
+    ceremony = coordinator.started()
+    fail(coordinator, ceremony)
+    assert advice_of(ceremony.request) == ("", "holder", "after_fix")
+    assert "provably" not in explanation_of(ceremony.request)["next"]
+
+
+def test_a_new_request_is_advised_only_if_the_other_holders_cannot_approve_the_open_one(keyed):
+    request, (first, second, _) = keyed.request(**sign_params()), keyed.signers
+    for signer, code, expected in (
+        (first, "backdated", "The other holders can still approve the request: run "),
+        (second, "no_rule", "to see whether the request still needs an approval."),
+        (second, "backdated", "Cancel it, and create a new one if you need it."),
+    ):
+        refuse(signer, request, code)
+        told = explanation_of(request)["next"]
+        assert expected in told
+        assert ("a new " in told) == ("a new " in expected)
+
+
 def test_a_retry_helps_at_once_only_if_it_can_leave_the_refusing_node_out(keyed, monkeypatch):
     monkeypatch.setattr("tss.ceremonies.attempts.MAX_AUTOMATIC_ATTEMPTS", 1)
     request, (first, second, third) = keyed.request(**sign_params()), keyed.signers
@@ -291,6 +313,17 @@ def test_late_feedback_on_a_confirmation_code_does_not_fail_a_ceremony(coordinat
     request = coordinator.started().request
     refuse(coordinator.signers[0], request, "wrong_code", "you must decide on your node, because")
     assert reload_request(request).state == "Running"
+
+
+def test_a_request_without_a_confirmation_code_is_not_recorded_as_refused(coordinator):
+    request, (first, second, _) = coordinator.request(), coordinator.signers
+    refuse(first, request, "wrong_code", "you must decide on your node, because it has a warning")
+    assert reload_request(request).version == request.version
+    assert "decide_on_node" in [each["code"] for each in explanation_of(request)["waiting_for"]]
+    refuse(second, request, "wrong_code", "the confirmation code is wrong for this request; attempts left: 2")
+    events = RequestEvent.objects.filter(request=request, kind="refused")
+    assert [each.detail["node"] for each in events] == [second.node_id]
+    assert [each["tss_node_id"] for each in serialize_decisions(request)["refusals"]] == [second.node_id]
 
 
 def test_only_a_replaced_node_that_knows_the_field_is_told_that_its_approval_does_not_count(keyed):
