@@ -9,7 +9,7 @@ from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 
 from quorate.dashboard import selectors
 from quorate.dashboard.deposits.deposit_addresses import address_choices, parse_address_query
-from quorate.dashboard.exports.csv_writer import as_attachment
+from quorate.dashboard.exports.csv_writer import as_attachment, name_owner
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.requests.sign_details import FILE_EXTENSIONS, load_message_details
 from quorate.dashboard.views import get_request_or_404, get_vault_or_404
@@ -74,7 +74,7 @@ def address_list(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpRes
     listing = representation.addresses(row, address_query)
     return _json_download(
         {**listing, "attested": verification_documents.build_attestation(row)},
-        f"{address_query.chain}.addresses.json",
+        f"{name_owner(row.organisation, row)}-{address_query.chain}.addresses.json",
     )
 
 

@@ -8,6 +8,7 @@ import pytest
 from django.test import Client as Browser
 from django.urls import reverse
 from django.utils import timezone
+from django.utils.text import slugify
 
 from quorate.dashboard.deposits.deposit_addresses import CHOICES, PAGE_SIZE, SCRIPT_TYPE_LABELS
 from tests.tss.simulation import SimulatedCoordinator
@@ -51,7 +52,8 @@ def test_r3_the_downloaded_address_file_passes_the_verifier(
         r'href="([^"]*addresses.json[^"]*)"', page(ann, keyed, "?addresses=eth/ecdsa&from=5")
     )
     answer = ann.get(link)
-    assert answer.headers["Content-Disposition"] == 'attachment; filename="eth.addresses.json"'
+    owner = f"{slugify(keyed.organisation.name)}-{slugify(keyed.vault.name)}"
+    assert answer.headers["Content-Disposition"] == f'attachment; filename="{owner}-eth.addresses.json"'
     assert len(answer.json()["addresses"]) == PAGE_SIZE
     _, fault = verify(answer.content.decode(), None, node_id=keyed.signers[0].node_id)
     assert fault is None, fault
