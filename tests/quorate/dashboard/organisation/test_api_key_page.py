@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from coincurve import PrivateKey
 from django.urls import reverse
 
 from config.middleware.response_signing import next_public_key
@@ -37,3 +38,12 @@ def test_a_registered_public_key_leads_to_the_same_page(coordinator, ada):
     form = {"name": "billing", "scopes": "read", "public_key": Client("11" * 32).public_key}
     page = words(ada.get(submit_form(ada, "new_key", coordinator.organisation.pk, **form).url))
     assert ("Response key" in page, "shown only once" in page) == (True, False)
+
+
+def test_the_python_client_is_offered_only_for_a_key_that_it_can_use(coordinator, ada):
+    keys = {Client("11" * 32).public_key: True, PrivateKey(b"\1" * 32).public_key.format().hex(): False}
+    for public_key, is_offered in keys.items():
+        form = {"name": public_key[:8], "scopes": "read", "public_key": public_key}
+        page = words(ada.get(submit_form(ada, "new_key", coordinator.organisation.pk, **form).url))
+        assert ("from quorate_client import" in page) == is_offered
+        assert ("only Ed25519 keys" in page) != is_offered
