@@ -5,7 +5,8 @@ is evaluated when a page is read, so that no way to get a key can leave that key
 """
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Exists, OuterRef, Q, Subquery
+from django.db.models.lookups import IsNull
 from django.utils import timezone
 
 from quorate.dashboard.models import KeyPlan
@@ -20,9 +21,11 @@ HAS_KEY = Exists(RootKey.objects.filter(vault=OuterRef("pk")))
 _REQUESTS = TssRequest.objects.filter(vault=OuterRef("pk"))
 # The nodes of a stalled ceremony have stored their shares, and may still complete it.
 _MAY_GET_KEY = Q(state__in=OPEN_STATES) | Q(ceremonies__state=CeremonyState.STALLED)
+_REVIVING = _REQUESTS.filter(_MAY_GET_KEY | Q(created_at__gt=OuterRef("archived_at")))
 _ARCHIVED = Vault.objects.filter(
     ~HAS_KEY,
-    ~Exists(_REQUESTS.filter(_MAY_GET_KEY | Q(created_at__gt=OuterRef("archived_at")))),
+    # Postgres would answer NOT EXISTS with a join that reads the requests of all vaults.
+    IsNull(Subquery(_REVIVING.order_by("-created_at").values("pk")[:1]), True),
     ~Exists(KeyPlan.objects.filter(vault=OuterRef("pk"))),
     archived_at__isnull=False,
 ).values("pk")

@@ -38,6 +38,7 @@ ACTS = {
     "set_site_administrator": ["user.site_administrator_set"],
     "set_service_signer": ["organisation.service_signer_set"],
     "set_backup_default": ["organisation.backup_default_set"],
+    "set_time_zone": ["organisation.time_zone_set"],
     "generate_api_key": ["api_key.granted"],
     "register_api_key": ["api_key.granted"],
     "revoke_api_key": ["api_key.revoked"],
@@ -136,6 +137,7 @@ def call_member_services(book: ServiceRecorder) -> None:
     book.do(services.change_role, actor=ACTOR, member=member, role="operator")
     book.do(services.set_service_signer, actor=ACTOR, organisation=organisation, enabled=False)
     book.do(services.set_backup_default, actor=ACTOR, organisation=organisation, enabled=False)
+    book.do(services.set_time_zone, actor=ACTOR, organisation=organisation, name="Europe/Berlin")
     key = {"actor": ACTOR, "organisation": organisation, "name": "key", "scopes": []}
     generated = book.do(services.generate_api_key, **key)
     book.do(services.register_api_key, **key, public_key=bytes(SimulatedSigner("x").signing.verify_key).hex())

@@ -1,7 +1,7 @@
 """The command `manage.py webhooks (list | create | update | secret | rotate-secret | resend | test)`."""
 
 import json
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -146,6 +146,6 @@ def _parse_time(text: str) -> datetime:
         moment = parse_datetime(text)
     except ValueError:
         moment = None
-    if moment is None or moment.tzinfo is None:
+    if moment is None or moment.tzinfo is None or not 1 < moment.year < 9999:
         raise CommandError("--since must be a time with a time zone, such as 2026-11-27T10:00:00Z.")
-    return moment
+    return moment.astimezone(UTC)  # Postgres refuses some offsets that Python accepts.
