@@ -1,11 +1,12 @@
 """The Django admin tables of the console's own models, and those that use its labels and sentences."""
 
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any
 
 from django.contrib import admin
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
+from django.utils import timezone
 
 from foundation.audit import display_names, sequencer
 from foundation.audit.models import AuditRow
@@ -98,8 +99,8 @@ class AuditRowAdmin(ReadOnlyAdmin):
 
     @admin.display(description="time", ordering="sequence")
     def at(self, row: AuditRow) -> str:
-        """Return the row's time in UTC."""
-        return f"{datetime.fromtimestamp(row.time / 1000, tz=UTC):%Y-%m-%d %H:%M:%S} UTC"
+        time = datetime.fromtimestamp(row.time / 1000, timezone.get_current_timezone())
+        return f"{time:%Y-%m-%d %H:%M:%S %Z}"
 
     @admin.display(description="what happened")
     def sentence(self, row: Any) -> str:

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from django.contrib.auth.models import User
-from django.db.models import Model, QuerySet
+from django.db.models import FilteredRelation, Model, Q, QuerySet
 from django.http import HttpRequest
 
-from vaults.models import Member, Node, Organisation, Role
+from vaults.models import Node, Organisation, Role
 from vaults.scopes import role_allows
 
 M = TypeVar("M", bound=Model)
@@ -60,10 +60,11 @@ def _load_viewer(request: HttpRequest) -> Viewer | None:
     user = request.user
     if not isinstance(user, User) or not user.is_active:
         return None
-    own = Member.objects.filter(user=user).values_list("organisation", "role", "organisation__time_zone")
-    roles, zones = {key: role for key, role, _ in own}, {zone for _, _, zone in own}
-    if user.is_superuser:
-        zones = set(Organisation.objects.values_list("time_zone", flat=True))
+    visible = Organisation.objects.alias(own=FilteredRelation("members", condition=Q(members__user=user)))
+    if not user.is_superuser:
+        visible = visible.filter(own__isnull=False)
+    rows = visible.values_list("pk", "own__role", "time_zone")
+    roles, zones = {key: role for key, role, _ in rows if role}, {zone for _, _, zone in rows}
     if not (roles or user.is_superuser or user.is_staff):
         return None
     return Viewer(
