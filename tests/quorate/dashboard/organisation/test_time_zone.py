@@ -1,5 +1,6 @@
 """An organisation's time zone, which pages use and name, and which the exports' defaults ignore."""
 
+import re
 from datetime import UTC, datetime
 
 import pytest
@@ -41,6 +42,8 @@ def test_only_an_administrator_sets_the_zone_that_pages_use_and_name(coordinator
     assert "2026-04-01 00:30" not in read(olga, "admin:requests", until="2026-03-31")
     assert "Time zone: Europe/Berlin" in read(root, "admin:vaults_vault_changelist")
     assert "set the time zone of" in read(ada, "desk:log", coordinator.organisation.pk)
+    for table in ("vaults_vault", "audit_auditrow"):
+        assert re.search(r">\d{4}-\d\d-\d\d \d\d:\d\d:\d\d CES?T<", read(root, f"admin:{table}_changelist"))
     assert timezone.get_current_timezone_name() == "UTC"
 
 
