@@ -91,10 +91,10 @@ def _find_problems(
         version = parse_intent(request.intent).min_software
         yield "upgrade needed", HolderTask(f"Upgrade the node to version {version} or newer.")
     if refusal is not None:
-        yield _explain_refusal(request, refusal)
+        yield from _explain_refusal(request, refusal)
 
 
-def _explain_refusal(request: TssRequest, refusal: Refusal) -> tuple[str, HolderTask]:
+def _explain_refusal(request: TssRequest, refusal: Refusal) -> Iterator[tuple[str, HolderTask]]:
     nodes = [voter.node for voter in request.voters.all() if voter.source or voter.target]
     link = {NO_ANCHOR: joining_link(request.vault_id, nodes), UNPINNED: pairing_links(*nodes)[0]}.get(
         refusal.code
@@ -109,10 +109,15 @@ def _explain_refusal(request: TssRequest, refusal: Refusal) -> tuple[str, Holder
         text = "Meet the other holders in one call, and compare the code that the nodes' pages show."
         if refusal.code == UNPINNED:
             text += " A node that was unpinned must be pinned again under “Other holders”."
-        return "not paired yet", HolderTask(text, link)
+        yield "not paired yet", HolderTask(text, link)
+        return
     advice = advise(request, refusal.code, [refusal.node_id])["message"]
     text = f"The node reported: “{name_nodes(refusal.message, request)}”. {advice}"
-    return ADVICE.get(refusal.code, UNKNOWN).label, HolderTask(text, link)
+    yield ADVICE.get(refusal.code, UNKNOWN).label, HolderTask(text, link)
+    if refusal.code == NO_ANCHOR:
+        # A node reports only its first reason, so the coordinator cannot know yet whether pins are missing.
+        text = "Compare fingerprints with the holders under “Other holders” on the node's page."
+        yield "", HolderTask(text, pairing_links(*nodes)[0])
 
 
 def _approval_task(request: TssRequest, missing_signature: str, *, gets_no_code: bool) -> HolderTask:
