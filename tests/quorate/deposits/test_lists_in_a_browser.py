@@ -45,7 +45,7 @@ def test_queues_are_paged_a_period_is_exported_and_an_adjustment_is_offered(
         follow("Export (CSV)", "Leave a date empty", "export")
         with at.page.expect_download() as download:
             at.page.get_by_role("button", name="Download").click()
-        assert download.value.url.endswith(f"?vault={vault.pk}&since=2020-01-01&until=")
+        assert download.value.url.endswith(f"?vault={vault.pk}&since=2020-01-01&until=&time_zone=UTC")
         assert "Deposit confirmed" in download.value.path().read_text("utf-8")
         at.open(reverse("admin:vault_receive", args=[vault.pk]))
         follow("Book an adjustment", "What is the cause?", "adjustment")

@@ -122,7 +122,7 @@ def test_a_request_shows_the_state_of_its_transfer(pipeline, olga):
         assert f">{label}</span>" in live["parts"]["status"]
         assert "Succeeded" not in live["parts"]["status"] + live["parts"]["timeline"]
         assert live["open"] == (label != "Confirmed")
-        assert f" to {RECIPIENT} {label} " in words(olga.get(reverse("admin:requests")))
+        assert f" to {RECIPIENT} Sign · Success {label} " in words(olga.get(reverse("admin:requests")))
         step()
     transfer.refresh_from_db()
     shown = words(page(olga, "transfer", transfer.pk))
