@@ -99,7 +99,8 @@ def test_a_payment_is_reviewed_paid_once_and_sped_up(bitcoin, olga, monkeypatch)
         assert text in words(pay(**fields), 400)
     fields = hidden_fields(pay(fee_rate="2,5")) | {"act": "send"}
     assert not BitcoinTransfer.objects.exists()
-    assert (url := pay(**fields).url) == pay(**fields).url
+    url = pay(**fields).url
+    assert pay(**fields).url == url
     assert "already submitted with other values" in words(pay(**fields | {"amount": "0.1"}), 400)
     transfer = BitcoinTransfer.objects.get()
     bitcoin.sign()
