@@ -27,7 +27,6 @@ CACHE = ROOT / ".cache"
 REQUIREMENTS = ROOT / "requirements"
 # For each lock that needs npm packages, the folder that lists them.
 JAVASCRIPT = {
-    "node": ROOT / "tests" / "sdk" / "javascript",
     "chains": ROOT / "tests" / "live" / "chains",
     "differential": ROOT / "tests" / "live" / "differential",
 }
@@ -154,7 +153,7 @@ def _make_environment(name: str) -> None:
         cosmic_ray = find_lock("cosmic-ray")
         run_pip([str(python), "-m", "pip"], "install", "--requirement", str(cosmic_ray))
     if name == "node":
-        _node.install(venv, JAVASCRIPT[name])
+        _node.install(venv)
     elif name in JAVASCRIPT:
         if not _is_ready("node"):
             _make_environment("node")

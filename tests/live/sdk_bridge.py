@@ -1,13 +1,12 @@
 """Cobo's SDKs in their own processes, so that one scenario can run with each of them."""
 
 import json
-import os
 import subprocess
 from contextlib import contextmanager
 from functools import partial
 
 from product import ROOT
-from tests.live.sdk_runner import ENVIRONMENTS, NODE_PATH, javascript
+from tests.live.sdk_runner import ENVIRONMENTS, javascript, sdk_environment
 
 COMMANDS = {
     **{
@@ -46,6 +45,6 @@ class Sdk:
 @contextmanager
 def running_sdk(name, host="http://127.0.0.1/v2", secret="01" * 32, response_key=""):
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with subprocess.Popen(COMMANDS[name], cwd=ROOT, env=os.environ | NODE_PATH, **pipes) as process:
+    with subprocess.Popen(COMMANDS[name], cwd=ROOT, env=sdk_environment(), **pipes) as process:
         print(json.dumps({"host": host, "secret": secret, "response_key": response_key}), file=process.stdin)
         yield Sdk(process)

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from bin._typescript import provide_packages
 from quickstart.processes import ROOT
 from tests.live.stack import Stack
 
@@ -21,7 +22,7 @@ NEWEST, OLDER = ENVIRONMENTS
 VERSIONS = (NEWEST, pytest.param(OLDER, marks=pytest.mark.story))
 # The project's own Node.js and packages, not those of the machine.
 NODE = ROOT / ".venv-node"
-NODE_PATH = {"NODE_PATH": str(NODE / "javascript" / "node_modules")}
+SCRIPTS = ROOT / "tests" / "sdk" / "javascript"
 
 _HOLDER = {"name", "tss_node_id", "type", "online", "signer", "status"}
 _GROUP = {
@@ -92,7 +93,12 @@ def python_sdk(version: str, part: str) -> tuple[str, ...]:
 
 def javascript(script: str, part: str) -> tuple[str, ...]:
     """Return the command that runs a scenario of a script in tests/sdk/javascript."""
-    return (str(NODE / "bin" / "node"), str(ROOT / "tests" / "sdk" / "javascript" / script), part)
+    return (str(NODE / "bin" / "node"), str(SCRIPTS / script), part)
+
+
+def sdk_environment() -> dict[str, str]:
+    """Return the environment in which the scripts find the SDKs, which the first call installs."""
+    return os.environ | {"NODE_PATH": str(provide_packages(SCRIPTS))}
 
 
 def run(command: Sequence[str], parameters: dict[str, Any]) -> SdkOutput:
@@ -101,7 +107,7 @@ def run(command: Sequence[str], parameters: dict[str, Any]) -> SdkOutput:
         command,
         input=json.dumps(parameters),
         cwd=ROOT,
-        env=os.environ | NODE_PATH,
+        env=sdk_environment(),
         capture_output=True,
         text=True,
         timeout=300,

@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page
 
-from quickstart.processes import ROOT
+from bin._typescript import provide_packages
 from signers.wallets.device import DeviceParams
+from tests.live.sdk_runner import SCRIPTS
 from tests.live.wallets.wallet_stack import Phone, WalletStack
 from tests.services.browser import chromium
 
 pytestmark = pytest.mark.timeout(600)
 
-MODULES = ROOT / ".venv-node" / "javascript" / "node_modules"
-PAGE = ROOT / "tests" / "sdk" / "javascript" / "shop.html"
+PAGE = SCRIPTS / "shop.html"
 # The parts of Dynamic's generated client that the SDK needs. The whole client has two thousand files.
 ENUMS = ("WaasChainEnum", "WaasPolicyConstraintCondition", "WaasPolicyRuleType")
 _MODELS = "/@dynamic-labs/sdk-api-core/src/models"
@@ -33,7 +33,7 @@ class ShopHandler(SimpleHTTPRequestHandler):
     """The application's web server, which serves its page and the SDK from npm."""
 
     def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments, directory=str(MODULES))
+        super().__init__(*arguments, directory=str(provide_packages(SCRIPTS)))
 
     def translate_path(self, path: str) -> str:
         return str(PAGE) if path == "/" else super().translate_path(path)

@@ -5,7 +5,6 @@ not from the machine.
 """
 
 import json
-import os
 import subprocess
 from collections.abc import Iterator
 from typing import Any
@@ -15,7 +14,7 @@ import pytest
 from mpc.base58 import b58encode
 from mpc.curves import ED25519
 from signers.wallets.device import DeviceParams
-from tests.live.sdk_runner import NODE_PATH, javascript
+from tests.live.sdk_runner import javascript, sdk_environment
 from tests.live.wallets.wallet_stack import Phone, WalletStack
 
 pytestmark = pytest.mark.timeout(600)
@@ -26,7 +25,7 @@ NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
 def start_nodejs(coordinator: WalletStack, mode: str, **fields: Any) -> "subprocess.Popen[str]":
     process = subprocess.Popen(
         javascript("wallets.js", mode),
-        env=os.environ | NODE_PATH,
+        env=sdk_environment(),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
