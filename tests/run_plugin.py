@@ -1,6 +1,8 @@
 """The pytest plugin through which bin/test limits a run to certain files, and learns its results."""
 
+import fcntl
 import json
+import sys
 from collections.abc import Generator, Iterable
 from functools import cache
 from pathlib import Path
@@ -52,6 +54,22 @@ def pytest_configure(config: pytest.Config) -> None:
         config.stash[_FILES] = frozenset(path for file in files for path in (file, *file.parents))
     if (log := config.getoption("results")) and not hasattr(config, "workerinput"):
         config.pluginmanager.register(_ResultLog(log))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection(session: pytest.Session) -> Generator[None, object, object]:
+    """Let one worker compile a fresh checkout while the others wait, instead of compiling it in each."""
+    config = session.config
+    if sys.dont_write_bytecode or not hasattr(config, "workerinput") or not hasattr(config, "cache"):
+        return (yield)
+    folder = config.cache.mkdir("compiled")
+    stamp = folder / str(sys.implementation.cache_tag)
+    with (folder / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not stamp.exists():
+            stamp.touch()
+            return (yield)
+    return (yield)
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
