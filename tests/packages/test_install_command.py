@@ -159,7 +159,7 @@ def test_roots_personal_installation_is_found_outside_path(tmp_path, monkeypatch
     assert _install.find_command("quorate-example") == command
 
 
-@pytest.mark.core
+@pytest.mark.security
 def test_a_file_with_another_hash_is_refused(existing, tmp_path, monkeypatch, capfd):
     wheel = tmp_path / "example-1-py3-none-any.whl"
     with zipfile.ZipFile(wheel, "w") as archive:

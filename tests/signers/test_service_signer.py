@@ -94,7 +94,6 @@ def test_a_ceremony_completes_if_a_node_on_postgres_restarts_between_all_rounds(
     assert len({world.nodes[name].keys()[0].root_keys for name in world.names}) == 1
 
 
-@pytest.mark.core
 @pytest.mark.paired
 def test_the_service_signer_finishes_pair_setup_before_it_becomes_idle(world: ServiceWorld) -> None:
     world.finish(approved_request(world))

@@ -42,6 +42,7 @@ def frozen_nodes(coordinator: CoordinatorWithRealNodes) -> list[str]:
     ]
 
 
+@pytest.mark.security
 @pytest.mark.usefixtures("unproved")
 def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     coordinator: CoordinatorWithRealNodes,

@@ -205,7 +205,6 @@ def test_postgres_stores_a_hash_in_32_bytes():
         assert cursor.fetchall() == [(32, 32)]
 
 
-@pytest.mark.core
 @on_both_databases
 @pytest.mark.parametrize(
     ("altered", "subject"),

@@ -2,7 +2,6 @@
 
 from datetime import timedelta
 
-import pytest
 from django.utils import timezone
 
 from tests.quorate.dashboard.health_tiles import health_tiles
@@ -24,7 +23,6 @@ def test_backups_and_their_tests_are_separate_tiles(keyed, ann):
     assert colours() == [("good", "1 of 1"), ("warn", "2 of 3")]
 
 
-@pytest.mark.core
 def test_an_offline_node_is_a_warning_only_if_it_holds_a_share(keyed, ann):
     Node.objects.update(last_seen_at=timezone.now())
     Node.objects.create(tss_node_id="quo1", name="replaced", organisation=keyed.organisation, holder_card={})

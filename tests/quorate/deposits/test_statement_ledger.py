@@ -174,7 +174,6 @@ def test_the_records_are_not_complete_before_an_address_joins_or_after_a_restore
     assert "After a restore" in warning
 
 
-@pytest.mark.core
 def test_a_pruned_block_holds_up_only_its_own_vault(books, rows, monkeypatch):
     other = Vault.objects.create(organisation=rows.organisation, name="Other", policy=rows.vault.policy)
     VaultScan.objects.create(vault=other, chain_id=CHAIN)

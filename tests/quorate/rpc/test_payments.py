@@ -76,7 +76,6 @@ def test_a_script_with_several_payments_can_be_run_again(pipeline, send, pay):
     assert (first != second, pipeline.chain.paid_to(RECIPIENT)) == (True, 3)
 
 
-@pytest.mark.core
 def test_a_script_whose_later_payment_was_rejected_does_not_repeat_the_earlier_one(pipeline, send, pay):
     first = pay(PAYMENT)
     send(OTHER)

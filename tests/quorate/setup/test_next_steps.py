@@ -50,7 +50,6 @@ def test_the_nodes_of_holders_belong_to_members_who_can_log_in(client, capsys):
         assert (response.status_code, response.wsgi_request.user.username) == (302, name)
 
 
-@pytest.mark.core
 @pytest.mark.django_db
 def test_setup_output_and_add_member_stay_compatible_with_scripts_for_0_3_0(capsys):
     url = "https://quorate.example.com"

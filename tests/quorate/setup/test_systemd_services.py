@@ -83,7 +83,6 @@ def machine(tmp_path, monkeypatch):
     return made
 
 
-@pytest.mark.core
 @pytest.mark.parametrize(
     ("file", "expected"),
     [

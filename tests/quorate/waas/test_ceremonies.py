@@ -40,7 +40,6 @@ def call_concurrently(world: WalletTestEnvironment, path: str, body: Any, times:
         return list(pool.map(call, range(times)))
 
 
-@pytest.mark.core
 def test_R24_concurrent_refresh_requests_create_one_pending_share_set(
     wallet_env: WalletTestEnvironment,
 ) -> None:

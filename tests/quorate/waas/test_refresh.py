@@ -45,7 +45,6 @@ def test_reporting_backup_locations_activates_a_share_set_only_after_its_ceremon
     assert active_share_set(wallet_id) == answer["shareSetId"]
 
 
-@pytest.mark.core
 def test_a_refresh_is_refused_if_its_share_set_is_superseded_during_the_request(wallet_env, monkeypatch):
     wallet_id, refresh = wallet_env.wallet(), start_ceremony.refresh
     wallet_env.opened(f"{wallet_id}/refresh")

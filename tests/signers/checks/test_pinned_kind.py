@@ -93,7 +93,6 @@ def test_an_upgraded_node_derives_that_its_vault_is_proved(world):
     assert kind(world, "f") == PROVED
 
 
-@pytest.mark.core
 def test_an_upgraded_node_derives_that_its_vault_is_unproved_or_has_switched(unproved):
     complete(unproved, switch(unproved), "ab")
     announce(unproved, "a")

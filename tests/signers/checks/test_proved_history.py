@@ -196,7 +196,7 @@ def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
     assert active_groups(world, "s") == [SIGNING]
 
 
-@pytest.mark.core
+@pytest.mark.security
 def test_r39_a_node_that_has_activated_a_set_refuses_another_attempt_of_the_request(make_world):
     world = make_world(*"abc")
     world.keygen("abc")

@@ -155,7 +155,6 @@ def change_shares(world, change):
         node.signing.pairwise_setup.finish_one()
 
 
-@pytest.mark.core
 @pytest.mark.security
 @pytest.mark.paired
 @pytest.mark.parametrize(("successor", "version"), [("b", 3), ("d", 7)], ids=["restored", "joined"])

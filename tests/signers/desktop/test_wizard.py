@@ -206,7 +206,6 @@ def test_an_unreadable_request_does_not_block_a_freeze_during_the_wizard(keyed):
     assert {visitor.get(path).status for path in ("/overview", "/vaults", f"/freeze/{VAULT}")} == {200}
 
 
-@pytest.mark.core
 def test_the_app_leaves_a_node_alone_that_another_process_runs(world, tmp_path, monkeypatch):
     monkeypatch.setattr("pathlib.Path.home", lambda: tmp_path)
     monkeypatch.setattr("signers.desktop.launcher.Launcher.open_browser", opened := Mock())

@@ -86,7 +86,6 @@ def test_r40_an_invented_recovery_group_promotes_no_group(world):
     assert main_groups(world, "a") == {"signing"}
 
 
-@pytest.mark.core
 def test_r40_certificates_of_a_vault_that_claims_the_same_keys_prove_nothing(world):
     origin = world.request(world.manifest("xy", vault_id=OTHER_VAULT, group_id="other"))
     certificate = invent_set(world, origin, first_certificate(world))

@@ -97,7 +97,6 @@ def test_a_new_operation_evicts_only_the_same_users_oldest_result(monkeypatch: p
     assert found.poll(eve, running, 30)["state"] == "done"
 
 
-@pytest.mark.core
 def test_a_rule_server_that_never_finishes_its_response_times_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -72,7 +72,7 @@ def allows(
     return not rule_objection(database, rule, sign, time, key)
 
 
-@pytest.mark.core
+@pytest.mark.security
 def test_a_hash_rule_allows_only_its_listed_algorithms_except_for_ed25519(database: NodeDatabase) -> None:
     rule = {"type": "HashAlgo", "hash_algos": ["keccak256"]}
     assert allows(database, rule, make_batch(hash="keccak256"))

@@ -82,7 +82,6 @@ def take_part(shares, order, key):
     return shares.export(order, [key]) if order.recipient else shares.sign(order, [key], "hello")
 
 
-@pytest.mark.core
 @pytest.mark.parametrize("operation", ["refresh", "sign", "export"])
 def test_R26_a_room_that_was_opened_early_cannot_use_an_erased_share(tmp_path, relay, operation):
     group = holders(tmp_path, 2)

@@ -58,7 +58,6 @@ def test_the_server_takes_a_large_file_in_little_memory_and_only_on_the_upload_p
     assert "not a backup that this page can read" in text
 
 
-@pytest.mark.core
 def test_every_page_reads_a_kit_that_does_not_stay_in_memory(keyed, monkeypatch, tmp_path):
     monkeypatch.setattr(uploads, "_MEMORY_BYTES", 1 << 16)
     monkeypatch.setattr(contents, "PART_BYTES", 1)

@@ -82,7 +82,6 @@ def api_for(coordinator: SimulatedCoordinator) -> KeyedApi:
     return KeyedApi(coordinator, Client(key.secret))
 
 
-@pytest.mark.core
 def test_refresh_can_be_created_and_followed_to_success_through_the_api(keyed_api: KeyedApi) -> None:
     made = keyed_api.refresh()
     assert (made["type"], made["state"], made["status"]) == (

@@ -29,7 +29,6 @@ def test_false_restores_the_policy_that_older_nodes_read_and_other_values_are_re
             policies.apply_changes(first, {"erase_after_backup": value}, predecessor=b"")
 
 
-@pytest.mark.core
 def test_an_unproved_vault_gets_the_option_only_with_its_switch(unproved, keyed):
     with pytest.raises(ServiceError, match="Switch to a proved history first"):
         keyed.request(type="PolicyChange", policy=ON)

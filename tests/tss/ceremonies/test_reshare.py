@@ -109,7 +109,6 @@ def test_reshare_changes_members_threshold_names_and_totals(keyed: SimulatedCoor
     assert keyed.finish(ceremony).state == "Succeeded"
 
 
-@pytest.mark.core
 @pytest.mark.usefixtures("either_history")
 def test_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoordinator) -> None:
     """The lost node takes no part; n > t."""

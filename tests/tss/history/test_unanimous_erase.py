@@ -84,6 +84,7 @@ def test_after_a_refresh_the_usual_quorum_convinces_a_node_that_slept(site):
     assert not any("was refused" in each for each in site.logs()["Carol"])
 
 
+@pytest.mark.security
 def test_a_refresh_is_demanded_if_a_unanimous_vote_is_impossible(site):
     def assert_refused(reason):
         with pytest.raises(ServiceError, match=f"Run a Refresh.*{reason}") as caught:

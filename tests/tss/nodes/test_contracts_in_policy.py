@@ -85,7 +85,7 @@ def test_a_node_fetches_a_descriptor_once_and_a_plain_transfer_touches_none(coor
     assert read == {str(((alice.store.attachments.parse_policy(record.policy).book.hash.hex(),),))}
 
 
-@pytest.mark.core
+@pytest.mark.security
 def test_r10_a_node_shows_a_new_descriptor_and_then_the_calls_that_it_describes(coordinator):
     request = coordinator.ask("PolicyChange", policy=change(ROUTER | {"descriptor": HOSTILE}))
     alice, record = coordinator.nodes["Alice"], record_on(coordinator, "Alice", request)

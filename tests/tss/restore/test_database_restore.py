@@ -178,6 +178,7 @@ def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     assert alice.store.sessions.not_closed() == []
 
 
+@pytest.mark.security
 def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes) -> None:
     """R13: a holder submits its late approval as part of a past request."""
     coordinator = any_vault
@@ -205,7 +206,7 @@ def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes
     assert_records_agree(request)
 
 
-@pytest.mark.core
+@pytest.mark.security
 def test_uploaded_history_is_refused_if_its_voters_do_not_hold_the_shares(
     unproved_vault: CoordinatorWithRealNodes,
 ) -> None:

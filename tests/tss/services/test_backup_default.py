@@ -83,7 +83,6 @@ def test_a_first_key_of_a_new_organisation_waits_for_backups_at_every_entrance(n
     assert outcome(TssRequest.objects.get()) == (True, "applied")
 
 
-@pytest.mark.core
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize("value", [False, True, None])
 def test_a_choice_for_one_vault_overrides_the_default(new, value):

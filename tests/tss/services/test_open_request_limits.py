@@ -148,7 +148,6 @@ def test_a_node_enforces_the_limits_whatever_the_coordinator_presents(
     assert (present(key_gen, "not an intent"), present(key_gen)) == (False, True)
 
 
-@pytest.mark.core
 @pytest.mark.embedded
 @pytest.mark.django_db(transaction=True)
 def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recovery_group, small_limits):

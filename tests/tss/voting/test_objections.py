@@ -148,6 +148,7 @@ def test_r17_every_change_that_removes_a_holder_without_a_vote_can_be_objected_t
     run_with_consent(team.real, request)
 
 
+@pytest.mark.security
 def test_r13_a_voter_who_has_approved_can_still_reject(team):
     request, dave = ask_recovery(team), team.real.nodes["Dave"]
     dave.approve(record_of(team, "Dave", request))

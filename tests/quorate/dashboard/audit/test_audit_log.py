@@ -49,7 +49,6 @@ def test_every_action_that_can_be_recorded_has_a_sentence():
     assert len(actions) > 85, "The scan no longer recognises the functions that record events."
 
 
-@pytest.mark.core
 def test_events_have_names_links_and_exact_times(coordinator, ada):
     request, member = coordinator.request(), Member.objects.get(name="ada")
     coordinator.signers[0].decide(request)
@@ -121,7 +120,6 @@ def test_the_filters_select_a_person_and_days_also_in_the_export(coordinator, ad
     assert [row["sentence"] for row in csv.DictReader(io.StringIO(export))] == shown[::-1]
 
 
-@pytest.mark.core
 @pytest.mark.embedded
 @pytest.mark.paired
 def test_the_vault_filter_includes_requests_groups_and_transfers(pipeline):

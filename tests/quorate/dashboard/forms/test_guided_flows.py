@@ -110,7 +110,6 @@ def test_a_policy_without_shared_nodes_limits_the_choices(keyed, recovery_group,
     assert "A group needs at least 2 nodes. Available now: 1." in page
 
 
-@pytest.mark.core
 def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_group, olga):
     (dora,), (a, b, lost) = keyed.join("Dora"), keyed.signers
     replace_holder(keyed, lost, dora)

@@ -18,7 +18,6 @@ from vaults.models import Node, Organisation, Vault
 OFFER = "Let new vaults wait for backups"
 
 
-@pytest.mark.core
 @pytest.mark.parametrize("first", [True, False])
 def test_the_overview_offers_the_default_until_an_administrator_decides(coordinator, ada, olga, first):
     id = coordinator.organisation.pk

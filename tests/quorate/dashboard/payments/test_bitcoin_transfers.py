@@ -187,6 +187,7 @@ def test_more_rows_cost_the_pages_no_more_queries(bitcoin, olga, monkeypatch):
     assert all(more[tab] <= few[tab] for tab in few), (few, more)
 
 
+@pytest.mark.security
 def test_held_transfers_are_resumed_or_cancelled_after_a_restore(site, monkeypatch):
     site.write_rules(RULES)
     bitcoin = Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)

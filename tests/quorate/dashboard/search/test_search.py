@@ -118,7 +118,6 @@ def test_a_payment_is_found_as_people_type_and_paste_it(treasury, ann):
     assert found(ann, "payroll", stands="failed") == []
 
 
-@pytest.mark.core
 def test_an_evm_hash_is_found_once_the_transaction_is_signed(treasury, ann):
     request = pay(treasury, 1)
     signed = parse_intent(request.intent).decoded_payloads[0].signed([Signature(b"\1" * 64, b"", 1)])

@@ -117,7 +117,7 @@ def test_r14_the_option_needs_new_nodes(three):
         three.ask("PolicyChange", policy={"requester_votes": True})
 
 
-@pytest.mark.core
+@pytest.mark.security
 def test_r14_the_requesters_node_asks_for_no_approval_and_does_not_repeat_one(three):
     (three.real.folder / "Alice/policy.toml").write_text(ASK_POLICY)
     three.offline, alice = {"Bob", "Carol"}, three.real.nodes["Alice"]
