@@ -62,7 +62,7 @@ _STALLED_ADVICE = (
 _OF_ONE_REQUEST = (WRONG_CODE, "expired", "not_automatic")
 
 
-class _Account(NamedTuple):
+class _StateReport(NamedTuple):
     """The parts of an explanation that depend on the state. `next` is what follows the `advice`."""
 
     summary: str
@@ -78,7 +78,7 @@ def explain_request(request: TssRequest) -> Explanation:
         parse_intent(request.intent)
         told, damaged = _BY_STATE.get(State(request.state), _explain_ended)(request), False
     except (CanonicalError, WireError) as error:
-        told = _Account(f"The request's stored documents are corrupt: {error}.", [], NEW_REQUEST)
+        told = _StateReport(f"The request's stored documents are corrupt: {error}.", [], NEW_REQUEST)
         damaged = True
     for reason in told.waiting_for:
         reason["message"] = name_nodes(reason["message"], request)
@@ -109,7 +109,7 @@ _MISSING_SIGNATURE_TEXTS = {
 }
 
 
-def _explain_awaiting(request: TssRequest) -> _Account:
+def _explain_awaiting(request: TssRequest) -> _StateReport:
     names = get_voter_names(request)
     waiting: list[WaitReason] = []
     if problem := find_unsatisfiable_reason(request):
@@ -139,7 +139,7 @@ def _explain_awaiting(request: TssRequest) -> _Account:
     waiting += behind + _find_stalled(request)
     time = request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC")
     if timezone.now() >= request.expires_at:
-        return _Account(
+        return _StateReport(
             f"The request expired at {time}. Its state will be updated shortly.", waiting, NEW_REQUEST
         )
     if missing:
@@ -159,7 +159,7 @@ def _explain_awaiting(request: TssRequest) -> _Account:
             )
     steps = [advise(request, DATABASE_BEHIND)] if behind else advise_on_refusals(request, refusals)
     approve = _advise_on_approving(tallies, steps, is_behind=bool(behind))
-    return _Account(summary, waiting, _full_node_advice(full_nodes, names) or approve, steps)
+    return _StateReport(summary, waiting, _full_node_advice(full_nodes, names) or approve, steps)
 
 
 def _advise_on_approving(tallies: Sequence[Tally], steps: Sequence[AdviceStep], *, is_behind: bool) -> str:
@@ -223,7 +223,7 @@ def _full_node_advice(nodes: list[Node], names: dict[str, str]) -> str:
     return advice
 
 
-def _explain_approved(request: TssRequest) -> _Account:
+def _explain_approved(request: TssRequest) -> _StateReport:
     waiting: list[WaitReason] = []
     if problem := find_unsatisfiable_reason(request):
         waiting.append(_build_reason("obstacle", problem))
@@ -237,7 +237,7 @@ def _explain_approved(request: TssRequest) -> _Account:
     if waits_for_restore(request):
         message = "the database was restored, and the vault's nodes must first say what they have signed"
         advice = "Keep the holders' nodes running. The vault's page shows what is open."
-        return _Account(
+        return _StateReport(
             f"The request is approved, but {message}.", [_build_reason("database_behind", message)], advice
         )
     behind, stalled = _find_database_behind(request), _find_stalled(request)
@@ -268,7 +268,7 @@ def _explain_approved(request: TssRequest) -> _Account:
     elif steps:
         default_advice = ""
     summary = f"The request is approved and is waiting to start: {waiting[0]['message']}."
-    return _Account(summary, waiting, default_advice, steps)
+    return _StateReport(summary, waiting, default_advice, steps)
 
 
 def _find_stalled(request: TssRequest) -> list[WaitReason]:
@@ -296,15 +296,15 @@ def _find_database_behind(request: TssRequest) -> list[WaitReason]:
     )
 
 
-def _explain_running(request: TssRequest) -> _Account:
+def _explain_running(request: TssRequest) -> _StateReport:
     ceremony = request.ceremonies.filter(state=CeremonyState.OPEN).first()
     if ceremony is None:
-        return _Account("The request is running.", [], "Nothing.")
+        return _StateReport("The request is running.", [], "Nothing.")
     names = load_participant_names(ceremony)
     silent = rounds.find_silent_participants(ceremony)
     if not silent:
         message = "all messages have arrived, and the coordinator is verifying the result"
-        return _Account(
+        return _StateReport(
             f"{message[0].upper()}{message[1:]}.", [_build_reason("certificate", message)], "Nothing."
         )
     ids = dict(ceremony.members.values_list("index", "node_id"))
@@ -320,14 +320,14 @@ def _explain_running(request: TssRequest) -> _Account:
             request, silent_ids, get_voter_names(request), _load_refusals(request, silent_ids)
         ),
     ]
-    return _Account(
+    return _StateReport(
         f"The request is running: {message}.",
         waiting,
         f"Check that the nodes of these holders are running: {silent_names}.",
     )
 
 
-def _explain_failed(request: TssRequest) -> _Account:
+def _explain_failed(request: TssRequest) -> _StateReport:
     """Explain a failure, what another attempt would do, and which holders it would use (R20, R21)."""
     blamed = attempts.collect_blame(request.ceremonies.all())
     dealers = attempts.choose_next_dealers(request, blamed) or ()
@@ -341,10 +341,10 @@ def _explain_failed(request: TssRequest) -> _Account:
         "leaves_out": sorted(blamed.all_blamed & set(parse_intent(request.intent).eligible) - set(dealers)),
     }
     reason = _build_reason("failed", request.state_reason, request.failed_node_ids)
-    return _Account(f"The request failed: {request.state_reason}.", [reason], then, [step], retry)
+    return _StateReport(f"The request failed: {request.state_reason}.", [reason], then, [step], retry)
 
 
-def _explain_ended(request: TssRequest) -> _Account:
+def _explain_ended(request: TssRequest) -> _StateReport:
     reason = f": {request.state_reason}" if request.state_reason else f" (state: {request.state})"
     outcome = "is no longer possible" if request.state == State.UNSATISFIABLE else "has ended"
     # A new request would meet the same freeze, and the refusals for which this request has waited in vain.
@@ -356,17 +356,17 @@ def _explain_ended(request: TssRequest) -> _Account:
     elif request.state == State.EXPIRED:
         refusals = load_current_refusals(request).values()
         steps = advise_on_refusals(request, [each for each in refusals if each.code not in _OF_ONE_REQUEST])
-    return _Account(f"The request {outcome}{reason}.", [], NEW_REQUEST, steps)
+    return _StateReport(f"The request {outcome}{reason}.", [], NEW_REQUEST, steps)
 
 
-def _explain_erased(request: TssRequest) -> _Account:
+def _explain_erased(request: TssRequest) -> _StateReport:
     """Explain a successful Erase, which is complete only when the group's nodes have erased their shares."""
     [progress] = list_erasure_progress(request)
     count = f"{progress['erased']} of {progress['participants']} nodes have erased their shares"
     missing = progress["not_erased"]
     if not missing:
         advice = f"Ask the group's holders to destroy their old backups. {SAVE_OTHER_SHARES}"
-        return _Account(f"The request succeeded: {count}.", [], advice)
+        return _StateReport(f"The request succeeded: {count}.", [], advice)
     names = dict(request.target_group.holders.values_list("node", "name"))
     message = (
         f"these holders have not yet confirmed that they erased their shares: {_join_names(missing, names)}"
@@ -390,15 +390,15 @@ def _explain_erased(request: TssRequest) -> _Account:
         else f"can still be used until {needed} {pluralize(needed, 'node has,nodes in total have')} "
         f"erased {pluralize(needed, 'its share,theirs')}"
     )
-    return _Account(f"The request succeeded: {count}. The remaining shares {usability}.", waiting, advice)
+    return _StateReport(f"The request succeeded: {count}. The remaining shares {usability}.", waiting, advice)
 
 
-def _explain_succeeded(request: TssRequest) -> _Account:
+def _explain_succeeded(request: TssRequest) -> _StateReport:
     if request.type == RequestType.ERASE:
         return _explain_erased(request)
     usable_sets = [progress for progress in list_erasure_progress(request) if not progress["worthless"]]
     if not usable_sets:
-        return _Account("The request succeeded.", [], "Nothing.")
+        return _StateReport("The request succeeded.", [], "Nothing.")
     waiting = [
         _build_reason(
             "erasure",
@@ -409,7 +409,7 @@ def _explain_succeeded(request: TssRequest) -> _Account:
         )
         for progress in usable_sets
     ]
-    return _Account(
+    return _StateReport(
         "The request succeeded, but the old key shares can still be used.",
         waiting,
         "Save a backup of each new share. The nodes erase their old shares after the grace period at the "
@@ -417,7 +417,7 @@ def _explain_succeeded(request: TssRequest) -> _Account:
     )
 
 
-_BY_STATE: dict[State, Callable[[TssRequest], _Account]] = {
+_BY_STATE: dict[State, Callable[[TssRequest], _StateReport]] = {
     State.AWAITING_APPROVAL: _explain_awaiting,
     State.APPROVED: _explain_approved,
     State.RUNNING: _explain_running,

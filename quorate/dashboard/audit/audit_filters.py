@@ -142,7 +142,7 @@ def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[Audi
 
 
 def find_vaults(rows: Sequence[AuditRow], organisation: Organisation) -> dict[str, str]:
-    """Return the vault's name for each actor and subject of the events that `_filter_by_vault` assigns."""
+    """Return the vault's name for each of the events' actors and subjects that belongs to a vault."""
     keys, found = defaultdict[str, list[str]](list), dict[str, str]()
     for label in {label for row in rows for label in (row.actor, row.subject)}:
         kind, _, key = label.partition(":")

@@ -31,7 +31,10 @@ _SUBJECTS: dict[str, tuple[type[Model], ...]] = {
 
 
 def find_time_zone(request: HttpRequest) -> tzinfo:
-    """Return the zone of the page's organisation, or else the zone that the viewer's share, or else UTC."""
+    """Return the zone of the page's organisation.
+
+    A page without one organisation gets the zone that all the viewer's organisations have, or else UTC.
+    """
     if (viewer := get_viewer(request)) is None:
         return UTC
     names = viewer.time_zones

@@ -201,7 +201,7 @@ def _needs_vote(viewer: Viewer, request: TssRequest) -> bool:
 
 
 def _list_lifecycle(request: TssRequest) -> list[Step]:
-    """Return the statuses that the request has had, with their times, and those that it has before it."""
+    """Return the statuses that the request has had, with their times, and those that still lie ahead."""
     times, previous = {}, ""
     for event in list_events(request):
         if (status := compatible_status(event.state)) != previous:
