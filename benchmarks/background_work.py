@@ -22,7 +22,7 @@ import datetime, django, json, sys, time
 django.setup()
 from foundation.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
-from quorate.dashboard.search.index import index_next_requests
+from quorate.search.index import index_next_requests
 from tss import compaction, retention
 
 def index():

@@ -10,7 +10,7 @@ from django.utils import timezone
 from foundation.events import outbox
 from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
 from tss.proofs import MAX_CHAIN, load_certificate_chain, to_base64
-from tss.vault_state import select_active_freezes
+from tss.vault_snapshot import select_active_freezes
 from vaults.models import GroupType, Holder, HolderStatus, Node, Vault
 from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, Intent
 from wire.votes.freeze import FROZEN_TYPES, SignedFreeze

@@ -4,12 +4,23 @@ import uuid
 from typing import Any
 
 from django.db import connection
-from django.db.models import BooleanField, Func, QuerySet, Value
+from django.db.models import BooleanField, Exists, F, Func, OuterRef, Q, QuerySet, Value
 from django.db.models.functions import StrIndex, Upper
 
 from foundation.db import Batched, CompiledQuery, run_batched
 from tss import approval_cache
-from tss.models import COMPATIBLE_TYPES, Objection, ShareSet, SigningResult, State, TssRequest, Voter
+from tss.models import (
+    COMPATIBLE_TYPES,
+    Approval,
+    Decision,
+    Objection,
+    ShareSet,
+    SignedBy,
+    SigningResult,
+    State,
+    TssRequest,
+    Voter,
+)
 from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Holder, HolderStatus, Node, Organisation, Vault
@@ -133,3 +144,20 @@ def _extract_digit_runs(text: str) -> list[int]:
     """Return every run of five digits in the text, as the SQL function `five_digits` does."""
     runs = (text[at : at + 5] for at in range(len(text) - 4))
     return [int(run) for run in runs if run.isascii() and run.isdecimal()]
+
+
+def open_votes() -> "QuerySet[Voter]":
+    """Return the voters whose vote is needed and who have not decided yet.
+
+    The requester's own source holders are excluded (R14). If a holder's card requires a passkey's signature
+    as well as the node's, an approval is complete only with both (R7).
+    """
+    signed = Approval.objects.filter(request=OuterRef("request"), node=OuterRef("node"))
+    by_node, by_passkey = (signed.filter(kind=kind) for kind in (SignedBy.NODE, SignedBy.PASSKEY))
+    node_alone = Q(node__holder_card__card__method="node")
+    decided = Exists(by_node) & (node_alone | Exists(by_passkey))
+    refused = Exists(signed.exclude(decision=Decision.APPROVE))
+    excluded = Q(request__excluded_nodes__contains=F("node_id"))
+    return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(
+        refused | decided | excluded
+    )

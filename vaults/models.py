@@ -249,7 +249,7 @@ class Vault(models.Model):
     backup_choice = models.CharField(
         max_length=8, choices=BackupChoice.choices, blank=True, default="", db_default=""
     )
-    # `quorate.dashboard.vaults.archiving` says whether the vault is still archived.
+    # `quorate.vault_setup.archiving` says whether the vault is still archived.
     archived_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 

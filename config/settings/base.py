@@ -10,7 +10,8 @@ from foundation.runtime.redis_client import socket_options
 BASE_DIR = Path(__file__).resolve().parent.parent.parent
 
 INSTALLED_APPS = [
-    # The dashboard comes before Django's admin, because it overrides the admin's templates.
+    # These come before Django's apps, because they override its commands and the admin's templates.
+    "quorate.django_commands",
     "quorate.dashboard.apps.DashboardConfig",
     "quorate.dashboard.apps.QuorateAdminConfig",
     "django.contrib.auth",

@@ -99,7 +99,7 @@ class RecoveryCode(models.Model):
 
 
 class Delivery(models.TextChoices):
-    """The delivery state of an invitation (`quorate.dashboard.emails.invitation_emails`)."""
+    """The delivery state of an invitation (`quorate.emails.invitation_emails`)."""
 
     LINK = "link", "The link was shown to an administrator"
     QUEUED = "queued", "The e-mail waits for a worker"

@@ -8,13 +8,13 @@ from urllib.parse import urlencode
 from django.urls import reverse
 
 from quorate.bitcoin.provider import configured_networks
-from quorate.dashboard.onboarding.node_setup import can_pair, node_page_url
 from quorate.dashboard.payments.payment_status import AnyTransfer, list_attempts
 from quorate.dashboard.payments.transfer_details import find_gap, is_unmined
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.vaults.archiving import is_archived
 from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import AttemptState, Transfer
+from quorate.status.node_setup import can_pair, node_page_url
+from quorate.vault_setup.archiving import is_archived
 from tss.models import RequestType, State, TssRequest
 from tss.reports.advice import find_retry_obstacle
 from tss.requests.lifecycle import CANCELLABLE_STATES

@@ -12,6 +12,7 @@ class DashboardConfig(AppConfig):
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
+        install_unless_listed("quorate.django_commands")
         install_unless_listed("quorate.deposits")
         install_unless_listed("quorate.bitcoin")
         install_unless_listed("quorate.cobo")

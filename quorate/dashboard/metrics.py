@@ -6,7 +6,7 @@ from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from quorate.dashboard import retention
-from quorate.dashboard.search import index
+from quorate.search import index
 from tss import retention as request_retention
 
 

@@ -28,7 +28,7 @@ class QueuedEmail(Leased):
 
     `message_id` is the same in every attempt, so that mail clients show a duplicate only once. A worker holds
     the row's lease while it sends the e-mail, and only that worker may record the result. Only
-    `quorate.dashboard.emails.approver_emails` changes these rows.
+    `quorate.emails.approver_emails` changes these rows.
     """
 
     message_id = models.CharField(max_length=64, unique=True)
@@ -90,7 +90,7 @@ class FreezeLetter(QueuedEmail):
 class KeyPlan(models.Model):
     """A vault's first key, while its invited holders set up their nodes.
 
-    Only `quorate.dashboard.onboarding.key_plans` changes these rows, and deletes them when the key has been
+    Only `quorate.vault_setup.key_plans` changes these rows, and deletes them when the key has been
     requested.
     """
 
@@ -136,7 +136,7 @@ class PolicyDraft(models.Model):
 
 
 class SearchTerm(models.Model):
-    """A term by which a request can be found (see `quorate.dashboard.search.terms`)."""
+    """A term by which a request can be found (see `quorate.search.terms`)."""
 
     # A database constraint would make each insert lock the row of a request that is being signed.
     request = models.ForeignKey(
@@ -164,7 +164,7 @@ class SearchProgress(models.Model):
     # The requests that are older than the index are indexed down to this id, or all of them if `backfilled`.
     oldest_request_id = models.CharField(max_length=32, blank=True)
     backfilled = models.BooleanField(default=False)
-    # `quorate.dashboard.search.untracked_requests` has passed the requests up to this id.
+    # `quorate.search.untracked_requests` has passed the requests up to this id.
     marked_request_id = models.CharField(max_length=32, blank=True, default="", db_default="")
 
     class Meta:

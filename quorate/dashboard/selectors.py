@@ -2,12 +2,11 @@
 
 import re
 import uuid
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 
-from django.db.models import Count, Exists, F, Min, OuterRef, Prefetch, Q, QuerySet, Subquery
+from django.db.models import Count, Exists, F, Min, OuterRef, Prefetch, Q, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -15,31 +14,27 @@ from foundation.audit import services as audit
 from foundation.audit.models import AuditCheckpoint, AuditRow
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import WebhookEndpoint
-from quorate.dashboard.display.fingerprints import Fingerprint, node_fingerprint
 from quorate.dashboard.payments.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.requests.summaries import summary_sentence
-from quorate.dashboard.vaults.archiving import HAS_KEY, in_archive
+from quorate.status.nodes import NodeListItem, describe_nodes, select_nodes
+from quorate.status.vault_health import find_ready_to_sign
+from quorate.vault_setup.archiving import HAS_KEY, in_archive
 from quorate.waas.models import Environment
 from tss.models import (
     OPEN_STATES,
-    Approval,
     Ceremony,
     CeremonyState,
-    Decision,
-    ReportedSet,
     ShareSet,
-    SignedBy,
     State,
     TssRequest,
     Voter,
 )
 from tss.nodes import backup_status
-from tss.reports.readiness import load_readiness
+from tss.reports.summaries import summary_sentence
 from tss.representation import tallies_or_empty
+from tss.selectors import open_votes
 from tss.vote_tally import Tally, get_holder_decisions
-from vaults.models import Group, GroupType, Holder, Node, NodeKind, PolicyAttachment, Vault
-from vaults.representation import is_online
+from vaults.models import Group, GroupType, Holder, Node, Vault
 from vaults.selectors import groups_in_use, retired_nodes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -61,23 +56,6 @@ class InboxItem:
     sentence: str
     tallies: tuple[Tally, ...]
     mine: tuple[Voter, ...]
-
-
-def open_votes() -> "QuerySet[Voter]":
-    """Return the voters whose vote is needed and who have not decided yet.
-
-    The requester's own source holders are excluded (R14). If a holder's card requires a passkey's signature
-    as well as the node's, an approval is complete only with both (R7).
-    """
-    signed = Approval.objects.filter(request=OuterRef("request"), node=OuterRef("node"))
-    by_node, by_passkey = (signed.filter(kind=kind) for kind in (SignedBy.NODE, SignedBy.PASSKEY))
-    node_alone = Q(node__holder_card__card__method="node")
-    decided = Exists(by_node) & (node_alone | Exists(by_passkey))
-    refused = Exists(signed.exclude(decision=Decision.APPROVE))
-    excluded = Q(request__excluded_nodes__contains=F("node_id"))
-    return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(
-        refused | decided | excluded
-    )
 
 
 def inbox(viewer: Viewer, *, page: int = 1, size: int = INBOX_PAGE_SIZE) -> tuple[list[InboxItem], bool]:
@@ -211,12 +189,6 @@ def count_archived(viewer: Viewer) -> int:
     return viewer.filter_visible(Vault.objects.filter(in_archive()), "organisation").count()
 
 
-def count_awaiting_approval(vaults: Sequence[Vault]) -> dict[uuid.UUID, int]:
-    """Return the number of requests that await approval by vault id, omitting vaults without any."""
-    rows = TssRequest.objects.filter(vault__in=vaults, state=State.AWAITING_APPROVAL)
-    return dict(rows.order_by().values_list("vault").annotate(Count("pk")))
-
-
 @dataclass(frozen=True)
 class HealthSummary:
     """The summary tiles at the top of the overview page.
@@ -294,95 +266,11 @@ def health(viewer: Viewer) -> HealthSummary:
     )
 
 
-def find_ready_to_sign(vaults: "QuerySet[Vault]") -> set[uuid.UUID]:
-    """Return the ids of those vaults that can sign now."""
-    rows = vaults.filter(history_conflict=False)
-    # Only an address book that the policy names by its hash can be missing. The test is made in SQL, so that
-    # the page loads no policies.
-    stored = PolicyAttachment.objects.filter(vault=OuterRef("pk"), vault__policy__contains=F("hash"))
-    rows = rows.filter(~Q(policy__contains='"book":{"hash":') | Exists(stored))
-    return {id for id, groups in load_readiness(rows).items() if any(group.can_sign for group in groups)}
-
-
-@dataclass(frozen=True)
-class NodeListItem:
-    """A row of the node list.
-
-    `groups` is the number of groups in use in which the node holds a share. `behind` and `ahead` count the
-    groups for which the node reports an older or a newer share set than the coordinator has. `being_replaced`
-    counts the groups in which the node is being replaced, and `unsaved` those whose share is in no backup.
-    `backed_up_at` is the time of the node's newest backup, and `drilled_at` the oldest test of its shares.
-    """
-
-    node: Node
-    groups: int
-    behind: int
-    ahead: int
-    being_replaced: int
-    unsaved: int
-    backed_up_at: datetime | None
-    drilled_at: datetime | None
-
-    @property
-    def drill_overdue(self) -> bool:
-        return backup_status.is_restore_test_overdue(self.drilled_at)
-
-    @property
-    def online(self) -> bool:
-        return is_online(self.node)
-
-    @property
-    def fingerprint(self) -> Fingerprint | None:
-        return node_fingerprint(self.node.tss_node_id)
-
-
 def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
     """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
     rows = select_nodes(None if viewer.is_superuser else viewer.organisations)
     nodes = list(rows.order_by(F("last_seen_at").desc(nulls_last=True), "name")[:limit])
     return describe_nodes(nodes, viewer.filter_visible(Vault.objects.all(), "organisation"))
-
-
-def select_nodes(organisations: Iterable[uuid.UUID] | None) -> "QuerySet[Node]":
-    """Select the service signers and the organisations' nodes, unless retired. None means all nodes."""
-    rows = Node.objects.exclude(pk__in=retired_nodes()).select_related("owner", "organisation")
-    if organisations is None:
-        return rows
-    return rows.filter(Q(organisation__in=organisations) | Q(kind=NodeKind.SERVICE))
-
-
-def describe_nodes(nodes: Sequence[Node], vaults: "QuerySet[Vault]") -> list[NodeListItem]:
-    """Return the state of each node's shares of these vaults."""
-    ids = [node.pk for node in nodes]
-    held, newest = _holdings_by_node(vaults, ids), backup_status.load_latest_backup_times(ids)
-    return [_node_list_item(node, held[node.pk], newest.get(node.pk)) for node in nodes]
-
-
-def _holdings_by_node(vaults: "QuerySet[Vault]", node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
-    """Return each node's holder rows in the groups in use, with epochs and backup times."""
-    rows = backup_status.select_holders_with_backups().filter(group__vault__in=vaults, node__in=node_ids)
-    reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")
-    held: dict[str, list[dict[str, Any]]] = {node_id: [] for node_id in node_ids}
-    for row in rows.annotate(reported=Subquery(reported)).values(
-        "node", "group__epoch", "reported", "status", "backed_up_at", "tested_at"
-    ):
-        held[row["node"]].append({**row})
-    return held
-
-
-def _node_list_item(node: Node, rows: list[dict[str, Any]], backed_up_at: datetime | None) -> NodeListItem:
-    reported = [(row["reported"], row["group__epoch"]) for row in rows if row["reported"] is not None]
-    tests = [row["tested_at"] for row in rows]
-    return NodeListItem(
-        node,
-        groups=len(rows),
-        behind=sum(epoch < current_epoch for epoch, current_epoch in reported),
-        ahead=sum(epoch > current_epoch for epoch, current_epoch in reported),
-        being_replaced=sum(row["status"] == "Changed" for row in rows),
-        unsaved=sum(row["backed_up_at"] is None for row in rows),
-        backed_up_at=backed_up_at,
-        drilled_at=min(tests) if tests and all(tests) else None,
-    )
 
 
 def audit_rows(request: TssRequest) -> "QuerySet[AuditRow]":

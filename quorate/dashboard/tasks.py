@@ -10,10 +10,10 @@ from foundation.runtime import task_queue
 from foundation.runtime.keyed_pool import KeyedPool
 from product import VERSION
 from quorate.dashboard import retention
-from quorate.dashboard.emails import approver_emails, invitation_emails
 from quorate.dashboard.models import FreezeLetter
-from quorate.dashboard.onboarding import key_plans
-from quorate.dashboard.search import index
+from quorate.emails import approver_emails, invitation_emails
+from quorate.search import index
+from quorate.vault_setup import key_plans
 from vaults import upgrades
 
 logger = logging.getLogger(__name__)

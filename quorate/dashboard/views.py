@@ -14,8 +14,7 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_safe
 
 from quorate.dashboard import actions, selectors
-from quorate.dashboard.display import diagrams, labels
-from quorate.dashboard.display.untrusted_text import reveal
+from quorate.dashboard.display import diagrams
 from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.onboarding.user_checklist import checklist_context
 from quorate.dashboard.payments.payment_history import describe_deposit
@@ -24,7 +23,9 @@ from quorate.dashboard.requests import request_page as requests
 from quorate.dashboard.search.deposit_search import search_deposits
 from quorate.dashboard.search.request_list import search_requests
 from tss.models import TssRequest
+from tss.reports import labels
 from vaults.models import Vault
+from vaults.untrusted_text import reveal
 
 _MAX_PAGE = 1000
 

@@ -16,13 +16,13 @@ from tss.documents import parse_manifest
 from tss.models import ProvedSet, RequestType, ShareSet
 from tss.proofs import VerifiedHistory
 from tss.unproved_gate import UnprovedPast, open_unproved_past
-from tss.vault_state import VaultState, read_vault_state
+from tss.vault_snapshot import VaultSnapshot, read_vault_snapshot
 from vaults.errors import wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Holder, Vault
 from vaults.selectors import parse_id
 from vaults.services import lock_vault, lock_vault_shared_sql
 from wire.ceremonies.share_set_statement import ERASED
-from wire.history.state import VaultState as HistoryState
+from wire.history.state import VaultState
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class CreationContext:
     """
 
     vault: Vault
-    state: VaultState
+    state: VaultSnapshot
     groups: Sequence[Group]
     active_sets: Sequence[ShareSet]
     holders: Sequence[Holder]
@@ -55,12 +55,12 @@ class CreationContext:
         return bytes.fromhex(self.state.history_tip)
 
     @cached_property
-    def history(self) -> HistoryState | None:
+    def history(self) -> VaultState | None:
         """Return the state that the entries prove. Few requests need it, so it is loaded on first use."""
         return history.load_state(self.vault.pk)
 
     @property
-    def conflict(self) -> HistoryState | None:
+    def conflict(self) -> VaultState | None:
         """Return `history` if it has a conflict."""
         return self.history if self.state.history_conflict else None
 
@@ -110,7 +110,7 @@ def lock_and_load_context(params: RequestParams) -> CreationContext:
     if not is_sign:
         lock_vault(params.vault)
     (unerased_sets, proved_sets), vault, (groups, active_sets, holders) = run_batched(
-        gather(lock_and_read_sets(), read_vault_state(vault_id), _read_groups(params))
+        gather(lock_and_read_sets(), read_vault_snapshot(vault_id), _read_groups(params))
     )
     params.vault.policy = vault.policy
     params.vault.history_tip, params.vault.history_conflict = vault.history_tip, vault.history_conflict

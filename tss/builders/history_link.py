@@ -14,7 +14,7 @@ from tss.builders.first_history import (
 from tss.builders.params import RequestParams
 from tss.builders.source_holders import count_approvals_to_settle
 from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
-from tss.vault_state import GOVERNING_TYPES
+from tss.vault_snapshot import GOVERNING_TYPES
 from vaults.errors import wrong_state
 from vaults.representation import to_milliseconds
 from wire.history.state import VaultState

@@ -23,7 +23,7 @@ from tss.builders.params import RequestParams
 from tss.builders.quorum_safety import count_operators_needed, load_nodes
 from tss.builders.source_holders import find_required_decoding
 from tss.documents import parse_policy
-from tss.vault_state import MAIN_CHANGING_TYPES, load_main_since
+from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_main_since
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state

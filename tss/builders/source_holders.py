@@ -10,7 +10,7 @@ from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
 from tss.builders.params import RequestParams
 from tss.documents import parse_certificate
 from tss.requests.replaced_nodes import REPLACING_TYPES
-from tss.vault_state import GOVERNING_TYPES
+from tss.vault_snapshot import GOVERNING_TYPES
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Holder, HolderStatus, NodeKind
 from vaults.representation import is_online

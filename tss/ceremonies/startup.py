@@ -39,7 +39,7 @@ from tss.requests.stalled import Stall, list_contradicting
 from tss.requests.writes import defer_insert
 from tss.signals import waits_for_restore
 from tss.sync import notify_nodes, push_events
-from tss.vault_state import VaultState, read_vault_state
+from tss.vault_snapshot import VaultSnapshot, read_vault_snapshot
 from vaults import services as vaults
 from vaults.actors import Actor
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
@@ -67,7 +67,7 @@ class StartContext:
     """
 
     request: TssRequest
-    vault: VaultState
+    vault: VaultSnapshot
     ceremonies: Sequence[Ceremony]
 
     @property
@@ -85,7 +85,9 @@ def read_start_contexts(requests: Sequence[TssRequest]) -> Batched[list[StartCon
     def read_ceremonies() -> Batched[list[list[Ceremony]]]:
         return (yield [_RELATED_CEREMONIES.bind(request=each.pk, vault=each.vault_id) for each in requests])
 
-    ceremonies, *states = yield from gather(read_ceremonies(), *starmap(read_vault_state, by_vault.items()))
+    ceremonies, *states = yield from gather(
+        read_ceremonies(), *starmap(read_vault_snapshot, by_vault.items())
+    )
     state_of = dict(zip(by_vault, states, strict=True))
     return [
         StartContext(request, state_of[request.vault_id], related)

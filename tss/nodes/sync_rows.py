@@ -32,7 +32,7 @@ from tss.models import (
     Voter,
 )
 from tss.proofs import VerifiedHistory
-from tss.vault_state import select_last_change
+from tss.vault_snapshot import select_last_change
 from vaults.models import Holder, Node
 from vaults.selectors import parse_id
 from wire.ceremonies.envelope import ROUND_MESSAGE

@@ -42,7 +42,7 @@ from tss.requests.stalled import list_contradicting
 from tss.responses import AdviceStep, Explanation, RetryPlan, WaitReason, WaitReasonDetails
 from tss.signals import waits_for_restore
 from tss.sync import node_capacity, reported_epochs
-from tss.vault_state import load_vault_state
+from tss.vault_snapshot import load_vault_snapshot
 from tss.vote_tally import Tally, find_missing_signatures
 from vaults.models import Node
 from vaults.representation import is_online
@@ -349,7 +349,7 @@ def _explain_ended(request: TssRequest) -> _StateReport:
     outcome = "is no longer possible" if request.state == State.UNSATISFIABLE else "has ended"
     # A new request would meet the same freeze, and the refusals for which this request has waited in vain.
     steps = []
-    if load_vault_state(request).frozen_by is not None and is_stopped_by_freeze(
+    if load_vault_snapshot(request).frozen_by is not None and is_stopped_by_freeze(
         request.type, request.vault_id
     ):
         steps = [advise(request, FROZEN)]

@@ -24,7 +24,7 @@ from django.utils import timezone
 from tss.ceremonies.presence import online_window
 from tss.documents import parse_policy
 from tss.models import Ban, ReportedSet
-from tss.vault_state import select_active_freezes, select_epochs_ahead
+from tss.vault_snapshot import select_active_freezes, select_epochs_ahead
 from vaults.models import Holder
 from vaults.selectors import groups_in_use, signing_type
 from wire.intents.intent import SIGN

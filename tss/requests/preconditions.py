@@ -9,7 +9,7 @@ from tss.models import CeremonyState, RequestType, ShareSet, State, TssRequest
 from tss.requests.erase_safety import find_erase_risk
 from tss.requests.stalled import find_unfinished_dealing
 from tss.unproved_gate import open_unproved_past
-from tss.vault_state import VaultState, load_vault_state
+from tss.vault_snapshot import VaultSnapshot, load_vault_snapshot
 from tss.vote_tally import tally_votes
 from vaults import upgrades
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
@@ -29,13 +29,13 @@ _SOURCE_GROUP_TYPES = {
 }
 
 
-def find_unsatisfiable_reason(request: TssRequest, vault: VaultState | None = None) -> str:
+def find_unsatisfiable_reason(request: TssRequest, vault: VaultSnapshot | None = None) -> str:
     """Return why the request can no longer be carried out, or "" if it still can.
 
     Share sets and keys are checked until the result is published. Freezes, policy, history, roster and
     votes are checked only until the ceremony runs, because the nodes have then verified them themselves.
     """
-    vault = vault or load_vault_state(request)
+    vault = vault or load_vault_snapshot(request)
     try:
         intent = parse_intent(request.intent)
         state_problem = _find_share_set_problem(request, intent, vault) or _find_group_problem(
@@ -86,7 +86,7 @@ def _list_named_sets(request: TssRequest, intent: Intent) -> dict[str, tuple[str
     return named
 
 
-def _find_share_set_problem(request: TssRequest, intent: Intent, vault: VaultState) -> str:
+def _find_share_set_problem(request: TssRequest, intent: Intent, vault: VaultSnapshot) -> str:
     """Return a reason if a share set that the intent names has been superseded, else ""."""
     named = _list_named_sets(request, intent)
     active = dict(vault.active_sets)
@@ -145,18 +145,18 @@ def _find_source_problem(request: TssRequest, intent: Intent) -> str:
     return ""
 
 
-def _find_freeze_problem(request: TssRequest, vault: VaultState) -> str:
+def _find_freeze_problem(request: TssRequest, vault: VaultSnapshot) -> str:
     is_frozen = vault.frozen_by is not None and is_stopped_by_freeze(request.type, request.vault_id)
     return f"{vault.frozen_by} has frozen the vault" if is_frozen else ""
 
 
-def _find_policy_problem(request: TssRequest, vault: VaultState) -> str:
+def _find_policy_problem(request: TssRequest, vault: VaultSnapshot) -> str:
     # An approval is valid only under the policy that the intent names.
     unchanged = vault.policy == request.policy
     return "" if unchanged else "the vault policy has changed since the request was created"
 
 
-def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultState) -> str:
+def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultSnapshot) -> str:
     """Return a reason if nodes would refuse the request because of its place in the history, else ""."""
     link = intent.history
     if intent.type == RequestType.SIGN:
@@ -216,7 +216,7 @@ def _find_roster_problem(request: TssRequest, intent: Intent) -> str:
     return f"node {min(still_listed)} is now being replaced" if still_listed else ""
 
 
-def _find_vote_problem(request: TssRequest, vault: VaultState) -> str:
+def _find_vote_problem(request: TssRequest, vault: VaultSnapshot) -> str:
     """Return a reason if too few holders remain to win one of the request's votes, else ""."""
     for tally in tally_votes(request):
         usable = tally.counting

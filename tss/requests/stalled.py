@@ -12,7 +12,7 @@ from mpc.dealing_messages import ROUND_ACTIVATED
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, RequestType, TssRequest
 from tss.requests.replaced_nodes import find_revoked
-from tss.vault_state import MAIN_CHANGING_TYPES
+from tss.vault_snapshot import MAIN_CHANGING_TYPES
 from vaults.models import Group, Holder, HolderStatus
 from vaults.selectors import groups_in_use, usable_nodes
 from wire.ceremonies.envelope import ROUND_MESSAGE

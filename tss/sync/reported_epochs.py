@@ -17,7 +17,7 @@ from django.db.models.functions import Coalesce
 from foundation.audit import throttle
 from tss.models import Ceremony, CeremonyState, ReportedSet
 from tss.sync import proof_cache
-from tss.vault_state import select_epochs_ahead
+from tss.vault_snapshot import select_epochs_ahead
 from vaults.actors import Actor
 from vaults.models import Group, Node
 from vaults.selectors import parse_id

@@ -8,7 +8,7 @@ from tss.documents import parse_intent, parse_manifest
 from tss.history import select_unproved
 from tss.models import Erasure, RequestType, ShareSet, TssRequest
 from tss.proofs import NOTHING_VERIFIED, is_in_place_recovery, serialize_documents, to_base64
-from tss.vault_state import select_governance_changes
+from tss.vault_snapshot import select_governance_changes
 
 _LISTED_TYPES = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RESHARE, RequestType.RECOVERY)
 

@@ -17,7 +17,7 @@ from tss.unproved.changes import (
 )
 from tss.unproved_gate import UnprovedPast
 from tss.upload import Upload
-from tss.vault_state import MAIN_CHANGING_TYPES, load_main_since
+from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_main_since
 from vaults import selectors, upgrades
 from vaults.models import HolderStatus
 from wire.intents.intent import NAMED_FREEZES_SINCE, HistoryLink, Intent

@@ -2,7 +2,7 @@
 
 The link contains a recovery code. If the member may add a signer node, it also contains an enrolment code,
 which the node reads from the same link. Each code works once, in either order.
-`quorate.dashboard.emails.invitation_emails` sends the queued e-mails.
+`quorate.emails.invitation_emails` sends the queued e-mails.
 """
 
 import secrets

@@ -20,11 +20,11 @@ from foundation.events.models import WebhookEndpoint
 from quorate.bitcoin.models import BitcoinTransfer
 from quorate.bitcoin.naming import format_coins
 from quorate.dashboard.audit.audit_sentences import FALLBACK, LAST_APPROVAL, RETRY, SENTENCES
-from quorate.dashboard.display import labels
 from quorate.payments.models import Transfer
 from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment
 from tss.models import Ceremony, TssRequest
+from tss.reports import labels
 from vaults.models import ApiKey, Group, Member, Node, Vault
 from vaults.selectors import parse_id
 

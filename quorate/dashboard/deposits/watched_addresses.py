@@ -28,7 +28,6 @@ from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.deposit_search import match_bitcoin_address
-from quorate.dashboard.search.query import parse_evm_address
 from quorate.deposits.evm.selectors import IS_HELD, ListedBalances, followed_chains
 from quorate.deposits.evm.settlement import find_obstacle
 from quorate.deposits.evm.totals import load_totals
@@ -36,6 +35,7 @@ from quorate.deposits.models import AddressBalance, Deposit
 from quorate.deposits.representation import format_signed
 from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import WatchedAddress
+from quorate.search.query import parse_evm_address
 from vaults.models import Curve, Vault
 from wire.typed_input import chain_name
 

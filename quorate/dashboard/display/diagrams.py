@@ -5,10 +5,10 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from math import cos, pi, sin
 
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.requests.ceremony_progress import AWAITED, MISSING, CeremonyProgress, NodeProgress
 from quorate.dashboard.vaults.loss_tolerance import LossOutlook
 from tss.models import State
+from tss.reports.labels import label_for
 from tss.requests.lifecycle import TRANSITIONS
 from vaults.models import GroupType, Holder, HolderStatus
 from vaults.representation import is_online

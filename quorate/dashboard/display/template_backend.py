@@ -12,7 +12,7 @@ from typing import Any
 from django.template.backends.django import DjangoTemplates, Template
 from django.utils.safestring import SafeString
 
-from quorate.dashboard.display.untrusted_text import reveal
+from vaults.untrusted_text import reveal
 
 _PACKAGE = Path(__file__).parents[2]
 # Templates escape angle brackets and quotes in all values, so those that remain are markup.

@@ -18,7 +18,6 @@ from mpc.xpub import path_text
 from quorate.bitcoin.models import BitcoinAttempt
 from quorate.bitcoin.naming import NETWORK_NAMES, format_script, get_coin
 from quorate.bitcoin.representation import format_btc
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.exports import deposit_rows
 from quorate.dashboard.exports.csv_writer import csv_response, format_id, name_owner, read_newest_first
 from quorate.dashboard.exports.export_form import EXPORT_SCOPE, ExportForm, render_export_form
@@ -27,11 +26,12 @@ from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments import payment_status
 from quorate.dashboard.payments.payment_status import AnyAttempt
 from quorate.dashboard.payments.transfer_details import coin_symbol, find_own_addresses
-from quorate.dashboard.search.untracked_requests import has_transfer
 from quorate.payments.models import Attempt, Transfer, TransferState
+from quorate.search.untracked_requests import has_transfer
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
 from tss.models import Decision, RequestType, State, TssRequest
+from tss.reports.labels import label_for
 from vaults.models import Organisation
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError

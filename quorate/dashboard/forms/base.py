@@ -22,10 +22,10 @@ from django.views.decorators.http import require_http_methods
 
 from quorate.accounts import sessions
 from quorate.dashboard.account_urls import LOGIN
-from quorate.dashboard.display.labels import as_sentence, humanize_sentence
 from quorate.dashboard.permissions import Viewer, get_viewer
 from tss.builders import RequestParams
 from tss.models import TssRequest
+from tss.reports.labels import as_sentence, humanize_sentence
 from tss.services import create_request
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from quorate.dashboard.actions import ActionLink
-from quorate.dashboard.onboarding.node_setup import node_page_url
+from quorate.status.node_setup import node_page_url
 
 
 class StepState(StrEnum):

@@ -8,9 +8,9 @@ from quorate.accounts.services import invitations
 from quorate.dashboard import account_urls
 from quorate.dashboard.actions import ActionLink, new_node_actions, pairing_links
 from quorate.dashboard.onboarding.checklists import Checklist, OnboardingStep, StepState
-from quorate.dashboard.onboarding.node_setup import NodeProgress, load_progress, node_page_url
 from quorate.dashboard.onboarding.vault_checklists import list_vault_checklists
 from quorate.dashboard.permissions import Viewer
+from quorate.status.node_setup import NodeProgress, load_progress, node_page_url
 from vaults.models import Member, Node, Role
 from vaults.scopes import VOTING_ROLES
 from vaults.selectors import groups_in_use, retired_nodes

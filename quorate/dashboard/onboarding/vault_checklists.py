@@ -11,13 +11,13 @@ from quorate.accounts.services.invitations import lacks_first_node
 from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.actions import ActionLink, new_vault_actions
 from quorate.dashboard.models import KeyPlan
-from quorate.dashboard.onboarding import key_plans
 from quorate.dashboard.onboarding.checklists import Checklist, OnboardingStep, StepState
-from quorate.dashboard.onboarding.node_setup import can_pair, current_report
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.vaults.archiving import in_archive
 from quorate.payments.evm import provider
+from quorate.status.node_setup import can_pair, current_report
+from quorate.vault_setup import key_plans
+from quorate.vault_setup.archiving import in_archive
 from tss.models import RequestType, TssRequest
 from vaults.models import Member, Node
 

@@ -17,7 +17,6 @@ from quorate.accounts.services import holder_list, invitations, recovery
 from quorate.accounts.services.holder_list import HolderEntry
 from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.address_book.presets import PRESETS
-from quorate.dashboard.emails import invitation_emails
 from quorate.dashboard.forms.base import (
     MemberContext,
     add_service_error,
@@ -28,11 +27,12 @@ from quorate.dashboard.forms.base import (
 )
 from quorate.dashboard.forms.holder_fields import RequesterVotesField
 from quorate.dashboard.models import KeyPlan
-from quorate.dashboard.onboarding import key_plans
 from quorate.dashboard.onboarding.role_field import HolderRolesField
 from quorate.dashboard.organisation.member_fields import require_exclusive_user
 from quorate.dashboard.vaults.vault_forms import require_vault_member
+from quorate.emails import invitation_emails
 from quorate.payments.evm import provider
+from quorate.vault_setup import key_plans
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies, services
 from vaults.errors import ServiceError, invalid

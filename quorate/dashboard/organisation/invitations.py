@@ -9,7 +9,6 @@ from django.urls import reverse
 from foundation.runtime import task_queue
 from quorate.accounts.models import Invitation
 from quorate.accounts.services import invitations, recovery
-from quorate.dashboard.emails import invitation_emails
 from quorate.dashboard.forms.base import (
     MemberContext,
     as_form_errors,
@@ -19,6 +18,7 @@ from quorate.dashboard.forms.base import (
 )
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
+from quorate.emails import invitation_emails
 from vaults.models import Member
 from vaults.scopes import VOTING_ROLES
 

@@ -16,10 +16,10 @@ from quorate.dashboard.forms.base import (
     form_view,
     require_member,
 )
-from quorate.dashboard.onboarding.node_setup import load_progress
 from quorate.dashboard.onboarding.user_checklist import node_steps
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
+from quorate.status.node_setup import load_progress
 from vaults import services
 from vaults.errors import wrong_state
 from vaults.models import Member, Node, Role

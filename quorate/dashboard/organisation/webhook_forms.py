@@ -9,9 +9,9 @@ from django import forms
 from foundation.events import subscriptions
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import WebhookEndpoint
-from quorate.dashboard.display.labels import as_sentence, humanize_sentence
 from quorate.webhooks import custom_headers, services
 from quorate.webhooks.signing import MASK
+from tss.reports.labels import as_sentence, humanize_sentence
 from vaults import upgrades
 from vaults.errors import ServiceError
 

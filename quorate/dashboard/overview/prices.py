@@ -10,8 +10,8 @@ from django.utils import timezone
 
 from chains.amounts import Amounts
 from quorate.dashboard.display.amounts import format_value
-from quorate.dashboard.search.distinct_values import distinct_values
 from quorate.deposits.models import Rate
+from quorate.search.distinct_values import distinct_values
 from vaults.models import Vault
 
 DAYS = 30

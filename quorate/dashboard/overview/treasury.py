@@ -15,11 +15,11 @@ from quorate.dashboard.overview.chart import load_chart
 from quorate.dashboard.overview.prices import Prices
 from quorate.dashboard.payments.vault_balances import has_balances, load_totals
 from quorate.dashboard.permissions import Viewer, get_viewer
-from quorate.dashboard.vaults import vault_health
 from quorate.dashboard.views import live_update_response
 from quorate.deposits.evm.selectors import IS_HELD
 from quorate.deposits.models import Deposit
 from quorate.payments.evm import balance_cache
+from quorate.status import vault_health
 from vaults.models import Organisation, Vault
 
 # The page lists and charts this many vaults, because each vault's chart costs queries of its own.

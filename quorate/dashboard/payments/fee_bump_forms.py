@@ -9,7 +9,6 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.bitcoin.transfers import replacement as bitcoin
-from quorate.dashboard.display import labels
 from quorate.dashboard.forms.base import (
     MemberContext,
     as_form_errors,
@@ -21,7 +20,6 @@ from quorate.dashboard.payments.bitcoin_transfer_form import BitcoinFeeForm
 from quorate.dashboard.payments.payment_status import AnyTransfer, list_attempts
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
-from quorate.dashboard.requests import summaries
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.views import get_request_or_404
 from quorate.payments.evm import replacement
@@ -29,6 +27,7 @@ from quorate.payments.evm.preparation import PreparedTransfers
 from quorate.payments.models import AttemptState, Transfer
 from tss.abilities import CREATE_REQUEST_SCOPE
 from tss.models import TssRequest
+from tss.reports import labels, summaries
 from tss.services import replace_request
 from vaults import policies
 from vaults.errors import wrong_state

@@ -45,9 +45,14 @@ from quorate.dashboard.payments.payment_status import (
     request_status,
 )
 from quorate.dashboard.payments.transfer_details import coin_symbol, describe_transfers, find_own_addresses
-from quorate.dashboard.search import deposit_search, index, untracked_requests
-from quorate.dashboard.search.distinct_values import distinct_values
-from quorate.dashboard.search.query import (
+from quorate.dashboard.search import deposit_search
+from quorate.deposits.evm.selectors import IS_HELD, followed_chains
+from quorate.deposits.models import Deposit, DepositState
+from quorate.payments.evm import queue
+from quorate.payments.models import Attempt, Transfer, TransferState, WatchedAddress
+from quorate.search import index, untracked_requests
+from quorate.search.distinct_values import distinct_values
+from quorate.search.query import (
     TermPattern,
     find_named_addresses,
     match_requests,
@@ -57,11 +62,7 @@ from quorate.dashboard.search.query import (
     parse_identifier,
     parse_query,
 )
-from quorate.dashboard.search.terms import effect_terms, identifier_term, transfer_terms
-from quorate.deposits.evm.selectors import IS_HELD, followed_chains
-from quorate.deposits.models import Deposit, DepositState
-from quorate.payments.evm import queue
-from quorate.payments.models import Attempt, Transfer, TransferState, WatchedAddress
+from quorate.search.terms import effect_terms, identifier_term, transfer_terms
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from vaults.models import Vault

@@ -11,12 +11,12 @@ from chains.decoders.effects import PaymentEffect
 from chains.decoders.registry import parse_transaction
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinDeposit, BitcoinTransfer
 from quorate.bitcoin.provider import configured_networks
-from quorate.dashboard.display.labels import label_for
 from quorate.deposits.models import Deposit, DepositState
 from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
 from tss.notes import NO_DETAILS
+from tss.reports.labels import label_for
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 

@@ -14,16 +14,16 @@ from django.utils.html import format_html, format_html_join
 
 from foundation.audit.read_only_admin import ReadOnlyAdmin
 from quorate.dashboard import selectors
-from quorate.dashboard.display import labels
 from quorate.dashboard.payments.payment_status import prefetch_transfers, request_status
 from quorate.dashboard.permissions import Viewer, get_viewer
 from quorate.dashboard.requests.request_page import vote_meters
 from quorate.dashboard.requests.request_progress import DONE, STOPPED, Step, number_steps
 from quorate.dashboard.search import request_list
-from quorate.dashboard.search.query import match_requests, normalize_query
 from quorate.dashboard.templatetags.quorate import moment, neutral
+from quorate.search.query import match_requests, normalize_query
 from tss.archive import list_events
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
+from tss.reports import labels
 from tss.representation import compatible_status, tallies_or_empty
 from tss.responses import STATUSES, list_states
 

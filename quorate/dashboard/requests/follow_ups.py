@@ -7,12 +7,12 @@ from django.template.defaultfilters import pluralize
 from django.urls import reverse
 
 from quorate.dashboard.actions import ActionLink
-from quorate.dashboard.display.labels import label_for
-from quorate.dashboard.onboarding.node_setup import node_page_url
 from quorate.dashboard.permissions import Viewer
+from quorate.status.node_setup import node_page_url
 from tss.documents import parse_intent
 from tss.models import RequestType, ShareSet, TssRequest
 from tss.nodes.backup_status import select_holders_with_backups
+from tss.reports.labels import label_for
 from tss.responses import ErasureProgress, Explanation
 from vaults.models import GroupType, Node
 from vaults.selectors import groups_in_use

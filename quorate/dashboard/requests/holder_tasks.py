@@ -4,9 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from quorate.dashboard.actions import ActionLink, joining_link, pairing_links
-from quorate.dashboard.onboarding.node_setup import can_pair, node_page_url
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.requests.vote_options import may_get_code
+from quorate.status.node_setup import can_pair, may_get_code, node_page_url
 from tss.ceremonies.failure_reasons import name_nodes
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Refusal, SignedBy, State, TssRequest, Voter

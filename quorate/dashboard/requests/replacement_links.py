@@ -2,10 +2,9 @@
 
 from dataclasses import dataclass
 
-from quorate.dashboard.display import labels
-from quorate.dashboard.requests import summaries
 from tss.documents import parse_intent
 from tss.models import TssRequest
+from tss.reports import labels, summaries
 from wire.signing.conflict_keys import is_replaced
 
 

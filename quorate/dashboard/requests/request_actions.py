@@ -11,7 +11,6 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard import selectors
-from quorate.dashboard.display import labels
 from quorate.dashboard.forms.base import (
     MemberContext,
     add_service_error,
@@ -22,13 +21,14 @@ from quorate.dashboard.forms.base import (
 from quorate.dashboard.forms.typed_fields import NoteField
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.permissions import get_viewer
-from quorate.dashboard.requests import request_page, summaries
+from quorate.dashboard.requests import request_page
 from quorate.dashboard.templatetags.quorate import plain
 from quorate.dashboard.vaults.signing_groups import explain_new_signing_group
 from quorate.dashboard.views import get_request_or_404
 from tss import services
 from tss.abilities import CREATE_REQUEST_SCOPE
 from tss.models import RequestType, TssRequest
+from tss.reports import labels, summaries
 from tss.reports.advice_table import Retry
 from tss.reports.explanation import explain_request
 from tss.reports.review_flags import describe_consequences

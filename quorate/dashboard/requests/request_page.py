@@ -10,11 +10,10 @@ from django.core.paginator import Paginator
 from foundation.audit import display_names as audit_names
 from mpc.errors import MPCError
 from quorate.dashboard import account_urls, actions
-from quorate.dashboard.display import diagrams, fingerprints, labels
-from quorate.dashboard.display.untrusted_text import sanitize_text
+from quorate.dashboard.display import diagrams, fingerprints
 from quorate.dashboard.payments import payment_status, transfer_details
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.requests import ceremony_progress, failure_help, risk_warnings, sign_details, summaries
+from quorate.dashboard.requests import ceremony_progress, failure_help, risk_warnings, sign_details
 from quorate.dashboard.requests.holder_tasks import WaitingHolder
 from quorate.dashboard.requests.replacement_links import load_replacement_links
 from quorate.dashboard.requests.request_progress import load_request_progress, vote_title
@@ -23,6 +22,7 @@ from tss.approval_cache import get_approvals
 from tss.ceremonies.failure_reasons import name_nodes
 from tss.documents import load_participant_names
 from tss.models import OPEN_STATES, Ceremony, Decision, RequestType, SignedBy, State, TssRequest
+from tss.reports import labels, summaries
 from tss.reports.advice_table import Retry
 from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
@@ -30,6 +30,7 @@ from tss.reports.verification_documents import get_voter_names, serialize_eviden
 from tss.representation import tallies_or_empty
 from tss.responses import TimelineEntry
 from tss.vote_tally import Tally, get_holder_decisions
+from vaults.untrusted_text import sanitize_text
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import grouped_code

@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.requests.ceremony_progress import CeremonyProgress
 from quorate.dashboard.requests.follow_ups import FollowUp, list_follow_ups
 from quorate.dashboard.requests.holder_tasks import WaitingHolder, list_waiting_holders
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
+from tss.reports.labels import label_for
 from tss.representation import tallies_or_empty
 from tss.responses import Explanation
 from tss.vote_tally import Tally, count_minimum_voters

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from chains.decoders.effects import TextEffect
 from mpc.curves import ED25519
 from mpc.xpub import path_text
-from quorate.dashboard.display.untrusted_text import SanitizedText, sanitize_text
-from quorate.dashboard.requests.summaries import load_documents
 from tss.ceremonies import signatures
 from tss.models import TssRequest
+from tss.reports.summaries import load_documents
+from vaults.untrusted_text import SanitizedText, sanitize_text
 from wire.intents.payloads import DecodedPayload
 from wire.intents.sign_batch import SignBatch
 from wire.summaries.descriptions import Describer, find_described

@@ -8,18 +8,22 @@ from django.urls import reverse
 from quorate.dashboard import account_urls, selectors
 from quorate.dashboard.account_urls import PasskeyVoteUrls
 from quorate.dashboard.actions import ActionLink, joining_link, pairing_links
-from quorate.dashboard.onboarding.node_setup import card_passkey_ids, current_report, node_page_url
 from quorate.dashboard.permissions import Viewer
+from quorate.status.node_setup import (
+    card_passkey_ids,
+    has_notifications_off,
+    may_get_code,
+    node_page_url,
+)
 from tss.abilities import Ability, find_holder_ability
 from tss.documents import get_holder_cards
-from tss.models import Refusal, RequestType, SignedBy, State, TssRequest, Voter
-from tss.reports.advice import get_code, load_current_refusals
-from tss.reports.advice_table import DECIDE_ON_NODE, NO_ANCHOR, UNPINNED
+from tss.models import Refusal, SignedBy, State, TssRequest, Voter
+from tss.reports.advice import load_current_refusals
+from tss.reports.advice_table import NO_ANCHOR, UNPINNED
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.vote_tally import find_missing_signatures
-from vaults.models import Member, Node
+from vaults.models import Member
 from vaults.scopes import VOTING_ROLES
-from wire.holders.holder_card import BOTH
 from wire.intents.intent import SHARING_TYPES
 
 
@@ -92,7 +96,7 @@ def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None
     takes_code = any(may_get_code(request, voter.node, refusals.get(voter.node_id)) for voter in voters)
     # A node without notifications does not report whether its rules accept a passkey alone.
     passkey_counts = any(
-        cards[voter.node_id].needs_passkey or _has_notifications_off(voter.node)
+        cards[voter.node_id].needs_passkey or has_notifications_off(voter.node)
         for voter in voters
         if voter.node_id in can_use_passkey
     )
@@ -106,21 +110,6 @@ def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None
         takes_code,
         takes_code or passkey_counts,
     )
-
-
-def may_get_code(request: TssRequest, node: Node, refusal: Refusal | None) -> bool:
-    """Return whether a confirmation code from the node may approve the request, as far as is known (R33)."""
-    if _has_notifications_off(node):
-        return False
-    # Nodes before 0.7.0 report that a request gets no code only after somebody has entered one.
-    if request.type in (RequestType.EXPORT, RequestType.ERASE) or node.holder_card["card"]["method"] == BOTH:
-        return False
-    return refusal is None or get_code(refusal) != DECIDE_ON_NODE
-
-
-def _has_notifications_off(node: Node) -> bool:
-    report = current_report(node)
-    return report is not None and not report.notifications
 
 
 def _explain_no_vote(viewer: Viewer, request: TssRequest) -> VoteObstacle | None:
@@ -177,7 +166,7 @@ def _find_setup_obstacle(
             reason += " Linking one now would invalidate this request, so decide on your node's page first."
             return VoteObstacle(reason, ActionLink("Setup checklist", reverse("admin:setup")))
         return VoteObstacle(reason, ActionLink("Link a passkey", account_urls.PASSKEYS))
-    if all(map(_has_notifications_off, nodes)):
+    if all(map(has_notifications_off, nodes)):
         link = ActionLink("Set up notifications", node_page_url("/messages"))
         return VoteObstacle("Your node sends no confirmation codes, because its notifications are off.", link)
     return None

@@ -1,1 +1,1 @@
-"""The search for requests: the terms of a request, the index that stores them, and the user's query."""
+"""The filters and results of the pages that search for requests and deposits."""

@@ -18,16 +18,16 @@ from quorate.bitcoin.naming import list_scripts
 from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments.payment_status import AnyDeposit
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.search.distinct_values import distinct_values
-from quorate.dashboard.search.query import (
+from quorate.deposits.evm.selectors import received_by
+from quorate.deposits.models import Deposit
+from quorate.payments.models import WatchedAddress
+from quorate.search.distinct_values import distinct_values
+from quorate.search.query import (
     find_named_addresses,
     parse_evm_address,
     parse_evm_hash,
     parse_identifier,
 )
-from quorate.deposits.evm.selectors import received_by
-from quorate.deposits.models import Deposit
-from quorate.payments.models import WatchedAddress
 from vaults.selectors import parse_id
 from wire import typed_input
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook

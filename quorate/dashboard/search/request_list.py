@@ -6,14 +6,14 @@ from django import forms
 from django.db.models import Q, QuerySet
 from django.http import QueryDict
 
-from quorate.dashboard.display.labels import TYPE_LABELS
 from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.search import index
-from quorate.dashboard.search.query import match_requests, normalize_query
 from quorate.dashboard.selectors import newest_first
+from quorate.search import index
+from quorate.search.query import match_requests, normalize_query
 from tss.models import OPEN_STATES, State, TssRequest
+from tss.reports.labels import TYPE_LABELS
 from vaults.models import Vault
 
 PAGE_SIZE = 50

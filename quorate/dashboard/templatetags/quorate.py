@@ -8,13 +8,14 @@ from django.utils import timezone
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
-from quorate.dashboard.display import labels
-from quorate.dashboard.display.untrusted_text import SanitizedText, sanitize_text
+from quorate.dashboard.display.fingerprints import node_fingerprint
 from quorate.dashboard.payments import payment_status
 from tss.models import TssRequest
+from tss.reports import labels
 from tss.representation import compatible_status
 from vaults.representation import is_online
 from vaults.time_zones import current_time_zone
+from vaults.untrusted_text import SanitizedText, sanitize_text
 
 register = template.Library()
 register.filter("name_of", labels.label_for)
@@ -22,6 +23,7 @@ register.filter("as_sentence", labels.as_sentence)
 register.filter("status_of", payment_status.request_status)
 register.filter("api_status", compatible_status)
 register.filter("is_online", is_online)
+register.filter("node_fingerprint", node_fingerprint)
 register.simple_tag(current_time_zone, name="time_zone")
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d(?::\d\d)?) UTC")
 

@@ -6,8 +6,8 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import as_form_errors, form_view
-from quorate.dashboard.vaults.archiving import archive_vault, unarchive_vault
 from quorate.dashboard.vaults.vault_forms import require_vault_member
+from quorate.vault_setup.archiving import archive_vault, unarchive_vault
 
 
 @form_view

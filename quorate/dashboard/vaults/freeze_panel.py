@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from django.urls import reverse
 
 from quorate.dashboard import account_urls
-from quorate.dashboard.onboarding.node_setup import card_passkey_ids, current_report, node_page_url
 from quorate.dashboard.permissions import Viewer
+from quorate.status.node_setup import card_passkey_ids, current_report, node_page_url
 from tss import freezes
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Freeze, RequestType, TssRequest

@@ -5,11 +5,11 @@ from typing import Any
 
 from django.db.models import F
 
-from quorate.dashboard.display.labels import group_name
 from quorate.dashboard.vaults.loss_tolerance import RemainingGroup
 from tss.documents import parse_policy
 from tss.models import OPEN_STATES, RequestType, ShareSet, State, TssRequest
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
+from tss.reports.labels import group_name
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.selectors import groups_in_use, parse_id
 from wire.intents.intent import ERASE

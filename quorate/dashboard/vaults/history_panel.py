@@ -11,7 +11,7 @@ from tss.documents import parse_intent
 from tss.history_sides import map_dealings
 from tss.models import OPEN_STATES, ShareSet, TssRequest
 from tss.restore.verification import load_entry
-from tss.vault_state import GOVERNING_TYPES
+from tss.vault_snapshot import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.models import Node, Vault
 from vaults.representation import list_nodes_to_upgrade

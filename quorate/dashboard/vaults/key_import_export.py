@@ -10,8 +10,8 @@ from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import form_view
 from quorate.dashboard.forms.holder_fields import FirstKeyForm, create_chosen_group, offer_nodes
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
+from quorate.dashboard.vaults.key_change_context import load_key_change_context
 from quorate.dashboard.vaults.vault_forms import require_vault_member
-from quorate.dashboard.vaults.vault_state import load_vault_state
 from tss.api.key_import import KeyImportBody
 from tss.models import RequestType, TssRequest
 from vaults.errors import invalid
@@ -94,7 +94,9 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
 
     return preview_or_submit(
         ctx,
-        ImportKeyForm(ctx.post_data, offer_nodes(ctx, load_vault_state(ctx, vault).explain_exclusion), vault),
+        ImportKeyForm(
+            ctx.post_data, offer_nodes(ctx, load_key_change_context(ctx, vault).explain_exclusion), vault
+        ),
         create,
         title=f"Import a private key into {vault.name}",
         lead="Anyone who has the private key today can still use it after the import. One holder loads the "

@@ -9,13 +9,13 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.address_book.edits import content_id
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import as_form_errors, form_view
 from quorate.dashboard.forms.holder_fields import RequesterVotesField
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.policy_overview import CREATOR_LABELS
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss.models import RequestType, TssRequest
+from tss.reports.labels import label_for
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
 from wire.intents.intent import EXPORT, REQUEST_TYPES

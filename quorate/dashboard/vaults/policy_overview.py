@@ -6,7 +6,7 @@ from typing import Any
 
 from chains.amounts import format_amounts
 from chains.evm_networks import labelled_name
-from quorate.dashboard.display.labels import label_for
+from tss.reports.labels import label_for
 from vaults.models import Group, GroupType
 from vaults.selectors import signing_groups
 from wire.intents.intent import EXPORT, POLICY_CHANGE, REQUEST_TYPES, SIGN

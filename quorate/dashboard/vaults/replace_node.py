@@ -11,7 +11,6 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.actions import ActionLink
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view, require_member
 from quorate.dashboard.forms.guided_flow import (
     BACK_UP,
@@ -25,15 +24,16 @@ from quorate.dashboard.forms.holder_fields import NOT_OFFERED, NodeOffer, offer_
 from quorate.dashboard.requests.follow_ups import new_group_url
 from quorate.dashboard.requests.request_actions import RequestForm
 from quorate.dashboard.requests.request_progress import Step, number_steps
-from quorate.dashboard.vaults.vault_forms import GroupField, require_vault_member
-from quorate.dashboard.vaults.vault_state import (
-    VaultState,
+from quorate.dashboard.vaults.key_change_context import (
+    KeyChangeContext,
     join_node_names,
-    load_vault_state,
-    load_vault_states,
+    load_key_change_context,
+    load_key_change_contexts,
     replace_links,
 )
+from quorate.dashboard.vaults.vault_forms import GroupField, require_vault_member
 from tss.models import OPEN_STATES, RequestType, TssRequest
+from tss.reports.labels import label_for
 from tss.services import guarded_group_changes
 from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
@@ -57,7 +57,7 @@ class Route:
 class Seat:
     """The lost node's place in one group."""
 
-    state: VaultState
+    state: KeyChangeContext
     group: Group
     holder: Holder
 
@@ -208,7 +208,7 @@ def _load_seats(ctx: MemberContext, node: Node) -> list[Seat]:
     vaults = Vault.objects.filter(organisation=ctx.organisation, pk__in=held).select_related("organisation")
     return [
         Seat(state, group, holder)
-        for state in load_vault_states(ctx, vaults.order_by("name"))
+        for state in load_key_change_contexts(ctx, vaults.order_by("name"))
         for group in state.groups
         for holder in group.holders.all()
         if holder.node_id == node.pk
@@ -250,7 +250,7 @@ class RecoveryForm(RequestForm):
 def recover(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Recovery request for the vault's Main group, or ask first which holder is lost."""
     ctx, vault = require_vault_member(request, vault_id)
-    state = load_vault_state(ctx, vault)
+    state = load_key_change_context(ctx, vault)
     page: dict[str, Any] = {
         "title": f"Recover the Main group of {vault.name}",
         "back": reverse("admin:vault", args=[vault.id]),
@@ -288,7 +288,7 @@ def recover(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-def _find_missing_replacement(state: VaultState, main: Group) -> Obstacle | None:
+def _find_missing_replacement(state: KeyChangeContext, main: Group) -> Obstacle | None:
     """Return the obstacle if no Main holder has a replacement, or if a banned holder has none."""
     nodes = [holder.node for holder in main.holders.all()]
     if all(holder.replacement is None for holder in main.holders.all()):
@@ -297,7 +297,7 @@ def _find_missing_replacement(state: VaultState, main: Group) -> Obstacle | None
     return state.find_banned_holder(main)
 
 
-def _no_recovery_group(state: VaultState, main: Group) -> Obstacle:
+def _no_recovery_group(state: KeyChangeContext, main: Group) -> Obstacle:
     text = "This vault has no Recovery group."
     if not state.has_quorum(main, _RESHARE):
         return Obstacle(f"{text} Too few holders remain as well, so restore a lost node from its backup.")
@@ -307,7 +307,7 @@ def _no_recovery_group(state: VaultState, main: Group) -> Obstacle:
     )
 
 
-def _recovery_guide(state: VaultState, main: Group, sources: list[Group]) -> Guide:
+def _recovery_guide(state: KeyChangeContext, main: Group, sources: list[Group]) -> Guide:
     changes = ", ".join(
         f"{holder.replacement.name} replaces {holder.node.name}"
         for holder in main.holders.all()

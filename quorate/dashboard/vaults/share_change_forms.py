@@ -7,7 +7,6 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.actions import ActionLink
-from quorate.dashboard.display.labels import group_name, label_for
 from quorate.dashboard.forms.base import as_form_errors, form_view
 from quorate.dashboard.forms.guided_flow import (
     BACK_UP,
@@ -27,10 +26,16 @@ from quorate.dashboard.forms.holder_fields import (
 from quorate.dashboard.requests.follow_ups import new_group_url
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults import group_page
+from quorate.dashboard.vaults.key_change_context import (
+    KeyChangeContext,
+    join_node_names,
+    load_key_change_context,
+    replace_links,
+)
 from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
-from quorate.dashboard.vaults.vault_state import VaultState, join_node_names, load_vault_state, replace_links
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
+from tss.reports.labels import group_name, label_for
 from tss.requests.stalled import find_unfinished_dealing
 from vaults.models import Group, GroupType, Vault
 from vaults.services import schedule_refresh
@@ -72,7 +77,7 @@ def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
     The query parameter `group` preselects a group.
     """
     ctx, vault = require_vault_member(request, vault_id)
-    state, chosen = load_vault_state(ctx, vault), request.GET.get("group", "")
+    state, chosen = load_key_change_context(ctx, vault), request.GET.get("group", "")
     page: dict[str, Any] = {
         "title": f"Rotate key shares of {vault.name}",
         "back": reverse("admin:vault", args=[vault.id]),
@@ -113,7 +118,7 @@ def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-def _find_refresh_obstacle(state: VaultState, group: Group) -> Obstacle | None:
+def _find_refresh_obstacle(state: KeyChangeContext, group: Group) -> Obstacle | None:
     if obstacle := state.find_busy_obstacle(group, RequestType.REFRESH):
         return obstacle
     if leaving := [holder.node for holder in group.holders.all() if holder.replacement is not None]:
@@ -146,7 +151,7 @@ def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
     form, back = RefreshScheduleForm(ctx.post_data, groups), reverse("admin:vault", args=[vault.id])
     title = f"Schedule key share rotation for {vault.name}"
     if not groups:
-        return render_obstacle(ctx, VaultState(ctx, vault).no_key_obstacle(), title=title, back=back)
+        return render_obstacle(ctx, KeyChangeContext(ctx, vault).no_key_obstacle(), title=title, back=back)
     del form.fields["description"]
     if form.is_valid():
         group = next(
@@ -185,7 +190,7 @@ class ReshareForm(RequestForm, OverlapCheckedForm):
 def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     """Create a Reshare request, which changes a group's holders or its threshold."""
     ctx, vault = require_vault_member(request, vault_id)
-    state = load_vault_state(ctx, vault)
+    state = load_key_change_context(ctx, vault)
     group = next((candidate for candidate in state.groups if str(candidate.id) == group_id), None)
     if group is None:
         raise Http404("group")
@@ -237,7 +242,7 @@ def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     group = group_page.find_group(vault, group_id)
     if group is None:
         raise Http404("group")
-    state = load_vault_state(ctx, vault)
+    state = load_key_change_context(ctx, vault)
     page: dict[str, Any] = {
         "title": f"Erase the shares of a {group_name(group)} of {vault.name}",
         "back": reverse("admin:group", args=[vault.id, group.id]),
@@ -277,7 +282,7 @@ def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     )
 
 
-def _find_erase_obstacle(state: VaultState, group: Group) -> Obstacle | None:
+def _find_erase_obstacle(state: KeyChangeContext, group: Group) -> Obstacle | None:
     """Return the obstacle if this group cannot be erased, whoever requests it."""
     if group == state.main:
         text = "The Main group cannot be erased. Make another group the Main group first."

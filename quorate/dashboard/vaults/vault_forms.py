@@ -8,7 +8,6 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from foundation.app_settings import app_settings
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view, require_member
 from quorate.dashboard.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
 from quorate.dashboard.forms.holder_fields import (
@@ -24,17 +23,18 @@ from quorate.dashboard.forms.holder_fields import (
 from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests.request_actions import RequestForm
 from quorate.dashboard.vaults.group_page import find_group
-from quorate.dashboard.vaults.signing_groups import SIGNS_INSTEAD
-from quorate.dashboard.vaults.vault_state import (
-    VaultState,
+from quorate.dashboard.vaults.key_change_context import (
+    KeyChangeContext,
     explain_old_software,
     join_node_names,
-    load_vault_state,
+    load_key_change_context,
 )
+from quorate.dashboard.vaults.signing_groups import SIGNS_INSTEAD
 from quorate.dashboard.views import get_vault_or_404
 from tss.abilities import CREATE_REQUEST_SCOPE, is_other_person
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
+from tss.reports.labels import label_for
 from tss.services import guarded_group_changes, request_first_key
 from vaults import selectors, services
 from vaults.models import Group, GroupStatus, GroupType, Organisation, Vault
@@ -71,7 +71,7 @@ def refuse_signing_form(
     """Return the page that replaces an empty form if the member cannot get anything signed, or else None."""
     if ctx.post_data is not None:
         return None
-    obstacle = load_vault_state(ctx, vault).find_signing_obstacle(needs_ecdsa=needs_ecdsa)
+    obstacle = load_key_change_context(ctx, vault).find_signing_obstacle(needs_ecdsa=needs_ecdsa)
     title, back = f"You cannot request a signature from {vault.name}", reverse("admin:vault", args=[vault.id])
     return render_obstacle(ctx, obstacle, title=title, back=back) if obstacle else None
 
@@ -168,7 +168,7 @@ def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
 def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a KeyGen request for a vault that was created without one, or whose first request failed."""
     ctx, vault = require_vault_member(request, vault_id)
-    state = load_vault_state(ctx, vault)
+    state = load_key_change_context(ctx, vault)
     offer = offer_nodes(ctx, state.explain_exclusion)
     form = FirstKeyForm(ctx.post_data, offer, vault)
     return run_flow(
@@ -185,7 +185,7 @@ def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-def _find_existing_key(state: VaultState) -> Obstacle | None:
+def _find_existing_key(state: KeyChangeContext) -> Obstacle | None:
     """Return the obstacle if the vault has a key, or an unfinished request for one."""
     if state.main is not None:
         return Obstacle(
@@ -240,7 +240,7 @@ class NewGroupForm(RequestForm, OverlapCheckedForm):
         "description",
     )
 
-    def __init__(self, data: Any, offer: NodeOffer, state: VaultState, main: Group, type: str) -> None:
+    def __init__(self, data: Any, offer: NodeOffer, state: KeyChangeContext, main: Group, type: str) -> None:
         super().__init__(data, offer, initial={"key_share_holder_group_type": type})
         self._main = main
         nodes = state.propose(main, RequestType.KEY_GEN_FROM_KEY_GROUP).list_counting(state.ctx.member)
@@ -279,7 +279,7 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
     The query parameter `type` preselects the group's type.
     """
     ctx, vault = require_vault_member(request, vault_id)
-    state, request_type = load_vault_state(ctx, vault), RequestType.KEY_GEN_FROM_KEY_GROUP
+    state, request_type = load_key_change_context(ctx, vault), RequestType.KEY_GEN_FROM_KEY_GROUP
     page: dict[str, Any] = {
         "title": f"New group in {vault.name}",
         "back": reverse("admin:vault", args=[vault.id]),

@@ -18,13 +18,14 @@ from quorate.dashboard.overview.treasury import count_held_deposits
 from quorate.dashboard.payments import payment_history, transfer_pages, vault_balances
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.statements import statement_page
-from quorate.dashboard.vaults import group_page, loss_tolerance, policy_overview, vault_health
-from quorate.dashboard.vaults.archiving import is_archived
+from quorate.dashboard.vaults import group_page, loss_tolerance, policy_overview
 from quorate.dashboard.vaults.freeze_panel import load_freeze_panel
 from quorate.dashboard.vaults.history_panel import load_history_panel
 from quorate.dashboard.vaults.old_shares_panel import load_old_shares_panel
 from quorate.dashboard.views import TemplateAndContext, get_vault_or_404, live_update_response
 from quorate.payments.evm import balance_cache
+from quorate.status import vault_health
+from quorate.vault_setup.archiving import is_archived
 from tss.abilities import owns
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.nodes import backup_status
@@ -59,7 +60,7 @@ def vault_list(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     """Show the vaults with their cached balances, the number of waiting requests, and their health."""
     search = VaultSearchForm(request.GET)
     vaults, more = selectors.list_vaults(viewer, **search.cleaned_data) if search.is_valid() else ([], False)
-    totals, waiting = vault_balances.load_totals(vaults), selectors.count_awaiting_approval(vaults)
+    totals, waiting = vault_balances.load_totals(vaults), vault_health.count_awaiting_approval(vaults)
     health, in_archive = vault_health.assess(vaults), search.cleaned_data.get("archived")
     return "dashboard/vaults.html", {
         "title": "Archived vaults" if in_archive else "Vaults",

@@ -10,7 +10,7 @@ from tss.documents import parse_manifest
 from tss.models import ShareSet
 from tss.nodes.sync_response import SIGNED_REPORTS_SINCE
 from tss.representation import milliseconds
-from tss.vault_state import select_epochs_ahead
+from tss.vault_snapshot import select_epochs_ahead
 from vaults.models import GroupType, Node
 from wire.holders.manifest import Manifest
 from wire.software_version import parse_version

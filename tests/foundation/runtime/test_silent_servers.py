@@ -12,7 +12,7 @@ from foundation.runtime import circuit_breaker, heartbeats, pubsub, task_queue
 from foundation.runtime.circuit_breaker import CircuitBreaker
 from foundation.runtime.redis_client import redis_client
 from quorate.dashboard import tasks
-from quorate.dashboard.emails import approver_emails
+from quorate.emails import approver_emails
 from tests.services.tcp_link import link_to
 
 PATIENCE = 30

@@ -8,7 +8,7 @@ from django.utils import timezone
 from foundation.audit.sequencer import append_pending
 from quorate.dashboard import metrics, retention
 from quorate.dashboard.models import Letter
-from quorate.dashboard.search import index
+from quorate.search import index
 from tss import compaction
 from tss import metrics as request_metrics
 from tss import retention as request_retention

@@ -14,7 +14,7 @@ from config import command_line
 from foundation.audit.sequencer import current_rows
 from product import ROOT
 from quorate.accounts.models import RecoveryCode
-from quorate.dashboard.management.commands import runserver
+from quorate.django_commands.management.commands import runserver
 from vaults.models import Member, Organisation
 
 PASSWORD = "a long trial password"

@@ -10,7 +10,7 @@ from django.test import Client as Browser
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from quorate.dashboard.emails import approver_emails
+from quorate.emails import approver_emails
 from quorate.payments.evm.accounts import find_sender, sender_of
 from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
 from quorate.payments.evm.services import create_sign_request, create_transfers

@@ -9,10 +9,10 @@ from django.db import connection, transaction
 from django.test import AsyncRequestFactory
 from django.urls import resolve, reverse
 
-from quorate.dashboard.search.index import index_next_requests
 from quorate.deposits.models import AddressBalance, Deposit
 from quorate.payments.models import Transfer
 from quorate.rpc.methods import dispatch
+from quorate.search.index import index_next_requests
 from tests.campaigns.size import scaled
 from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans, count_rows_read
 from tests.quorate.deposits.large_vault import LargeVault
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.paired
 @pytest.fixture(autouse=True)
 def only_copied_requests_are_old(monkeypatch):
     """Keep the index from passing the copies' low ids when the cached KeyGen is over ten minutes old."""
-    monkeypatch.setattr("quorate.dashboard.search.untracked_requests._COMMIT_MARGIN", timedelta(days=365))
+    monkeypatch.setattr("quorate.search.untracked_requests._COMMIT_MARGIN", timedelta(days=365))
 
 
 ADDRESS, HASH, DAY = f"0x1{77:039}", f"0x{77:064}", "since=2019-12-30&until=2019-12-30"

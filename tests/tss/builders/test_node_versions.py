@@ -9,7 +9,6 @@ from pytest_django import Settings
 
 from foundation.events.models import OutboxEvent
 from mpc.signing import SCHEMES
-from quorate.dashboard.requests.summaries import load_documents
 from tests.chains import call_builders, psbt_builders
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction, usdc_transfer
@@ -23,6 +22,7 @@ from tests.tss.simulation import SimulatedCoordinator
 from tests.wire import builders as wire
 from tss.builders import node_versions
 from tss.models import Refusal
+from tss.reports.summaries import load_documents
 from tss.representation import milliseconds, serialize_request
 from tss.rollback import check_rollback
 from tss.services import freeze_vault

@@ -6,9 +6,9 @@ import pytest
 from django.test import Client as Browser
 
 from quorate.dashboard.display.fingerprints import node_fingerprint
-from quorate.dashboard.display.labels import as_sentence, humanize_sentence, replace_ids_with_names
 from tests.quorate.dashboard.browsing import read_page
 from tests.tss.simulation import SimulatedCoordinator
+from tss.reports.labels import as_sentence, humanize_sentence, replace_ids_with_names
 from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
 
 

@@ -4,7 +4,6 @@ import pytest
 from django.test import Client as Browser
 from django.utils import timezone
 
-from quorate.dashboard.display.labels import label_for, request_title
 from quorate.dashboard.templatetags.quorate import named, plain
 from tests.chains.evm_builders import BOOK, PAYEE, transaction, usdc_transfer
 from tests.quorate.dashboard.browsing import read_page
@@ -12,6 +11,7 @@ from tests.tss.request_helpers import overwrite_policy, replace_holder
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import RequestType, State
+from tss.reports.labels import label_for, request_title
 from vaults.models import GroupType, Node, Vault
 from wire.intents.sign_batch import BatchItem, SignBatch
 

@@ -4,9 +4,9 @@ import pytest
 from django.template import Context, Template
 from django.test import Client as Browser
 
-from quorate.dashboard.display.untrusted_text import MAX_SHOWN, sanitize_text
 from tests.quorate.dashboard.browsing import read_page
 from tests.tss.simulation import SimulatedCoordinator
+from vaults.untrusted_text import MAX_SHOWN, sanitize_text
 
 
 def render_untrusted(text: str) -> str:

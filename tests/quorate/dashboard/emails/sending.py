@@ -1,7 +1,7 @@
 """The worker's delivery of e-mails, run in the test's process."""
 
-from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import FreezeLetter
+from quorate.emails import approver_emails
 
 
 def send_due_emails() -> None:

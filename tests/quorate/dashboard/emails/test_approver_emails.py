@@ -14,8 +14,8 @@ from django.utils import timezone
 from foundation.audit.sequencer import current_rows
 from foundation.runtime import task_queue
 from quorate.dashboard import tasks
-from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import Letter, LetterKind
+from quorate.emails import approver_emails
 from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator

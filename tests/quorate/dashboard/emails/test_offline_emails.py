@@ -7,8 +7,8 @@ from django.contrib.auth.models import User
 from django.db.models import F, Value
 from django.db.models.functions import Concat
 
-from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import Letter
+from quorate.emails import approver_emails
 from tests.quorate.dashboard.browsing import text_of
 from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.tss.request_helpers import create_member, go_offline

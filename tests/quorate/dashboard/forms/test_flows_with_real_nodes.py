@@ -87,7 +87,7 @@ def coordinator(tmp_path, monkeypatch):
 
     monkeypatch.setattr(HttpTransport, "call", call)
     # The console leads these nodes through pairwise pinning, as it does for nodes of older releases.
-    monkeypatch.setattr("quorate.dashboard.onboarding.node_setup._PAIRING_SINCE", "999.0.0")
+    monkeypatch.setattr("quorate.status.node_setup._PAIRING_SINCE", "999.0.0")
     with closing(CoordinatorWithRealNodes(tmp_path)) as made:
         yield made
 

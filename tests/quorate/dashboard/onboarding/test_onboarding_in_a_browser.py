@@ -6,7 +6,7 @@ from django.db import connection
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from quorate.dashboard.emails import invitation_emails
+from quorate.emails import invitation_emails
 from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.live_server import commit, serve

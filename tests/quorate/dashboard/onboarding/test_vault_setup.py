@@ -14,7 +14,7 @@ from product import VERSION
 from quorate.accounts.services import invitations
 from quorate.dashboard import tasks
 from quorate.dashboard.models import KeyPlan
-from quorate.dashboard.onboarding import key_plans
+from quorate.vault_setup import key_plans
 from tests.quorate.dashboard.browsing import database_snapshot, text_of
 from tests.quorate.dashboard.conftest import browser_of, recently_logged_in
 from tests.quorate.dashboard.onboarding.setup_steps import checklist, link_passkey, report

@@ -15,8 +15,8 @@ from django.utils import timezone
 from quorate.accounts.models import Invitation, RecoveryCode
 from quorate.accounts.services import invitations
 from quorate.accounts.services.recovery import create_recovery_code
-from quorate.dashboard.emails import invitation_emails
 from quorate.dashboard.organisation import member_fields
+from quorate.emails import invitation_emails
 from tests.quorate.dashboard.browsing import database_snapshot
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.services.smtp import find_link, provide_smtp

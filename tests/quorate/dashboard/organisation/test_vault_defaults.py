@@ -7,7 +7,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
-from quorate.dashboard.vaults.vault_health import NO_BACKUPS
+from quorate.status.vault_health import NO_BACKUPS
 from tests.quorate.dashboard.browsing import page, submit_form, text_of, words
 from tests.tss.request_helpers import overwrite_policy
 from tss.documents import parse_policy

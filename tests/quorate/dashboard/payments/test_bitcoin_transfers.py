@@ -14,7 +14,7 @@ from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer
 from quorate.bitcoin.representation import format_btc
 from quorate.cobo import wallets
 from quorate.dashboard.payments import payment_history
-from quorate.dashboard.vaults.vault_health import HELD
+from quorate.status.vault_health import HELD
 from tests.quorate.bitcoin.conftest import (
     BTC,
     NETWORK,

@@ -7,7 +7,7 @@ import pytest
 from django.contrib import admin
 from django.urls import reverse
 
-from quorate.dashboard.search import index
+from quorate.search import index
 from tests.quorate.dashboard.conftest import browser_of
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SimulatedCoordinator

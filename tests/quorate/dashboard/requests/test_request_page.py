@@ -12,7 +12,6 @@ from django.utils import timezone
 from foundation.audit import tasks
 from foundation.events.models import WebhookEndpoint
 from product import VERSION
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.requests import ceremony_progress
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.browsing import read_page
@@ -23,6 +22,7 @@ from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, drive_ceremony, reload_request
 from tss.models import Ceremony, CeremonyState, State, TssRequest
+from tss.reports.labels import label_for
 from tss.requests.lifecycle import TRANSITIONS
 from tss.services import cancel_request
 from vaults import services as vaults

@@ -7,8 +7,6 @@ from django.contrib.auth.models import User
 from django.core import mail
 from django.test import Client as Browser
 
-from quorate.dashboard.requests import summaries
-from quorate.dashboard.requests.summaries import summarize_request
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT, USDC_TEXT, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.browsing import read_page
@@ -18,6 +16,8 @@ from tests.tss.request_helpers import assign_nodes, create_member, overwrite_pol
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss import services
 from tss.models import TssRequest
+from tss.reports import summaries
+from tss.reports.summaries import summarize_request
 from vaults import services as vaults
 from vaults.models import Group
 from vaults.services import HolderChoice

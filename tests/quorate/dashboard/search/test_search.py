@@ -17,7 +17,8 @@ from mpc.signing import Signature
 from quickstart import payments
 from quorate.dashboard import tasks
 from quorate.dashboard.models import SearchTerm
-from quorate.dashboard.search import index, request_list, terms
+from quorate.dashboard.search import request_list
+from quorate.search import index, terms
 from tests.chains.decoders import cosmos_samples, solana_samples, tron_samples
 from tests.quorate.dashboard.browsing import preview_and_submit
 from tests.quorate.dashboard.conftest import browser_of, olga

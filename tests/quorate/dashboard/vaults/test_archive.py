@@ -6,7 +6,7 @@ from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
 from quorate.dashboard.models import KeyPlan
-from quorate.dashboard.onboarding.key_plans import plan_key
+from quorate.vault_setup.key_plans import plan_key
 from tests.quorate.dashboard.browsing import submit_form, text_of, words
 from tests.tss.simulation import SYSTEM
 from tss.ceremonies.supervisor import fail_ceremony

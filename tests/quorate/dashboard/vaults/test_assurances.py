@@ -6,7 +6,6 @@ import pytest
 from django.apps import apps
 from django.urls import reverse
 
-from quorate.dashboard.selectors import open_votes
 from signers.errors import RefusalError
 from tests.quorate.dashboard.browsing import preview_and_submit, submit_form, words
 from tests.quorate.dashboard.vaults.team import team
@@ -16,6 +15,7 @@ from tests.tss.restore.helpers import reshare, succeed_with_consent, sync
 from tests.tss.simulation import SYSTEM
 from tss.models import ReportedSet
 from tss.reports.readiness import GroupReadiness, load_readiness
+from tss.selectors import open_votes
 from tss.services import cancel_request
 from vaults.errors import ServiceError
 from vaults.models import Holder

@@ -12,7 +12,6 @@ import pytest
 from django.db import transaction
 from django.urls import reverse
 
-from quorate.dashboard.selectors import open_votes
 from tests.chains import evm_builders
 from tests.quorate.dashboard.browsing import submit_form
 from tests.quorate.dashboard.vaults.team import team
@@ -23,6 +22,7 @@ from tests.wire.batch_builders import evm_batch
 from tss.models import OPEN_STATES, ShareSet
 from tss.reports.participants import report_abilities
 from tss.reports.review_flags import list_review_flags
+from tss.selectors import open_votes
 from tss.services import cancel_request
 from tss.vote_tally import tally_votes
 from vaults.actors import Actor

@@ -6,8 +6,8 @@ import pytest
 from django.apps import apps
 from django.urls import reverse
 
-from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import Letter
+from quorate.emails import approver_emails
 from tests.quorate.dashboard.browsing import page, submit_form, words
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.vaults.team import team

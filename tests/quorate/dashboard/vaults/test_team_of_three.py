@@ -193,7 +193,7 @@ def test_a_group_that_is_too_large_for_ecdsa_is_flagged_and_gets_no_such_request
         "wire.summaries.warnings",
         "tss.builders.signing",
         "quorate.payments.allocation",
-        "quorate.dashboard.vaults.vault_state",
+        "quorate.dashboard.vaults.key_change_context",
         "tss.reports.lockouts",
     ):
         monkeypatch.setattr(f"{module}.MAX_PAIRED", 2)

@@ -8,8 +8,8 @@ from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
 from quorate.dashboard.payments import payment_history
-from quorate.dashboard.search import index
 from quorate.dashboard.vaults import policy_overview
+from quorate.search import index
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.dashboard.browsing import TABS, count_queries, page, words
 from tests.quorate.dashboard.payments.paying import build_psbt, mark_psbt_signed

@@ -20,7 +20,7 @@ from signers.store.tables.spending import DAY_MS
 from signers.workflow.compaction import compact_batch
 from tests.tss.restore.helpers import add_nodes, deal_group, sync
 from tests.tss.simulation import SYSTEM
-from tss.vault_state import select_active_freezes
+from tss.vault_snapshot import select_active_freezes
 from vaults.errors import ServiceError
 from vaults.models import Node
 from wire.audit_checkpoint import WENT_BACK, WitnessStatement

@@ -4,7 +4,7 @@ import pytest
 from django.db import connection
 from django.db.models import OuterRef
 
-from tss.vault_state import select_last_change
+from tss.vault_snapshot import select_last_change
 from vaults.models import Vault
 
 

@@ -11,12 +11,12 @@ from django.db.models import Exists, OuterRef, Q
 from django.urls import reverse
 
 from foundation.app_settings import app_settings
-from quorate.dashboard.display.labels import request_title
-from quorate.dashboard.emails.offline_emails import plain_name
 from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
-from quorate.dashboard.onboarding.node_setup import node_page_url
+from quorate.emails.offline_emails import plain_name
+from quorate.status.node_setup import node_page_url
 from tss.abilities import Ability, find_holder_ability
 from tss.models import OPEN_STATES, Freeze, Objection, State, Voter
+from tss.reports.labels import request_title
 from tss.representation import request_url
 from vaults.models import Holder, Member, Role
 from wire.intents.intent import NOTIFYING_TYPES

@@ -10,7 +10,7 @@ from django.db.models.lookups import IsNull
 from django.utils import timezone
 
 from quorate.dashboard.models import KeyPlan
-from quorate.dashboard.onboarding.key_plans import cancel_plan
+from quorate.vault_setup.key_plans import cancel_plan
 from tss.models import OPEN_STATES, CeremonyState, TssRequest
 from vaults.actors import Actor
 from vaults.errors import wrong_state

@@ -7,16 +7,17 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
 
 from mpc.session import MAX_PAIRED
 from quorate.bitcoin.accounts import select_accounts
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, AddressCounter, VaultRestore
+from tss.models import State, TssRequest
 from tss.nodes import backup_status
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
-from vaults.models import BackupChoice, GroupType, Holder, Vault
+from vaults.models import BackupChoice, GroupType, Holder, PolicyAttachment, Vault
 from vaults.policies import OPTIONS_SINCE, current_policy, find_vaults_without_book
 from vaults.representation import exported_at, is_online
 
@@ -288,3 +289,19 @@ def list_holder_backups(vault: Vault) -> list[HolderBackup]:
         )
         backups[holder.node_id] = entry if holder.backed_up_at else replace(entry, backed_up_at=None)
     return list(backups.values())
+
+
+def count_awaiting_approval(vaults: Sequence[Vault]) -> dict[uuid.UUID, int]:
+    """Return the number of requests that await approval by vault id, omitting vaults without any."""
+    rows = TssRequest.objects.filter(vault__in=vaults, state=State.AWAITING_APPROVAL)
+    return dict(rows.order_by().values_list("vault").annotate(Count("pk")))
+
+
+def find_ready_to_sign(vaults: "QuerySet[Vault]") -> set[uuid.UUID]:
+    """Return the ids of those vaults that can sign now."""
+    rows = vaults.filter(history_conflict=False)
+    # Only an address book that the policy names by its hash can be missing. The test is made in SQL, so that
+    # the page loads no policies.
+    stored = PolicyAttachment.objects.filter(vault=OuterRef("pk"), vault__policy__contains=F("hash"))
+    rows = rows.filter(~Q(policy__contains='"book":{"hash":') | Exists(stored))
+    return {id for id, groups in load_readiness(rows).items() if any(group.can_sign for group in groups)}

@@ -23,7 +23,7 @@ GOVERNING_TYPES = (RequestType.POLICY_CHANGE, *MAIN_CHANGING_TYPES)
 
 
 @dataclass(frozen=True)
-class VaultState:
+class VaultSnapshot:
     """A vault as it was at the database's time `now`.
 
     * `frozen_by`: the name of the node with the oldest active freeze, or None.
@@ -47,12 +47,12 @@ class VaultState:
     valid_holders: frozenset[tuple[uuid.UUID, str]]
 
 
-def load_vault_state(request: TssRequest) -> VaultState:
+def load_vault_snapshot(request: TssRequest) -> VaultSnapshot:
     """Return the current state of the request's vault."""
-    return run_batched(read_vault_state(request.vault_id, [request]))
+    return run_batched(read_vault_snapshot(request.vault_id, [request]))
 
 
-def read_vault_state(vault_id: uuid.UUID, requests: Iterable[TssRequest] = ()) -> Batched[VaultState]:
+def read_vault_snapshot(vault_id: uuid.UUID, requests: Iterable[TssRequest] = ()) -> Batched[VaultSnapshot]:
     """Read the state of the vault, and of the groups that these requests name."""
     groups = set[str]()
     for request in requests:
@@ -66,7 +66,7 @@ def read_vault_state(vault_id: uuid.UUID, requests: Iterable[TssRequest] = ()) -
         _VALID_HOLDERS.bind(groups=sorted(groups)),
     ]
     active_sets = {str(group_id): certificate_hash for group_id, certificate_hash in sets}
-    return VaultState(
+    return VaultSnapshot(
         now, policy, frozen_by, is_behind, last_change, tip, conflict, active_sets, frozenset(holders)
     )
 
@@ -86,7 +86,7 @@ def select_governance_changes(vault: Any) -> "QuerySet[TssRequest]":
 
 
 def select_last_change(vault: Any) -> Subquery:
-    """Select `VaultState.last_change` as a column."""
+    """Select `VaultSnapshot.last_change` as a column."""
     return Subquery(select_governance_changes(vault).order_by("-updated_at").values("updated_at")[:1])
 
 

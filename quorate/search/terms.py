@@ -35,10 +35,10 @@ from chains.solana_token_account import TOKEN_ACCOUNT_LABEL
 from mpc.base58 import b58encode
 from mpc.message_hash import hash_message
 from quorate.dashboard.models import MAX_TERM_LENGTH
-from quorate.dashboard.requests.summaries import load_documents
 from quorate.payments.models import Transfer
 from tss.ceremonies import signatures
 from tss.models import RequestType, TssRequest
+from tss.reports.summaries import load_documents
 from wire.intents.intent import Intent
 from wire.policy.address_book import AddressBook
 from wire.signing.conflict_keys import evm_payments

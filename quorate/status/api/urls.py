@@ -3,7 +3,7 @@
 from django.urls import path
 
 import vaults.api.converters  # noqa: F401 - registers <id:...>
-from quorate.dashboard.api import views
+from quorate.status.api import views
 
 urlpatterns = [
     path("vaults", views.VaultStatusListView.as_view()),

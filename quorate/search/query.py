@@ -13,7 +13,7 @@ from chains.addresses import evm_checksum_address
 from chains.amounts import MAX_DECIMALS
 from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS, evm_chain
 from quorate.dashboard.models import SearchTerm
-from quorate.dashboard.search.terms import amount_term, identifier_term, word_terms
+from quorate.search.terms import amount_term, identifier_term, word_terms
 from tss import selectors
 from tss.models import TssRequest
 from wire import typed_input

@@ -14,9 +14,9 @@ from foundation.audit import selectors as audit
 from foundation.audit.models import AuditRow, PendingEvent
 from foundation.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
-from quorate.dashboard.search.terms import request_terms
-from quorate.dashboard.search.untracked_requests import mark_next_requests
 from quorate.payments.models import Attempt
+from quorate.search.terms import request_terms
+from quorate.search.untracked_requests import mark_next_requests
 from tss.models import TssRequest
 from vaults.models import Vault
 

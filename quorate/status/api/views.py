@@ -4,16 +4,16 @@ from collections.abc import Sequence
 
 from django.db.models import Exists, OuterRef, Q, QuerySet, prefetch_related_objects
 
-from quorate.dashboard import selectors
-from quorate.dashboard.api import responses
-from quorate.dashboard.vaults import vault_health
 from quorate.payments.restore.state import select_open
+from quorate.status import vault_health
+from quorate.status.api import responses
+from quorate.status.nodes import describe_nodes, select_nodes
 from tss.freezes import list_active_freezes
 from tss.models import OPEN_STATES, Ban, State, Voter
 from tss.nodes.backup_status import serialize_backup_status
 from tss.representation import milliseconds, serialize_request
 from tss.responses import RequestPage
-from tss.selectors import select_requests
+from tss.selectors import open_votes, select_requests
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import ApiOperation
 from vaults.api.pagination import PageOrder, paginate_without_total
@@ -58,7 +58,7 @@ class NodeStatusView(ApiView):
 class WaitingRequestListView(ApiView):
     @ApiOperation(_SCOPE, "List the requests that wait for a holder's vote", _TAG, PAGE_PARAMETERS)
     def handle_get(self, request: ApiRequest, **ids: str) -> RequestPage:
-        votes = selectors.open_votes().filter(request=OuterRef("pk"), node=_get_node(request, ids))
+        votes = open_votes().filter(request=OuterRef("pk"), node=_get_node(request, ids))
         rows = select_requests(request.organisation).filter(
             request.in_vaults(), Exists(votes), state=State.AWAITING_APPROVAL
         )
@@ -68,8 +68,8 @@ class WaitingRequestListView(ApiView):
 
 def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     prefetch_related_objects(vaults, "root_keys", "freezes", "groups")
-    health, waiting = vault_health.assess(vaults), selectors.count_awaiting_approval(vaults)
-    ready = selectors.find_ready_to_sign(Vault.objects.filter(pk__in=health))
+    health, waiting = vault_health.assess(vaults), vault_health.count_awaiting_approval(vaults)
+    ready = vault_health.find_ready_to_sign(Vault.objects.filter(pk__in=health))
     restored = set(select_open().filter(vault__in=vaults).values_list("vault", flat=True))
     rows = Ban.objects.filter(holder__group__vault__in=vaults, holder__group__retired_at=None).order_by("pk")
     bans = rows.values_list("holder__group__vault", "holder__group", "holder__node", "peer__node")
@@ -97,7 +97,7 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
 
 def _select_nodes(request: ApiRequest) -> "QuerySet[Node]":
     """Select the nodes that the client may see. A token for some vaults sees their holders and voters."""
-    rows = selectors.select_nodes([request.organisation.pk])
+    rows = select_nodes([request.organisation.pk])
     if not request.vault_ids:
         return rows
     holders = Holder.objects.filter(request.in_vaults("group__vault"))
@@ -132,5 +132,5 @@ def _serialize_nodes(request: ApiRequest, nodes: Sequence[Node]) -> list[respons
             "drill_timestamp": milliseconds(item.drilled_at) if item.drilled_at else None,
             "drill_overdue": item.groups > 0 and item.drill_overdue,
         }
-        for item in selectors.describe_nodes(nodes, vaults)
+        for item in describe_nodes(nodes, vaults)
     ]

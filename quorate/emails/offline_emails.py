@@ -1,6 +1,6 @@
 """The recipients and the text of the e-mail that says whose node an approved request waits for.
 
-`quorate.dashboard.emails.approver_emails` queues and sends it, at most once for each request and member.
+`quorate.emails.approver_emails` queues and sends it, at most once for each request and member.
 """
 
 import re
@@ -12,12 +12,12 @@ from django.db.models import Exists, OuterRef, Q
 from django.utils import timezone
 
 from foundation.runtime import db_clock
-from quorate.dashboard.display.labels import request_title
 from quorate.dashboard.models import Letter, LetterKind
 from tss.ceremonies import presence
 from tss.ceremonies.failure_reasons import FailureCode
 from tss.models import Ceremony, CeremonyState, State, TssRequest, Voter
 from tss.reports.advice import advise
+from tss.reports.labels import request_title
 from tss.representation import request_url
 from vaults import upgrades
 from vaults.models import Member, Node, Role

@@ -20,8 +20,8 @@ from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease, unleased
 from quorate.accounts.models import Delivery, Invitation
 from quorate.accounts.services import invitations, recovery
-from quorate.dashboard.display.untrusted_text import reveal
 from quorate.webhooks import smtp_errors
+from vaults.untrusted_text import reveal
 
 logger = logging.getLogger(__name__)
 

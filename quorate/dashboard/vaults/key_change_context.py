@@ -13,7 +13,6 @@ from django.urls import reverse
 from foundation.app_settings import app_settings
 from mpc.session import MAX_PAIRED
 from quorate.dashboard.actions import ActionLink
-from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import MemberContext
 from quorate.dashboard.forms.guided_flow import Obstacle
 from tss import freezes
@@ -21,6 +20,7 @@ from tss.abilities import Proposal, list_submitters, may_request
 from tss.builders.node_versions import FEATURE_VERSIONS, find_newest_feature
 from tss.documents import parse_intent, parse_policy
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, RequestType, State, TssRequest
+from tss.reports.labels import label_for
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import find_revoked
 from vaults.models import Group, GroupType, Holder, Member, Node, Role, Vault
@@ -32,7 +32,7 @@ from wire.votes.freeze import FROZEN_TYPES
 
 
 @dataclass
-class VaultState:
+class KeyChangeContext:
     """A vault with its groups in use and its unfinished key changes, as the member `ctx` can act on them.
 
     `members` are the organisation's active members. `replaced` has the ids of the nodes that a successful
@@ -212,18 +212,18 @@ def join_node_names(nodes: Iterable[Node]) -> str:
     return ", ".join(node.name if is_online(node) else f"{node.name} [offline]" for node in nodes)
 
 
-def load_vault_state(ctx: MemberContext, vault: Vault) -> VaultState:
-    return load_vault_states(ctx, [vault])[0]
+def load_key_change_context(ctx: MemberContext, vault: Vault) -> KeyChangeContext:
+    return load_key_change_contexts(ctx, [vault])[0]
 
 
-def load_vault_states(ctx: MemberContext, vaults: Iterable[Vault]) -> list[VaultState]:
+def load_key_change_contexts(ctx: MemberContext, vaults: Iterable[Vault]) -> list[KeyChangeContext]:
     """Return the state of each of these vaults of the member's organisation.
 
     The number of queries grows only with the vaults in which a node was replaced.
     """
     # The states share this query, which runs once and only if an obstacle names members.
     members = Member.objects.filter(organisation=ctx.organisation, user__is_active=True).order_by("name")
-    states = {vault.pk: VaultState(ctx, vault, members) for vault in vaults}
+    states = {vault.pk: KeyChangeContext(ctx, vault, members) for vault in vaults}
     holders = Prefetch("holders", Holder.objects.select_related("node", "replacement").order_by("index"))
     for group in groups_in_use().filter(vault__in=states).prefetch_related(holders).order_by("created_at"):
         group.vault = states[group.vault_id].vault

@@ -12,7 +12,7 @@ from uuid import UUID
 from django.db import transaction
 
 from quorate.dashboard.models import KeyPlan
-from quorate.dashboard.onboarding.node_setup import current_report
+from quorate.status.node_setup import current_report
 from tss.builders import RequestParams
 from tss.builders.first_history import PROVED
 from tss.models import OPEN_STATES, RequestType, State, TssRequest

@@ -18,22 +18,21 @@ from django.utils import timezone
 
 from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease, unleased
-from quorate.dashboard.display.labels import request_title
-from quorate.dashboard.display.untrusted_text import reveal
-from quorate.dashboard.emails import alert_emails, offline_emails
 from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
-from quorate.dashboard.onboarding.node_setup import node_page_url
-from quorate.dashboard.requests.summaries import summary_sentence
-from quorate.dashboard.requests.vote_options import may_get_code
-from quorate.dashboard.selectors import open_votes
+from quorate.emails import alert_emails, offline_emails
+from quorate.status.node_setup import may_get_code, node_page_url
 from quorate.webhooks import smtp_errors
 from tss.models import Refusal, State, Voter
 from tss.reports.advice import advise, get_code, load_current_refusals
 from tss.reports.advice_table import DECIDE_ON_NODE
+from tss.reports.labels import request_title
+from tss.reports.summaries import summary_sentence
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
+from tss.selectors import open_votes
 from vaults import upgrades
 from vaults.models import Node
+from vaults.untrusted_text import reveal
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.node_api.node_api_limits import WRONG_CODE

@@ -14,10 +14,13 @@ from django.db.models import BooleanField, Exists, ExpressionWrapper, OuterRef, 
 import product
 from quorate.accounts.models import Passkey
 from quorate.waas.models import Environment
-from tss.models import NodeSetup, Participant
+from tss.models import NodeSetup, Participant, Refusal, RequestType, TssRequest
 from tss.nodes.backup_status import select_holders_with_backups
+from tss.reports.advice import get_code
+from tss.reports.advice_table import DECIDE_ON_NODE
 from vaults.models import GroupStatus, Node
 from vaults.selectors import retired_nodes
+from wire.holders.holder_card import BOTH
 from wire.software_version import parse_version
 
 _PAIRING_SINCE = "0.4.0"
@@ -149,3 +152,18 @@ class _PeerDirectory:
             ):
                 peers[other] = name
         return peers
+
+
+def may_get_code(request: TssRequest, node: Node, refusal: Refusal | None) -> bool:
+    """Return whether a confirmation code from the node may approve the request, as far as is known (R33)."""
+    if has_notifications_off(node):
+        return False
+    # Nodes before 0.7.0 report that a request gets no code only after somebody has entered one.
+    if request.type in (RequestType.EXPORT, RequestType.ERASE) or node.holder_card["card"]["method"] == BOTH:
+        return False
+    return refusal is None or get_code(refusal) != DECIDE_ON_NODE
+
+
+def has_notifications_off(node: Node) -> bool:
+    report = current_report(node)
+    return report is not None and not report.notifications
