@@ -9,8 +9,8 @@ from django.core import mail
 from foundation.events import outbox
 from signers.store.tables.undelivered import DECISION
 from signers.workflow.requests import request_status
-from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.quorate.dashboard.vaults.team import Team
+from tests.quorate.emails.sending import send_due_emails
 from tests.signers.world import ASK_POLICY
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import SIGN, current_main_group

@@ -53,7 +53,7 @@ def no_rate_limit(monkeypatch):
 
 
 def test_every_api_route_with_a_valid_an_expired_and_a_foreign_token(tenant, other_tenant, no_rate_limit):
-    """tests/quorate/dashboard/api/test_tokens_elsewhere.py tries the routes outside /v2."""
+    """tests/quorate/status/api/test_tokens_elsewhere.py tries the routes outside /v2."""
     ids, own = ids_of(tenant), tenant.organisation
     readers = Reader(own), Reader(own).expire(), Reader(other_tenant.organisation)
     for route, operations in ROUTES.items():

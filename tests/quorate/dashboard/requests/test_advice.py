@@ -9,9 +9,9 @@ from django.urls import reverse
 from django.utils import timezone
 
 from tests.quorate.dashboard.browsing import page, read_page, words
-from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.quorate.dashboard.onboarding.setup_steps import link_passkey, report
 from tests.quorate.dashboard.requests.live_progress import get_live_fragment, progress_html, refuse
+from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import explanation_of, replace_holder
 from tests.tss.sign_requests import sign_params
 from tss.models import TssRequest

@@ -11,7 +11,7 @@ from tests.chains.evm_builders import BOOK, PAYEE_TEXT, USDC_TEXT, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.browsing import read_page
 from tests.quorate.dashboard.conftest import browser_of
-from tests.quorate.dashboard.emails.sending import send_due_emails
+from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes, create_member, overwrite_policy, replace_holder
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss import services

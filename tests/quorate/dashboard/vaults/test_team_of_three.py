@@ -9,8 +9,8 @@ from django.urls import reverse
 
 from signers.store.tables.undelivered import DECISION
 from tests.quorate.dashboard.browsing import submit_form, words
-from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.quorate.dashboard.vaults.team import team
+from tests.quorate.emails.sending import send_due_emails
 from tests.signers.world import ASK_POLICY, now_ms
 from tests.tss.real_vaults import PAYMENT, SIGN
 from tests.tss.restore.helpers import run_with_consent

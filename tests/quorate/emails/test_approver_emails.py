@@ -16,7 +16,7 @@ from foundation.runtime import task_queue
 from quorate.dashboard import tasks
 from quorate.dashboard.models import Letter, LetterKind
 from quorate.emails import approver_emails
-from tests.quorate.dashboard.emails.sending import send_due_emails
+from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import State, TssRequest

@@ -10,7 +10,7 @@ from django.db.models.functions import Concat
 from quorate.dashboard.models import Letter
 from quorate.emails import approver_emails
 from tests.quorate.dashboard.browsing import text_of
-from tests.quorate.dashboard.emails.sending import send_due_emails
+from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import create_member, go_offline
 from tests.wire.builders import BATCH
 from tss.models import TssRequest
