@@ -1,7 +1,7 @@
-"""Request builders: one function per request type, which validates a `RequestParams` and returns a `Draft`.
+"""Request builders: one function per request type, which validates a `CreationContext` and returns a `Draft`.
 
-A request is built in one direction: `context` reads the vault, a builder drafts the request, `intents` turns
-the draft into the intent, and `rows` turns both into unsaved rows.
+A request is built in one direction: `context` reads the vault, a builder drafts the request, and `rows` turns
+the draft into its intent and unsaved rows.
 """
 
 from collections.abc import Callable
@@ -10,6 +10,7 @@ from functools import partial
 from django.db import transaction
 
 from mpc._aliases import add_deprecated_aliases
+from tss.builders import admission
 from tss.builders.context import CreationContext, lock_and_load_context
 from tss.builders.draft import Draft
 from tss.builders.erase import build_erase
@@ -26,7 +27,7 @@ from tss.builders.params import RequestParams
 from tss.builders.signing import build_sign
 from tss.models import RequestType
 
-_BY_TYPE: dict[RequestType, Callable[[RequestParams, CreationContext], Draft]] = {
+_BY_TYPE: dict[RequestType, Callable[[CreationContext], Draft]] = {
     RequestType.KEY_GEN: build_key_gen,
     RequestType.KEY_GEN_FROM_KEY_GROUP: build_key_gen_from_key_group,
     RequestType.RECOVERY: build_recovery,
@@ -41,14 +42,18 @@ _BY_TYPE: dict[RequestType, Callable[[RequestParams, CreationContext], Draft]] =
 }
 
 
-def build_draft(params: RequestParams, context: CreationContext) -> Draft:
-    """Validate the parameters against the vault, and return the draft. Raises ServiceError."""
-    return _BY_TYPE[RequestType(params.type)](params, context)
+def build_draft(context: CreationContext) -> Draft:
+    """Validate the request against its vault, and return the draft. Raises ServiceError."""
+    admission.check_vault_allows(context)
+    draft = _BY_TYPE[RequestType(context.type)](context)
+    admission.check_no_open_request(context, draft)
+    admission.check_not_stalled(context, draft)
+    return draft
 
 
 def _load_and_build(type: RequestType, params: RequestParams) -> Draft:
     with transaction.atomic():
-        return _BY_TYPE[type](params, lock_and_load_context(params))
+        return _BY_TYPE[type](lock_and_load_context(params))
 
 
 # These public builders read the vault themselves.

@@ -1,6 +1,6 @@
 """The rows that the creation of a request needs, which are loaded in one round trip with the vault's lock."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
@@ -11,23 +11,24 @@ from django.db.models import Count, F, Func, IntegerField, Q, QuerySet
 from foundation.db import Batched, CompiledQuery, gather, run_batched
 from tss import history
 from tss.builders.draft import ActiveShareSet
-from tss.builders.params import RequestParams
+from tss.builders.params import FieldNames, RequestParams
 from tss.documents import parse_manifest
 from tss.models import ProvedSet, RequestType, ShareSet
 from tss.proofs import VerifiedHistory
 from tss.unproved_gate import UnprovedPast, open_unproved_past
 from tss.vault_snapshot import VaultSnapshot, read_vault_snapshot
 from vaults.errors import wrong_state
-from vaults.models import Group, GroupStatus, GroupType, Holder, Vault
+from vaults.models import Group, GroupStatus, GroupType, Holder, Node, Vault
 from vaults.selectors import parse_id
 from vaults.services import lock_vault, lock_vault_shared_sql
 from wire.ceremonies.share_set_statement import ERASED
 from wire.history.state import VaultState
+from wire.policy.vault_policy import VaultPolicy
 
 
 @dataclass(frozen=True)
 class CreationContext:
-    """The vault of a new request, as every step of the creation sees it.
+    """The parameters of a new request and its vault, as every step of the creation sees them.
 
     * `groups`, `active_sets`, `holders`: the groups that are not retired, with their rows. A Sign has only
       the Main and Signing groups, and the rows of the group that signs.
@@ -36,13 +37,29 @@ class CreationContext:
     * `histories`: what each node has verified, by node id.
     """
 
-    vault: Vault
+    params: RequestParams
     state: VaultSnapshot
     groups: Sequence[Group]
     active_sets: Sequence[ShareSet]
     holders: Sequence[Holder]
     unerased_sets: Sequence[tuple[str, int]]
     histories: Mapping[str, VerifiedHistory]
+
+    @property
+    def type(self) -> str:
+        return self.params.type
+
+    @property
+    def names(self) -> FieldNames:
+        return self.params.names
+
+    @property
+    def vault(self) -> Vault:
+        return self.params.vault
+
+    @property
+    def policy(self) -> VaultPolicy:
+        return self.params.vault_policy
 
     @property
     def main(self) -> Group | None:
@@ -69,13 +86,23 @@ class CreationContext:
         """Return the additional rules if the vault has a key, but no proved history yet."""
         return None if self.tip else open_unproved_past(self.vault)
 
-    def target(self, params: RequestParams) -> Group:
+    def target(self, *, retired_too: bool = False) -> Group:
         """Return the target group. Raises like `RequestParams.target`."""
-        return self._find_group(params.target_group_id) or params.target()
+        return self._find_group(self.params.target_group_id) or self.params.target(retired_too=retired_too)
 
-    def source(self, params: RequestParams) -> Group:
+    def source(self) -> Group:
         """Return the source group. Raises like `RequestParams.source`."""
-        return self._find_group(params.source_group_id) or params.source()
+        return self._find_group(self.params.source_group_id) or self.params.source()
+
+    def get_nodes(self, node_ids: Collection[str]) -> dict[str, Node]:
+        """Return those of the nodes that exist, by id. A node that is not a holder is read on first use."""
+        if unknown := set(node_ids) - self._nodes.keys():
+            self._nodes.update(Node.objects.in_bulk(unknown))
+        return {node_id: self._nodes[node_id] for node_id in node_ids if node_id in self._nodes}
+
+    @cached_property
+    def _nodes(self) -> dict[str, Node]:
+        return {holder.node_id: holder.node for holder in self.holders}
 
     def list_holders(self, group: Group) -> list[Holder]:
         """Return the group's holders in index order, with their nodes loaded."""
@@ -118,7 +145,7 @@ def lock_and_load_context(params: RequestParams) -> CreationContext:
     for node_id, certificate_hash, until in proved_sets:
         by_node.setdefault(node_id, []).append((certificate_hash, until))
     histories = {node_id: VerifiedHistory.of(rows) for node_id, rows in by_node.items()}
-    return CreationContext(params.vault, vault, groups, active_sets, holders, unerased_sets, histories)
+    return CreationContext(params, vault, groups, active_sets, holders, unerased_sets, histories)
 
 
 def _read_groups(params: RequestParams) -> Batched[list[list[Any]]]:

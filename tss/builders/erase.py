@@ -14,7 +14,6 @@ from tss.builders.node_versions import (
     pick_newest,
     supports,
 )
-from tss.builders.params import RequestParams
 from tss.builders.source_holders import get_expected_keys, select_all_voters
 from tss.documents import parse_manifest
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
@@ -26,33 +25,33 @@ from vaults.models import Group, GroupType
 from wire.intents.intent import HistoryLink
 
 
-def build_erase(params: RequestParams, context: CreationContext) -> Draft:
+def build_erase(context: CreationContext) -> Draft:
     """Draft an Erase of a Signing, Recovery or former Main group, which may be deleted already."""
-    group, main = params.target(retired_too=True), context.main
+    group, main = context.target(retired_too=True), context.main
     if main is None:
         raise wrong_state("The vault has no active Main group.")
     if group.pk == main.pk:
         raise invalid(
-            params.names.target, "the Main group cannot be erased; make another group the Main group first"
+            context.names.target, "the Main group cannot be erased; make another group the Main group first"
         )
-    if params.source_group_id and context.source(params).pk != main.pk:
+    if context.params.source_group_id and context.source().pk != main.pk:
         raise invalid(
-            params.names.source,
+            context.names.source,
             "must be the Main group, because only the Main group can approve an Erase request",
         )
     share_set = group.share_sets.order_by("-epoch").first()
     if share_set is None:
         raise wrong_state(
-            "The group has no key shares to erase. Delete the group instead.", params.names.target
+            "The group has no key shares to erase. Delete the group instead.", context.names.target
         )
     if problem := find_unfinished_dealing(group):
-        raise wrong_state(f"The group cannot be erased yet: {problem}.", params.names.target)
+        raise wrong_state(f"The group cannot be erased yet: {problem}.", context.names.target)
     # The context has no rows of a deleted group.
     holders = list(group.holders.select_related("node").order_by("index"))
     erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest), holders)
-    main_set = context.require_active_set(main, params.names.source)
-    approvals = _count_extra_approvals(params, context, main_set, group) if context.tip else 0
-    source = select_all_voters(main_set, params, context, approvals)
+    main_set = context.require_active_set(main, context.names.source)
+    approvals = _count_extra_approvals(context, main_set, group) if context.tip else 0
+    source = select_all_voters(main_set, context, approvals)
     feature = pick_newest(PROVED_HISTORY, find_history_feature(context.history)) if context.tip else KEY_PROOF
     return Draft(
         target=group,
@@ -73,9 +72,7 @@ def build_erase(params: RequestParams, context: CreationContext) -> Draft:
     )
 
 
-def _count_extra_approvals(
-    params: RequestParams, context: CreationContext, main: ActiveShareSet, group: Group
-) -> int:
+def _count_extra_approvals(context: CreationContext, main: ActiveShareSet, group: Group) -> int:
     """Return 0 if the usual approvals are safe, or else the Main group's size. Raises ServiceError 2029."""
     risk = find_erase_risk(context.history, HistoryLink(context.tip), main.certificate_hash, group)
     if not risk:
@@ -84,25 +81,25 @@ def _count_extra_approvals(
     if remaining := find_erase_risk(context.history, unanimous, main.certificate_hash, group):
         raise wrong_state(
             f"The group cannot be erased yet: {remaining}. First complete it, or any PolicyChange.",
-            params.names.target,
+            context.names.target,
         )
-    if obstacle := _find_unanimity_obstacle(params, main, group):
+    if obstacle := _find_unanimity_obstacle(context, main, group):
         raise wrong_state(
             f"The group cannot be erased yet: {risk}. Run a Refresh or a Reshare of the Main group first. "
             f"Until then, every Main holder must approve an Erase, {obstacle}.",
-            params.names.target,
+            context.names.target,
         )
     return unanimous.approvals
 
 
-def _find_unanimity_obstacle(params: RequestParams, main: ActiveShareSet, group: Group) -> str:
+def _find_unanimity_obstacle(context: CreationContext, main: ActiveShareSet, group: Group) -> str:
     for holder in main.holders:
         if not holder.can_approve:
             return f"but the node of {holder.name} is being replaced"
     version = FEATURE_VERSIONS[UNANIMOUS_ERASE]
     if not upgrades.is_finished(version):
         return "which is possible once the operator has run `quorate manage upgrade finish`"
-    if old := list_outdated_holders(params.vault, UNANIMOUS_ERASE, without=group):
+    if old := list_outdated_holders(context.vault, UNANIMOUS_ERASE, without=group):
         return f"which needs version {version} on the nodes of these holders: {', '.join(old)}"
     return ""
 

@@ -7,14 +7,9 @@ from django.utils import timezone
 from tss import history_sides
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
-from tss.builders.first_history import (
-    is_unbound,
-    starts_proved,
-)
-from tss.builders.params import RequestParams
+from tss.builders.first_history import is_unbound, starts_proved
 from tss.builders.source_holders import count_approvals_to_settle
 from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
-from tss.vault_snapshot import GOVERNING_TYPES
 from vaults.errors import wrong_state
 from vaults.representation import to_milliseconds
 from wire.history.state import VaultState
@@ -22,27 +17,14 @@ from wire.intents.intent import PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink
 from wire.policy.vault_policy import VaultPolicy
 
 
-def check_history_allows(params: RequestParams, context: CreationContext) -> None:
-    """Raise ServiceError 2029 if the state of the vault's history rules out the request."""
-    if params.prove_history and context.tip:
-        raise wrong_state("The vault's history is already proved.", "prove_history")
-    if context.state.history_conflict and params.type not in (*GOVERNING_TYPES, RequestType.SIGN):
-        raise wrong_state(
-            "The vault's history has a conflict, because its holders have approved changes that contradict "
-            f"each other. Nodes refuse a request of type {params.type} until the conflict is settled. To "
-            "settle it, create a PolicyChange, which may leave the policy unchanged. If the Main group is "
-            "lost, create a Recovery or a RoleChange."
-        )
-
-
-def build_history_link(params: RequestParams, context: CreationContext, draft: Draft) -> HistoryLink | None:
+def build_history_link(context: CreationContext, draft: Draft) -> HistoryLink | None:
     """Return the intent's `history`, or None if the request is not proved. Raises ServiceError 2029."""
-    if params.type == RequestType.SIGN:
-        _check_every_side_allows(context.conflict, params.vault_policy, draft)
+    if context.type == RequestType.SIGN:
+        _check_every_side_allows(context.conflict, context.policy, draft)
         return None
     if draft.source is None:
-        return HistoryLink() if starts_proved(draft.target, params.history) else None
-    if params.prove_history and context.unproved:
+        return HistoryLink() if starts_proved(draft.target, context.params.history) else None
+    if context.params.prove_history and context.unproved:
         return context.unproved.build_switch()
     if not context.tip:
         return None
@@ -50,18 +32,18 @@ def build_history_link(params: RequestParams, context: CreationContext, draft: D
         raise wrong_state(
             f"The group was created before version {PROVED_HISTORY_SINCE}, so it cannot join a proved "
             "history. Delete the group and create it again.",
-            params.names.target,
+            context.names.target,
         )
-    if params.type == RequestType.ROLE_CHANGE:
-        _check_has_proved_shares(context.history, draft, params.names.target)
+    if context.type == RequestType.ROLE_CHANGE:
+        _check_has_proved_shares(context.history, draft, context.names.target)
     source = draft.source.active_set
     link = HistoryLink(
         after=context.tip,
         approvals=draft.approvals,
-        repairs=_list_repairs(draft) if params.type in SHARING_TYPES else (),
+        repairs=_list_repairs(draft) if context.type in SHARING_TYPES else (),
     )
     if context.conflict is None:
-        is_in_place = params.type in (RequestType.REFRESH, RequestType.RESHARE)
+        is_in_place = context.type in (RequestType.REFRESH, RequestType.RESHARE)
         return replace(link, starts_line=is_in_place and _starts_line(context, source.reference().named_set))
     lapsed = context.conflict.lapsed_erases(source.manifest.group_id, to_milliseconds(timezone.now()))
     # If only the tip or share sets are in dispute, the settlement confirms the tip.
@@ -69,7 +51,7 @@ def build_history_link(params: RequestParams, context: CreationContext, draft: D
     return replace(
         link,
         settles=tuple(settles),
-        approvals=count_approvals_to_settle(source, params, context),
+        approvals=count_approvals_to_settle(source, context),
         keeps=_list_kept(context, context.conflict),
     )
 

@@ -19,15 +19,13 @@ from tss.builders.node_versions import (
     find_newest_feature,
     pick_newest,
 )
-from tss.builders.params import RequestParams
-from tss.builders.quorum_safety import count_operators_needed, load_nodes
+from tss.builders.quorum_safety import count_operators_needed
 from tss.builders.source_holders import find_required_decoding
 from tss.documents import parse_policy
 from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_main_since
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
-from vaults.models import Node
 from wire.ceremonies.ceremony_context import allowed_protocols
 from wire.intents.intent import (
     CURVES,
@@ -45,22 +43,22 @@ _MAX_REQUESTER = 64
 
 
 def build_intent(
-    params: RequestParams, context: CreationContext, draft: Draft, request_id: str, now: int
+    context: CreationContext, draft: Draft, request_id: str, now: int
 ) -> tuple[Intent, RequestVoters]:
     """Return the intent and its voters. `now` is in Unix milliseconds. Raises ServiceError 2025 or 2029."""
-    intent, source = _fill_intent(params, context, draft, request_id, now), draft.source
-    _check_can_wait_for_backups(intent, draft, params.vault_policy)
-    decoding = find_required_decoding(source.active_set, params, intent.decoded_payloads) if source else ""
+    intent, source = _fill_intent(context, draft, request_id, now), draft.source
+    _check_can_wait_for_backups(intent, draft, context.policy)
+    decoding = find_required_decoding(source.active_set, context, intent.decoded_payloads) if source else ""
     if counted_as := decoding or (NAMED_FREEZES if draft.lifts is not None else ""):
         # The number of required approvals depends on `min_software`.
         intent = replace(intent, min_software=FEATURE_VERSIONS[counted_as])
-    voters = _collect_voters(intent, params.vault_policy, draft)
+    voters = _collect_voters(intent, context, draft)
     # Without the mark, older nodes can still sign top-ups as ordinary payments.
-    if params.gas_for and voters.all_support(GAS_MARK):
-        intent = replace(intent, gas_for=params.gas_for)
+    if context.params.gas_for and voters.all_support(GAS_MARK):
+        intent = replace(intent, gas_for=context.params.gas_for)
     feature = pick_newest(
         decoding,
-        _find_document_feature(draft, params.vault_policy),
+        _find_document_feature(draft, context.policy),
         GAS_MARK if intent.gas_for else "",
         NAMED_FREEZES if _shows_named_freezes(intent, draft, context) else "",
         UNANIMOUS_ERASE if draft.approvals else "",
@@ -70,20 +68,18 @@ def build_intent(
     return _choose_versions(intent, draft, voters, feature), voters
 
 
-def _fill_intent(
-    params: RequestParams, context: CreationContext, draft: Draft, request_id: str, now: int
-) -> Intent:
+def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: int) -> Intent:
     """Return the intent as far as it does not depend on the voters' nodes."""
     # The clock may have been set back since the last change of the Main group.
     not_before = (
-        max(now, load_main_since(context.vault.pk) + 1) if params.type in MAIN_CHANGING_TYPES else now
+        max(now, load_main_since(context.vault.pk) + 1) if context.type in MAIN_CHANGING_TYPES else now
     )
-    source, protocols = draft.source, allowed_protocols(params.type, draft.batch)
+    source, protocols = draft.source, allowed_protocols(context.type, draft.batch)
     return Intent(
-        organisation_id=str(params.vault.organisation_id),
-        vault_id=str(params.vault.id),
+        organisation_id=str(context.vault.organisation_id),
+        vault_id=str(context.vault.id),
         request_id=request_id,
-        type=params.type,
+        type=context.type,
         source=source.active_set.reference() if source else None,
         target=draft.target_reference(),
         expected=draft.expected,
@@ -93,23 +89,21 @@ def _fill_intent(
         new_policy_hash=draft.new_policy_hash,
         original_main=draft.original_main,
         remaining_recovery=draft.remaining_recovery,
-        operators_needed=count_operators_needed(
-            context.unerased_sets, draft.manifest, _get_loaded_nodes(draft)
-        ),
-        overlap_accepted=params.accept_overlap,
+        operators_needed=count_operators_needed(draft.manifest, context),
+        overlap_accepted=context.params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
         protocol=protocols[0],
         min_software=FEATURE_VERSIONS[protocols[0]],
-        policy_hash=params.vault_policy.hash(),
-        requester=_build_requester(params.actor),
+        policy_hash=context.policy.hash(),
+        requester=_build_requester(context.params.actor),
         not_before=not_before,
-        expires=not_before + params.vault_policy.request_lifetime,
+        expires=not_before + context.policy.request_lifetime,
         nonce=secrets.token_bytes(32),
-        description=params.description,
+        description=context.params.description,
         sign=draft.batch,
-        export=params.recipient,
-        importer=params.brought.importer if params.brought else None,
-        history=build_history_link(params, context, draft),
+        export=context.params.recipient,
+        importer=context.params.brought.importer if context.params.brought else None,
+        history=build_history_link(context, draft),
     )
 
 
@@ -151,20 +145,15 @@ def _choose_versions(intent: Intent, draft: Draft, voters: RequestVoters, featur
     return intent
 
 
-def _collect_voters(intent: Intent, policy: VaultPolicy, draft: Draft) -> RequestVoters:
+def _collect_voters(intent: Intent, context: CreationContext, draft: Draft) -> RequestVoters:
     """Return the votes that the intent needs, with the nodes and names of the voters and notified holders."""
-    all_votes = required_votes(intent, draft.manifest, policy)
+    all_votes = required_votes(intent, draft.manifest, context.policy)
     names = dict(draft.told)
     if draft.source is not None:
         names |= {holder.node_id: holder.name for holder in draft.source.eligible}
     names |= {node_id: holder_info.name for node_id, holder_info in draft.seats.items()}
-    nodes = load_nodes(dict.fromkeys((*all_voters(all_votes), *draft.told)), _get_loaded_nodes(draft))
+    nodes = context.get_nodes((*all_voters(all_votes), *draft.told))
     return RequestVoters(all_votes, nodes, names)
-
-
-def _get_loaded_nodes(draft: Draft) -> dict[str, Node]:
-    """Return the nodes that were already loaded for the draft, by id."""
-    return {holder.node_id: holder.node for holder in draft.source.eligible} if draft.source else {}
 
 
 def _build_requester(actor: Actor) -> IntentRequester:

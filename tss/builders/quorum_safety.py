@@ -1,12 +1,12 @@
 """Safety checks on a new roster: the operators needed to use the key, quorum overlap and approvers (R29)."""
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Sequence
 
-from tss.builders.params import RequestParams
+from tss.builders.context import CreationContext
 from tss.documents import parse_manifest
 from vaults.errors import invalid
-from vaults.models import Group, Node, NodeKind
+from vaults.models import Node, NodeKind
 from vaults.recovery_overlap import overlap_warning
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
@@ -15,58 +15,48 @@ from wire.policy.required_approvals import check_enough_holders
 _SERVICE = "service"
 
 
-def count_operators_needed(
-    unerased_sets: Sequence[tuple[str, int]], manifest: Manifest, loaded: Mapping[str, Node]
-) -> int:
+def count_operators_needed(manifest: Manifest, context: CreationContext) -> int:
     """Return the smallest number of operators that could use the key once the new share set exists.
 
     The minimum is taken over all usable share sets. A set that was superseded, or whose group was deleted,
-    stays usable until n - t + 1 holders have erased their shares (R28). `loaded` has the nodes that the
-    caller has already loaded, by id.
+    stays usable until n - t + 1 holders have erased their shares (R28).
     """
     rosters = [
         roster
-        for text, erased in unerased_sets
+        for text, erased in context.unerased_sets
         if (roster := parse_manifest(text)).participants - erased >= roster.threshold
     ]
     rosters.append(manifest)
     node_ids = {node_id for roster in rosters for node_id in roster.node_ids}
-    operators = {node.pk: _get_operator(node) for node in load_nodes(node_ids, loaded).values()}
+    operators = {node.pk: _get_operator(node) for node in context.get_nodes(node_ids).values()}
     return min(
         _count_fewest_operators([operators[node_id] for node_id in r.node_ids], r.threshold) for r in rosters
     )
 
 
-def check_overlap(manifest: Manifest, main: Group | None, params: RequestParams) -> None:
+def check_overlap(manifest: Manifest, context: CreationContext) -> None:
     """Raise ServiceError 2006 if the roster overlaps too much with the Main group, unless that is accepted.
 
     The check made at the group's creation is repeated, because the holders or the Main group may have
     changed.
     """
-    if main is None or params.accept_overlap:
+    if context.main is None or context.params.accept_overlap:
         return
-    if problem := overlap_warning(manifest, parse_manifest(main.manifest)):
+    if problem := overlap_warning(manifest, parse_manifest(context.main.manifest)):
         raise invalid(
-            params.names.target, f"{problem}. Choose other holders for it, or send accept_overlap: true"
+            context.names.target, f"{problem}. Choose other holders for it, or send accept_overlap: true"
         )
 
 
-def check_enough_approvers(manifest: Manifest, params: RequestParams) -> None:
+def check_enough_approvers(manifest: Manifest, context: CreationContext) -> None:
     """Raise ServiceError 2006 if the roster has fewer holders than the policy requires approvals.
 
     Such a Main or Recovery group could never approve a request (R12).
     """
     try:
-        check_enough_holders(params.vault_policy, manifest.participants)
+        check_enough_holders(context.policy, manifest.participants)
     except WireError as error:
-        raise invalid(params.names.target, error.message) from None
-
-
-def load_nodes(node_ids: Collection[str], loaded: Mapping[str, Node]) -> dict[str, Node]:
-    """Return the nodes with these ids, querying only those that are missing from `loaded`."""
-    cached = {node_id: loaded[node_id] for node_id in node_ids if node_id in loaded}
-    missing_ids = [node_id for node_id in node_ids if node_id not in loaded]
-    return cached | (Node.objects.in_bulk(missing_ids) if missing_ids else {})
+        raise invalid(context.names.target, error.message) from None
 
 
 def _get_operator(node: Node) -> str:

@@ -4,54 +4,62 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from tss.abilities import is_other_person, owns
+from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
-from tss.builders.node_versions import (
-    RequestVoters,
-)
-from tss.builders.params import RequestParams
-from tss.models import (
-    TssRequest,
-    Voter,
-)
+from tss.builders.intents import build_intent
+from tss.builders.node_versions import RequestVoters
+from tss.builders.signed_requests import encode_signed_request
+from tss.models import TssRequest, Voter
 from tss.representation import milliseconds
 from tss.requests.replaced_nodes import list_excluded
 from tss.vote_tally import count_minimum_voters
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from wire.codec.canonical_json import CanonicalError
-from wire.intents.intent import (
-    Intent,
-    intent_digest,
-)
+from wire.intents.intent import Intent, intent_digest
 from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters
+from wire.signing.conflict_keys import recorded_keys
 
 
-def build_request_row(
-    params: RequestParams, draft: Draft, intent: Intent, votes: tuple[RequiredVote, ...], now: datetime
+def build_rows(
+    context: CreationContext, draft: Draft, request_id: str, now: datetime
+) -> tuple[TssRequest, list[Voter]]:
+    """Return the request with its intent, and its voters. Raises ServiceError 2006, 2025 or 2029."""
+    # The intent has milliseconds, and the row must have exactly the same expiry.
+    now = now.replace(microsecond=now.microsecond // 1000 * 1000)
+    intent, voters = build_intent(context, draft, request_id, milliseconds(now))
+    request = _build_request_row(context, draft, intent, voters.votes, now)
+    return request, _build_voter_rows(request, context.params.actor, draft, voters)
+
+
+def _build_request_row(
+    context: CreationContext, draft: Draft, intent: Intent, votes: tuple[RequiredVote, ...], now: datetime
 ) -> TssRequest:
     """Return the request's row. Raises ServiceError 2006, or 2029 if it needs a replaced node's vote."""
-    source = draft.source
+    params, source = context.params, draft.source
     try:
         encoded = intent.encode()
     except CanonicalError as error:
         raise invalid("description", error.message) from None
     request = TssRequest(
         id=intent.request_id,
-        organisation_id=params.vault.organisation_id,
-        vault=params.vault,
+        organisation_id=context.vault.organisation_id,
+        vault=context.vault,
         target_group=draft.target,
         source_group=source.active_set.group if source else None,
         source_node_ids=list(params.source_node_ids or ()),
-        type=params.type,
+        type=context.type,
         description=params.description,
         requester_member=params.actor.member,
         replaces=params.replaces,
         external_id=params.external_id,
+        signed_request=encode_signed_request(params),
+        note_details=params.note_details if recorded_keys(intent) else "",
         intent=encoded.decode(),
         digest=intent_digest(encoded).hex(),
         manifest=draft.manifest.encode().decode(),
         source_manifest=source.active_set.group.manifest if source else "",
-        policy=params.vault.policy,
+        policy=context.vault.policy,
         new_policy=draft.new_policy,
         approvals_needed=count_minimum_voters(votes),
         protocol_minimum=count_minimum_voters([_without_policy(vote, intent) for vote in votes]),
@@ -59,7 +67,7 @@ def build_request_row(
         updated_at=now,
         expires_at=now + timedelta(milliseconds=intent.expires - milliseconds(now)),
     )
-    request.excluded_nodes = " ".join(sorted(_find_excluded(request, draft, votes, params.names.target)))
+    request.excluded_nodes = " ".join(sorted(_find_excluded(request, draft, votes, context.names.target)))
     return request
 
 
@@ -79,7 +87,7 @@ def _find_excluded(
     return excluded
 
 
-def build_voter_rows(
+def _build_voter_rows(
     request: TssRequest, actor: Actor, draft: Draft, request_voters: RequestVoters
 ) -> list[Voter]:
     """Return an unsaved `Voter` for each holder that votes or is notified.

@@ -6,7 +6,6 @@ from mpc.session import MAX_PAIRED
 from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
-from tss.builders.params import RequestParams
 from tss.builders.rosters import get_holder_info
 from tss.builders.source_holders import choose_source_holders, get_expected_keys
 from tss.documents import parse_certificate
@@ -20,26 +19,26 @@ from wire.intents.sign_batch import SignBatch
 from wire.signing.batch_input import find_root_key, resolve_batch
 
 
-def build_sign(params: RequestParams, context: CreationContext) -> Draft:
+def build_sign(context: CreationContext) -> Draft:
     """Draft a Sign request for a Signing group, or for the Main group if the vault has no Signing group."""
-    if params.batch is None:
+    if context.params.batch is None:
         raise missing("sign")
-    if params.source_group_id:
+    if context.params.source_group_id:
         raise invalid(
-            params.names.source,
-            f"must be omitted for a Sign request; name the group that signs in {params.names.target}",
+            context.names.source,
+            f"must be omitted for a Sign request; name the group that signs in {context.names.target}",
         )
-    require_book(params.vault_policy)
-    group = _choose_signing_group(params, context)
-    active_set = context.require_active_set(group, params.names.target)
+    require_book(context.policy)
+    group = _choose_signing_group(context)
+    active_set = context.require_active_set(group, context.names.target)
     expected = get_expected_keys(active_set)
     with as_api_errors():
-        batch = resolve_batch(params.batch, expected)
+        batch = resolve_batch(context.params.batch, expected)
     if batch.protocol in (SIGN_ECDSA, SIGN_ECDSA_1) and group.participants > MAX_PAIRED:
         raise wrong_state(
             f"This group has {group.participants} holders, but only a group of at most {MAX_PAIRED} can sign "
             "ECDSA. Add a smaller Signing group.",
-            params.names.target,
+            context.names.target,
         )
     _check_items(active_set, batch)
     return Draft(
@@ -48,7 +47,7 @@ def build_sign(params: RequestParams, context: CreationContext) -> Draft:
         seats=get_holder_info(active_set.holders),
         held=active_set,
         source=choose_source_holders(
-            active_set, params, context, decode_batch(batch, find_root_key(expected, batch))
+            active_set, context, decode_batch(batch, find_root_key(expected, batch))
         ),
         expected=expected,
         batch=batch,
@@ -65,20 +64,20 @@ def _check_items(active_set: ActiveShareSet, batch: SignBatch) -> None:
             raise invalid(f"sign.items[{position}].{error.field}", error.detail) from None
 
 
-def _choose_signing_group(params: RequestParams, context: CreationContext) -> Group:
+def _choose_signing_group(context: CreationContext) -> Group:
     """Return the group that the caller named, or else the only group that can sign."""
     candidates = signing_groups(context.groups)
-    if params.target_group_id:
-        group = context.target(params)
+    if context.params.target_group_id:
+        group = context.target()
         if group not in candidates:
             message = (
                 "This group cannot sign. Choose a Signing group that has key shares. The Main group signs "
                 "only if the vault has no such group."
             )
-            raise wrong_state(message, params.names.target)
+            raise wrong_state(message, context.names.target)
         return group
     if not candidates:
         raise wrong_state("The vault has no key to sign with yet.")
     if len(candidates) > 1:
-        raise invalid(params.names.target, "is required, because the vault has more than one Signing group")
+        raise invalid(context.names.target, "is required, because the vault has more than one Signing group")
     return candidates[0]

@@ -7,7 +7,6 @@ from tss.abilities import Proposal, cap_approvals
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, SourceHolders
 from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
-from tss.builders.params import RequestParams
 from tss.documents import parse_certificate
 from tss.requests.replaced_nodes import REPLACING_TYPES
 from tss.vault_snapshot import GOVERNING_TYPES
@@ -32,24 +31,24 @@ def rank_all_holders(active_set: ActiveShareSet) -> SourceHolders:
 
 
 def select_all_voters(
-    active_set: ActiveShareSet, params: RequestParams, context: CreationContext, approvals: int = 0
+    active_set: ActiveShareSet, context: CreationContext, approvals: int = 0
 ) -> SourceHolders:
     """Return all holders of the set as the source, for a request on which every holder may vote.
 
     The request needs at least `approvals`. Raises ServiceError 2006 if the caller named source holders, and
     2025 or 2029 if the vote could never be won.
     """
-    if params.source_node_ids is not None:
+    if context.params.source_node_ids is not None:
         raise invalid(
-            params.names.source_nodes,
-            f"must be omitted, because every holder may vote on a request of type {params.type}",
+            context.names.source_nodes,
+            f"must be omitted, because every holder may vote on a request of type {context.type}",
         )
     source = rank_all_holders(active_set)
     valid = _exclude_replaced(source)
-    proposal = _build_proposal(active_set, params, context)
+    proposal = _build_proposal(active_set, context)
     proposal = replace(proposal, needed=max(proposal.needed, approvals))
-    source = replace(source, counts_own_vote=_check_enough_holders(valid, proposal, params).counts_own_vote)
-    if params.type == POLICY_CHANGE and context.tip:
+    source = replace(source, counts_own_vote=_check_enough_holders(valid, proposal, context).counts_own_vote)
+    if context.type == POLICY_CHANGE and context.tip:
         # A service signer that is being replaced must not block the change that makes its vote needless.
         # The roster decides, because a restored database may not know the node's kind.
         people = {card.node_id for card in active_set.manifest.holders if card.kind != "service"}
@@ -60,7 +59,6 @@ def select_all_voters(
 
 def choose_source_holders(
     active_set: ActiveShareSet,
-    params: RequestParams,
     context: CreationContext,
     payloads: Sequence[DecodedPayload] = (),
 ) -> SourceHolders:
@@ -69,25 +67,27 @@ def choose_source_holders(
     Holders that are being replaced are never chosen. `payloads` has the decoded payloads of a Sign request.
     Raises ServiceError 2006 for an invalid entry, and 2025 or 2029 if the vote could never be won.
     """
-    proposal = _build_proposal(active_set, params, context, payloads)
-    if params.source_node_ids is not None:
-        named = SourceHolders(active_set, _validate_named_holders(active_set, params, params.source_node_ids))
-        return _check_enough_holders(named, proposal, params)
-    source = _check_enough_holders(_exclude_replaced(rank_all_holders(active_set)), proposal, params)
+    proposal = _build_proposal(active_set, context, payloads)
+    if context.params.source_node_ids is not None:
+        named = SourceHolders(
+            active_set, _validate_named_holders(active_set, context, context.params.source_node_ids)
+        )
+        return _check_enough_holders(named, proposal, context)
+    source = _check_enough_holders(_exclude_replaced(rank_all_holders(active_set)), proposal, context)
     online = [holder for holder in source.eligible if is_online(holder.node)]
-    able = {holder.node_id for holder in online if not (holder.needs_refresh and params.type == SIGN)}
-    is_enough = proposal.limited_to(able).can_be_approved(params.actor.member)
+    able = {holder.node_id for holder in online if not (holder.needs_refresh and context.type == SIGN)}
+    is_enough = proposal.limited_to(able).can_be_approved(context.params.actor.member)
     return replace(source, eligible=online) if is_enough else source
 
 
 def find_required_decoding(
-    active_set: ActiveShareSet, params: RequestParams, payloads: Sequence[DecodedPayload]
+    active_set: ActiveShareSet, context: CreationContext, payloads: Sequence[DecodedPayload]
 ) -> str:
     """Return the decoder feature that this group's nodes need for a Sign request, or "" if none."""
-    if not payloads or not params.vault_policy.spending:
+    if not payloads or not context.policy.spending:
         return ""
     nodes = (holder.node for holder in active_set.holders)
-    return find_decoding_feature(params.vault_policy, payloads, active_set.manifest.threshold, nodes)
+    return find_decoding_feature(context.policy, payloads, active_set.manifest.threshold, nodes)
 
 
 def _exclude_replaced(source: SourceHolders) -> SourceHolders:
@@ -96,10 +96,10 @@ def _exclude_replaced(source: SourceHolders) -> SourceHolders:
 
 
 def _validate_named_holders(
-    active_set: ActiveShareSet, params: RequestParams, node_ids: Sequence[str]
+    active_set: ActiveShareSet, context: CreationContext, node_ids: Sequence[str]
 ) -> list[Holder]:
     """Return the holders with these node ids. Raises ServiceError 2006 unless they are t valid holders."""
-    field, threshold = params.names.source_nodes, active_set.manifest.threshold
+    field, threshold = context.names.source_nodes, active_set.manifest.threshold
     by_id = {holder.node_id: holder for holder in active_set.holders}
     for position, node_id in enumerate(node_ids):
         holder = by_id.get(node_id)
@@ -107,7 +107,7 @@ def _validate_named_holders(
             raise invalid(f"{field}[{position}]", "is not a holder of the source group")
         if node_id in node_ids[:position]:
             raise invalid(f"{field}[{position}]", "is listed twice")
-        if holder.status != HolderStatus.VALID or not (holder.can_approve or params.type in REPLACING_TYPES):
+        if holder.status != HolderStatus.VALID or not (holder.can_approve or context.type in REPLACING_TYPES):
             raise invalid(f"{field}[{position}]", "is a node that is being replaced; choose another holder")
     if len(node_ids) != threshold:
         raise invalid(
@@ -118,49 +118,50 @@ def _validate_named_holders(
 
 def _build_proposal(
     active_set: ActiveShareSet,
-    params: RequestParams,
     context: CreationContext,
     payloads: Sequence[DecodedPayload] = (),
 ) -> Proposal:
     roster = active_set.manifest
-    software = FEATURE_VERSIONS[find_required_decoding(active_set, params, payloads)]
+    software = FEATURE_VERSIONS[find_required_decoding(active_set, context, payloads)]
     needed = source_approvals_needed(
-        params.counted_type, roster.threshold, roster.participants, params.vault_policy, payloads, software
+        context.params.counted_type, roster.threshold, roster.participants, context.policy, payloads, software
     )
-    needed = cap_approvals(needed, params.type, roster, active_set.holders, is_proved=bool(context.tip))
-    needed = max(needed, count_approvals_to_settle(active_set, params, context))
-    named = params.source_node_ids or ()
+    needed = cap_approvals(needed, context.type, roster, active_set.holders, is_proved=bool(context.tip))
+    needed = max(needed, count_approvals_to_settle(active_set, context))
+    named = context.params.source_node_ids or ()
     nodes = [each.node for each in active_set.holders if each.can_approve or each.node_id in named]
-    return Proposal(params.type, params.vault_policy, needed, roster.participants, nodes)
+    return Proposal(context.type, context.policy, needed, roster.participants, nodes)
 
 
-def count_approvals_to_settle(source: ActiveShareSet, params: RequestParams, context: CreationContext) -> int:
+def count_approvals_to_settle(source: ActiveShareSet, context: CreationContext) -> int:
     """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
-    if params.type not in GOVERNING_TYPES or context.conflict is None:
+    if context.type not in GOVERNING_TYPES or context.conflict is None:
         return 0
     # If too few holders are left for a side's number, their nodes ask them to accept the lower one.
-    changes_rules = params.counted_type == POLICY_CHANGE
+    changes_rules = context.params.counted_type == POLICY_CHANGE
     left = sum(changes_rules or each.can_approve for each in source.holders)
     return context.conflict.approvals_to_settle(context.tip, source.manifest.role, left)
 
 
-def _check_enough_holders(source: SourceHolders, proposal: Proposal, params: RequestParams) -> SourceHolders:
+def _check_enough_holders(
+    source: SourceHolders, proposal: Proposal, context: CreationContext
+) -> SourceHolders:
     """Return the source with `counts_own_vote` set, or raise ServiceError if too few could approve."""
-    needed, available, requester = proposal.needed, len(source.eligible), params.actor.member
+    needed, available, requester = proposal.needed, len(source.eligible), context.params.actor.member
     message = f"needs the approval of {needed} holders of the source group"
-    if available < needed and params.source_node_ids is not None:
+    if available < needed and context.params.source_node_ids is not None:
         raise invalid(
-            params.names.source_nodes,
+            context.names.source_nodes,
             f"lists only {available} holders, but under the vault policy the request {message}",
         )
     if available < needed:
-        raise wrong_state(f"The request {message}, but only {available} can approve.", params.names.source)
+        raise wrong_state(f"The request {message}, but only {available} can approve.", context.names.source)
     others = len(proposal.limited_to({each.node_id for each in source.eligible}).list_counting(requester))
     if others < needed:
         raise ServiceError(
             ErrorCode.FORBIDDEN,
             f"The request {message}. The requester's own nodes do not count, so only {others} can approve."
             " Ask a member who has no node in that group to submit it.",
-            params.names.source_nodes,
+            context.names.source_nodes,
         )
     return replace(source, counts_own_vote=proposal.counts_own_vote(requester))

@@ -1,6 +1,6 @@
 """The API client's signed request that is stored with a Sign request and forwarded to the nodes (R35)."""
 
-from tss.builders import RequestParams
+from tss.builders.params import RequestParams
 from tss.documents import parse_intent
 from wire.signing.signed_request import MAX_HTTP_REQUESTS, SignedHttpRequest, SignedRequestChain
 
