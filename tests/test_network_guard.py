@@ -72,11 +72,11 @@ def test_only_loopback_unix_sockets_own_namespaces_and_chosen_servers_can_be_rea
         "PYTHONPATH": str(ROOT),
         "REDIS_URL": "redis://192.0.2.7",
     }
-    command = [*ISOLATED, sys.executable, "-m", "pytest", "-p", "tests.network_guard"]
+    command = [*ISOLATED, sys.executable, "-m", "pytest", "-p", "tests.network_guard.plugin"]
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, check=False)
     assert "= 21 passed" in done.stdout, done.stdout + done.stderr
 
 
 @pytest.mark.core
 def test_every_run_of_pytest_has_the_guard(pytestconfig):
-    assert pytestconfig.pluginmanager.has_plugin("tests.network_guard")
+    assert pytestconfig.pluginmanager.has_plugin("tests.network_guard.plugin")
