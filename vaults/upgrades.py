@@ -11,6 +11,7 @@ from collections import Counter
 from django.db import connection, transaction
 from django.utils import timezone
 
+from foundation.db import CompiledQuery
 from product import VERSION
 from vaults.actors import Actor
 from vaults.errors import wrong_state
@@ -51,6 +52,14 @@ TASK_VERSIONS: dict[str, str] = {
     "bitcoin.tasks.follow": "0.6.0",
     "tss.tasks.repeat_statements": "0.6.0",
 }
+# The query is compiled, because the creation of every Sign request runs it.
+_UNFINISHED = CompiledQuery(
+    lambda: (
+        Upgrade.objects.filter(finished_at=None)
+        .values_list("version", flat=True)
+        .union(ReleaseUpgrade.objects.filter(finished_at=None).values_list("version", flat=True), all=True)
+    )
+)
 REMINDER = (
     f"The upgrade to {VERSION} is not finished, so some features and security fixes are off. When all"
     " processes run the new version, run `quorate manage upgrade finish`."
@@ -71,12 +80,8 @@ def is_finished(version: str) -> bool:
     This is so when the upgrades to that release and to all earlier releases are finished. The answer must not
     be cached.
     """
-    unfinished = [
-        table.objects.filter(version=each, finished_at=None).values("version")
-        for each, table in _TABLES.items()
-        if parse_version(each) <= parse_version(version)
-    ]
-    return not (unfinished and unfinished[0].union(*unfinished[1:]).exists())
+    relevant = {each for each in _TABLES if parse_version(each) <= parse_version(version)}
+    return not relevant or relevant.isdisjoint(_UNFINISHED())
 
 
 def require_finished(version: str, feature: str) -> None:

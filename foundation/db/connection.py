@@ -33,7 +33,7 @@ from foundation.db.failover import FailoverConnection
 from foundation.db.raw_sql import SEPARATOR, BinarySql, RawSql
 
 _SEPARATOR = SEPARATOR.encode()
-_PREPARABLE = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH")
+_PREPARABLE = ("SELECT", "(SELECT", "INSERT", "UPDATE", "DELETE", "WITH")
 # Django sends these statements and never reads their result.
 _DEFERRABLE = ("SAVEPOINT ", "RELEASE SAVEPOINT ")
 # Prepared statements use memory on the server. A query has one for each length of its list parameters.
