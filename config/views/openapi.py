@@ -16,7 +16,6 @@ from django.http import HttpResponse
 from django.urls import URLPattern, URLResolver, get_resolver
 
 import product
-import quorate.bitcoin.api.schemas
 import quorate.cobo.api.schemas
 import quorate.deposits.api.schemas
 import quorate.payments.api.schemas
@@ -24,6 +23,7 @@ import quorate.webhooks.api.schemas
 import tss.api.schemas
 import vaults.api.schemas
 from foundation.runtime import prefer_wait
+from quorate.networks.api.adapter import list_adapters
 from vaults.api import etags
 from vaults.api.async_view import AsyncApiView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER
@@ -122,7 +122,7 @@ def document() -> dict[str, Any]:
                 **components,
                 **vaults.api.schemas.REQUEST_BODIES,
                 **tss.api.schemas.REQUEST_BODIES,
-                **quorate.bitcoin.api.schemas.REQUEST_BODIES,
+                **{name: schema for each in list_adapters() for name, schema in each.schemas.items()},
                 **quorate.cobo.api.schemas.REQUEST_BODIES,
                 **quorate.deposits.api.schemas.REQUEST_BODIES,
                 **quorate.payments.api.schemas.REQUEST_BODIES,
@@ -143,7 +143,7 @@ def document() -> dict[str, Any]:
 def _derive_schemas(views: Iterable[Any]) -> tuple[dict[Any, Schema], dict[str, Schema]]:
     """Return the schema of each response type, and the named components that those schemas refer to."""
     operations = (op for view in views for op in view.operations.values() if not op.stream)
-    types = [Error, *(each for op in operations for each in (op.response, op.other_response) if each)]
+    types = [Error, *(each for op in operations for each in (op.response, *op.other_responses) if each)]
     schemas, components = msgspec.json.schema_components(types, ref_template=ref("{name}")["$ref"])
     for component in components.values():
         # A response has no undeclared fields, which a TypedDict cannot express in Python 3.11.
@@ -259,13 +259,13 @@ def _success_response(method: str, operation: ApiOperation, schemas: dict[Any, S
             "description": "A stream of individually signed events (docs/reference/rest-api.md)",
             "content": {"text/event-stream": {"schema": {"type": "string"}}},
         }
-    schema, other = schemas[operation.response], operation.other_response
+    schema, *others = (schemas[each] for each in (operation.response, *operation.other_responses))
     return {
         "description": "Success",
         "headers": _header_refs(
             "BIZ-TIMESTAMP", "BIZ-RESP-SIGNATURE", *(["ETag"] if method == "GET" else [])
         ),
-        "content": {_JSON: {"schema": {"anyOf": [schema, schemas[other]]} if other else schema}},
+        "content": {_JSON: {"schema": {"anyOf": [schema, *others]} if others else schema}},
     }
 
 

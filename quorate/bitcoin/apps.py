@@ -8,7 +8,6 @@ class BitcoinConfig(AppConfig):
         from quorate.bitcoin import addresses, coins, rollback, statement
         from quorate.bitcoin.scanning.recording import ledger_changed
         from quorate.bitcoin.transfers import driver, signing
-        from quorate.deposits.statements.report import other_sources
         from quorate.payments import allocation, drivers
         from tss.signals import keys_generated, psbt_uploaded, sign_request_ended
         from vaults.signals import upgrade_reopening
@@ -19,5 +18,4 @@ class BitcoinConfig(AppConfig):
         psbt_uploaded.connect(coins.reserve_uploaded)
         sign_request_ended.connect(signing.wake_network_of_request)
         upgrade_reopening.connect(rollback.check_rollback)
-        other_sources.append(statement.list_sources)
         ledger_changed.connect(statement.drop_totals)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TypeVar
 
-from django.db.models import Case, Model, Q, QuerySet, Sum, Value, When
+from django.db.models import Case, Model, OuterRef, Q, QuerySet, Subquery, Sum, Value, When
 
 from chains.bitcoin.key_finder import P2WPKH
 from chains.bitcoin.spend import BitcoinSpend
@@ -65,6 +65,12 @@ def select_unspent(account: BitcoinAccount, pool: str = "", source: str = "") ->
     """Select the unspent coins of the account, or only those of a pool or of the script `source`."""
     rows = account.coins.filter(spent_by=None, awaits_rescan=False)
     return rows.filter(Q(pool=pool) if pool else Q(), Q(address__script=source) if source else Q())
+
+
+def sum_by_address(account: BitcoinAccount) -> Subquery:
+    """Return the expression for an address's balance, which is null if the address has no coins."""
+    own = select_unspent(account).filter(address=OuterRef("pk")).values("address")
+    return Subquery(own.annotate(total=Sum("amount")).values("total"))
 
 
 def select_open_attempts(account: BitcoinAccount) -> "QuerySet[BitcoinAttempt]":

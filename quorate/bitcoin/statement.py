@@ -20,11 +20,6 @@ from quorate.bitcoin.scanning.rescans import load_header
 from quorate.deposits.statements.cached_source import EARLIEST, ROWS_PER_QUERY, CachedSource, read_by_time
 from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, name_transfers
 from quorate.payments.models import TransferState
-from vaults.models import Vault
-
-
-def list_sources(vault: Vault) -> list["BitcoinSource"]:
-    return [*map(BitcoinSource, vault.bitcoin_accounts.exclude(first_block=None).order_by("network"))]
 
 
 class BitcoinSource(CachedSource):

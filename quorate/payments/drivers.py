@@ -1,4 +1,4 @@
-"""What the shared parts of the pipeline need from each kind of network. Apps register their drivers."""
+"""The registry of the kinds of network. An app registers its kind's `Driver`, and nothing else."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -21,6 +21,13 @@ A = TypeVar("A", bound=BaseAttempt)
 class Driver(Generic[T, A]):
     """The tables and the functions of one kind of network."""
 
+    # This maps the ids by which requests choose a network to their names. EVM chains have none, because they
+    # serve the requests that name no network.
+    networks: Mapping[str, str]
+    # These are the paths of the kind's classes for the interfaces in `quorate.networks`, a higher layer.
+    reader: str
+    api_adapter: str
+
     transfers: "Manager[T]"
     attempts: "Manager[A]"
     # Webhook events have the type `quorate.<event_family>.<event>`, and the model's name as `data_type`.
@@ -32,6 +39,9 @@ class Driver(Generic[T, A]):
     # This opens a transaction in which the transfer is locked and reloaded.
     lock: Callable[[T], AbstractContextManager[None]]
     wake: Callable[[T], None]
+    # The first function asks the provider for a speed-up or a cancellation, and the second requests it.
+    prepare_replacement: Callable[..., Any]
+    replace: Callable[..., TssRequest]
     # These are the columns of a transfer whose conflict key is in no block.
     not_included: Mapping[str, Any]
 
@@ -55,7 +65,8 @@ def register(driver: Driver[Any, Any]) -> None:
 
 
 def list_drivers() -> list[Driver[Any, Any]]:
-    return list(_drivers.values())
+    """Return the drivers, the first of which is for EVM chains in any order of `INSTALLED_APPS`."""
+    return sorted(_drivers.values(), key=lambda each: bool(each.networks))
 
 
 def get_driver(transfer: BaseTransfer) -> Driver[Any, Any]:

@@ -34,7 +34,7 @@ class ApiOperation:
     body: the schema of the JSON request body; None if there is no body.
     body_required: False if the body may be omitted.
     response: the type of the response body; by default the method's return annotation.
-    other_response: the type of the response body for another kind of network.
+    other_responses: the types of the response body for other kinds of network.
     references_objects: the query or body contains ids, so 404 is possible even if the path has none.
     stream: the response is a stream of server-sent events.
     waits_until: the condition that a client can wait for with `Prefer: wait`.
@@ -53,7 +53,7 @@ class ApiOperation:
     stream: bool = False
     waits_until: str = ""
     uses_provider: bool = False
-    other_response: Any = None
+    other_responses: tuple[Any, ...] = ()
 
     def __call__(self, method: F) -> F:
         response = self.response or get_type_hints(method, include_extras=True)["return"]

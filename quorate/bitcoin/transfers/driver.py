@@ -3,12 +3,16 @@
 from chains.bitcoin.transaction import BitcoinTransaction
 from quorate.bitcoin import accounts
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
+from quorate.bitcoin.naming import NETWORK_NAMES
 from quorate.bitcoin.representation import serialize_transfer
-from quorate.bitcoin.transfers import restore, signing
+from quorate.bitcoin.transfers import replacement, restore, signing
 from quorate.payments.drivers import Driver
 from tss.notes import is_bitcoin_transfer
 
 DRIVER = Driver[BitcoinTransfer, BitcoinAttempt](
+    networks=NETWORK_NAMES,
+    reader="quorate.bitcoin.reader.BitcoinReader",
+    api_adapter="quorate.bitcoin.api.adapter.BitcoinAdapter",
     transfers=BitcoinTransfer.objects,
     attempts=BitcoinAttempt.objects,
     event_family="bitcoin_transfer",
@@ -17,6 +21,8 @@ DRIVER = Driver[BitcoinTransfer, BitcoinAttempt](
     may_sign=is_bitcoin_transfer,
     lock=signing.locked_transfer,
     wake=lambda transfer: accounts.wake_network(transfer.account.network),
+    prepare_replacement=replacement.prepare_replacement,
+    replace=replacement.replace_transfer,
     not_included=dict.fromkeys(("outcome", "included_hash", "block_hash"), "")
     | dict.fromkeys(("block_number", "mined_at", "fee_paid")),
     stop_allocation=restore.stop_allocation,

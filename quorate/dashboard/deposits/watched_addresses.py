@@ -24,7 +24,6 @@ from quorate.bitcoin.naming import NETWORK_NAMES, format_coins
 from quorate.bitcoin.representation import serialize_total
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.deposits.scan_usage import describe_usage
-from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.deposit_search import match_bitcoin_address
@@ -33,6 +32,7 @@ from quorate.deposits.evm.settlement import find_obstacle
 from quorate.deposits.evm.totals import load_totals
 from quorate.deposits.models import AddressBalance, Deposit
 from quorate.deposits.representation import format_signed
+from quorate.networks.amounts import shorten
 from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import WatchedAddress
 from quorate.search.query import parse_evm_address

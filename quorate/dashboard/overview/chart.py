@@ -8,9 +8,9 @@ from django.http import Http404
 from django.utils import timezone
 
 from chains.amounts import MAX_DECIMALS
-from quorate.dashboard.display.amounts import MINUS, format_value, shorten
 from quorate.dashboard.overview.prices import DAYS, Prices
-from quorate.deposits.statements.daily import Day, load_daily_series
+from quorate.networks.amounts import MINUS, format_value, shorten
+from quorate.networks.daily_series import Day, load_daily_series
 from vaults.models import Vault
 
 # No symbol contains a space, so this choice cannot be an asset.

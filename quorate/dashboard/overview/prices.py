@@ -9,8 +9,8 @@ from fractions import Fraction
 from django.utils import timezone
 
 from chains.amounts import Amounts
-from quorate.dashboard.display.amounts import format_value
 from quorate.deposits.models import Rate
+from quorate.networks.amounts import format_value
 from quorate.search.distinct_values import distinct_values
 from vaults.models import Vault
 

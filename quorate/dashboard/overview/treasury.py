@@ -10,7 +10,6 @@ from django.http import HttpRequest, JsonResponse
 from django.urls import reverse
 
 from quorate.dashboard import selectors
-from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.overview.chart import load_chart
 from quorate.dashboard.overview.prices import Prices
 from quorate.dashboard.payments.vault_balances import has_balances, load_totals
@@ -18,6 +17,7 @@ from quorate.dashboard.permissions import Viewer, get_viewer
 from quorate.dashboard.views import live_update_response
 from quorate.deposits.evm.selectors import IS_HELD
 from quorate.deposits.models import Deposit
+from quorate.networks.amounts import shorten
 from quorate.payments.evm import balance_cache
 from quorate.status import vault_health
 from vaults.models import Organisation, Vault

@@ -32,7 +32,6 @@ from chains.evm_networks import COIN_DECIMALS, KNOWN_CHAINS, evm_chain, evm_chai
 from foundation.runtime.trigram_index import contains_text
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinDeposit, BitcoinTransfer
 from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
-from quorate.dashboard.display.amounts import MINUS, shorten
 from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
@@ -48,6 +47,7 @@ from quorate.dashboard.payments.transfer_details import coin_symbol, describe_tr
 from quorate.dashboard.search import deposit_search
 from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import Deposit, DepositState
+from quorate.networks.amounts import MINUS, shorten
 from quorate.payments.evm import queue
 from quorate.payments.models import Attempt, Transfer, TransferState, WatchedAddress
 from quorate.search import index, untracked_requests

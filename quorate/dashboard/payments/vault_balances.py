@@ -18,12 +18,12 @@ from quorate.bitcoin.models import Coin, NetworkCursor
 from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
 from quorate.bitcoin.provider import configured_networks
 from quorate.bitcoin.representation import serialize_total
-from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.overview.prices import Prices, Worth
 from quorate.dashboard.payments import transfer_pages
 from quorate.deposits.evm.ledger import read_total
 from quorate.deposits.evm.selectors import followed_chains
 from quorate.deposits.models import AddressBalance, VaultScan
+from quorate.networks.amounts import shorten
 from quorate.payments.evm import accounts, balance_cache, queue
 from quorate.payments.evm.balance_cache import Holding
 from quorate.payments.evm.provider import configured_chains

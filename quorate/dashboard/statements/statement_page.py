@@ -18,7 +18,7 @@ from quorate.dashboard.forms.base import as_form_errors
 from quorate.dashboard.forms.date_range import StrictDateRangeForm, TimeZoneField
 from quorate.deposits.representation import format_signed
 from quorate.deposits.statements.rates import parse_currency
-from quorate.deposits.statements.report import Report, list_sources, snapshot
+from quorate.networks.statement import Report, list_sources, snapshot
 from vaults.errors import as_api_errors
 from vaults.models import Vault
 from vaults.time_zones import current_time_zone, load_time_zone, start_of_day

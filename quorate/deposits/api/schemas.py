@@ -2,11 +2,11 @@
 
 from quorate.deposits.models import DepositState
 from quorate.deposits.statements.rates import MAX_RATES
+from quorate.payments.api.query import FLAGS
 from quorate.payments.api.schemas import ADDRESS, CHAIN_ID
 from vaults.api.operations import TEXT, TIME, QueryParameter, Schema, array, choice, strict_object
 from vaults.api.schemas import PAGE_PARAMETERS
 
-FLAGS = ("true", "false")
 _BLOCK: Schema = {"type": "integer", "minimum": 0}
 _CHAIN = QueryParameter("chain_id", CHAIN_ID, "Filter by chain")
 _ASSET = QueryParameter("asset", TEXT, "Filter by symbol, in any letter case")

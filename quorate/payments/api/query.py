@@ -12,6 +12,8 @@ from vaults.models import Vault
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 from wire.signing.transfer_request import parse_address
 
+FLAGS = ("true", "false")
+
 
 def parse_chain_id(request: ApiRequest) -> int:
     """Return the chain id, or 0 if there is none."""
@@ -35,6 +37,11 @@ def parse_times(request: ApiRequest, *names: str) -> Q:
     """Return the condition of these filters from `filters.TIME_FILTERS`."""
     given = {name: text for name in names if (text := request.query_value(name))}
     return Q(**{filters.TIME_FILTERS[name]: filters.parse_time(name, text) for name, text in given.items()})
+
+
+def parse_flag(request: ApiRequest, name: str, condition: Q) -> Q:
+    values = request.query_choices(name, FLAGS)
+    return condition if values == ["true"] else ~condition if values == ["false"] else Q()
 
 
 def find_sender(

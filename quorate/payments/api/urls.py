@@ -1,4 +1,4 @@
-"""URL patterns below /v2 for batches. `quorate.bitcoin.api.urls` has those that all networks share."""
+"""URL patterns below /v2 for batches. `quorate.networks.api.urls` has those that all networks share."""
 
 from django.urls import path
 

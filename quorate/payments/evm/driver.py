@@ -9,6 +9,9 @@ from quorate.payments.evm.tracking.inclusion import NOT_INCLUDED
 from quorate.payments.models import AddressCounter, Attempt, Transfer
 
 DRIVER = Driver[Transfer, Attempt](
+    networks={},
+    reader="quorate.evm.reader.EvmReader",
+    api_adapter="quorate.evm.api_adapter.EvmAdapter",
     transfers=Transfer.objects,
     attempts=Attempt.objects,
     event_family="transfer",
@@ -17,6 +20,8 @@ DRIVER = Driver[Transfer, Attempt](
     may_sign=wakeups.may_sign_transfers,
     lock=replacement.locked_transfer,
     wake=lambda transfer: wakeups.wake_account(transfer.account),
+    prepare_replacement=replacement.prepare_replacement,
+    replace=replacement.replace_transfer,
     not_included=NOT_INCLUDED,
     stop_allocation=lambda vaults, cause: stop_after_restore(
         AddressCounter.objects.filter(vault__in=vaults), cause

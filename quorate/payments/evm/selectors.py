@@ -8,25 +8,7 @@ from django.db.models.functions import Coalesce
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from quorate.payments.evm import queue
 from quorate.payments.models import OPEN_STATES, Attempt, AttemptState, Transfer, TransferState
-from vaults.errors import not_found
-from vaults.models import Organisation
-from vaults.selectors import parse_id
-
-
-def select_transfers(organisation: Organisation) -> "QuerySet[Transfer]":
-    """Select an organisation's transfers, with their accounts and attempts."""
-    return queue.with_attempts(Transfer.objects.filter(organisation=organisation).select_related("account"))
-
-
-def get_transfer(*, organisation: Organisation, transfer_id: str) -> Transfer:
-    """Return the organisation's transfer with this id. Raises ServiceError 2028 if there is none."""
-    key = parse_id(transfer_id)
-    transfer = select_transfers(organisation).filter(pk=key).first() if key else None
-    if transfer is None:
-        raise not_found("transfer")
-    return transfer
 
 
 def has_attempt(table: "Manager[Any]" = Attempt.objects, **lookups: object) -> Q:

@@ -12,7 +12,7 @@ from quorate.deposits.evm.reading.networks import get_rules
 from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
 from quorate.deposits.statements import upkeep
-from quorate.deposits.statements.report import Report
+from quorate.networks.statement import Report
 from quorate.payments.evm.provider import Block
 from quorate.payments.evm.receipts import Receipt
 from quorate.payments.models import WatchedAddress

@@ -13,7 +13,7 @@ from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, D
 from quorate.deposits.statements import cached_source, daily, evm, upkeep
 from quorate.deposits.statements.cached_source import LATEST
 from quorate.deposits.statements.evm import EvmSource
-from quorate.deposits.statements.report import Report
+from quorate.networks.statement import Report
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Transfer, WatchedAddress
 from tests.foundation.db.query_plans import analyse, copy_row, count_rows_read

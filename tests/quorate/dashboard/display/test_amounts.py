@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.dashboard.display.amounts import shorten
+from quorate.networks.amounts import shorten
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from django.utils import timezone
 
-from quorate.deposits.statements.report import list_sources, snapshot
 from quorate.deposits.statements.source import Asset, Kind, Sums, get_balance
+from quorate.networks.statement import list_sources, snapshot
 from vaults.models import Vault
 from vaults.time_zones import start_of_day
 

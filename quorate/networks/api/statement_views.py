@@ -6,7 +6,7 @@ from itertools import islice
 
 from quorate.deposits.api.schemas import MAX_MOVEMENTS, MOVEMENT_PARAMETERS, STATEMENT_PARAMETERS
 from quorate.deposits.statements import rates, responses
-from quorate.deposits.statements.report import Report, snapshot
+from quorate.networks.statement import Report, snapshot
 from quorate.payments.api.query import parse_chain_id
 from tss.api.filters import parse_time
 from vaults.api.base import ApiRequest, ApiView

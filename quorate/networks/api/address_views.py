@@ -1,16 +1,12 @@
 """API views for named addresses."""
 
-from mpc.xpub import path_text
+from quorate.networks.api import adapter
+from quorate.networks.api.adapter import on_all_networks
 from quorate.payments import responses
-from quorate.payments.api import query
 from quorate.payments.api.schemas import ADDRESS
-from quorate.payments.evm import accounts, addresses
-from quorate.payments.models import WatchedAddress
 from tss.api.addresses import AddressListView
-from tss.representation import milliseconds
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import TEXT, ApiOperation, QueryParameter, ref
-from vaults.api.pagination import paginate_without_total
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors
@@ -23,6 +19,7 @@ class AddressesView(AddressListView):
     # Operations are not inherited.
     handle_get = AddressListView.handle_get
 
+    @on_all_networks()
     @ApiOperation(
         "mpc_vault.update",
         "Allocate the vault's next unused address",
@@ -34,16 +31,15 @@ class AddressesView(AddressListView):
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.AllocatedAddress:
         vault = require_vault(request, ids["vault_id"])
         with as_api_errors():
-            body = ClientFields(request.body().fields(), "")
+            kind = adapter.choose_by_body(request, body := ClientFields(request.body().fields(), ""))
             external_id = read_external_id(body)
             label = body.text("label", empty=True) if body.has("label") else ""
             body.end()
-        return _serialize(
-            addresses.allocate_address(actor=request.actor, vault=vault, external_id=external_id, label=label)
-        )
+        return kind.allocate_address(vault, external_id, label)
 
 
 class AllocatedAddressListView(ApiView):
+    @on_all_networks(by_query=True)
     @ApiOperation(
         "mpc_vault.read",
         "List a vault's allocated addresses",
@@ -55,21 +51,4 @@ class AllocatedAddressListView(ApiView):
         ),
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.AllocatedAddressPage:
-        rows = addresses.select_allocated(require_vault(request, ids["vault_id"]))
-        if external_ids := query.parse_texts(request, "external_id"):
-            rows = rows.filter(external_id__in=external_ids)
-        if wanted := query.parse_addresses(request, "address"):
-            rows = rows.filter(address__in=[each.lower() for each in wanted])
-        return paginate_without_total(rows, request, shape=_serialize)
-
-
-def _serialize(address: WatchedAddress) -> responses.AllocatedAddress:
-    return {
-        "vault_id": str(address.vault_id),
-        "index": address.index,
-        "path": path_text(accounts.as_sender(address).path),
-        "address": address.checksummed,
-        "label": address.label,
-        "external_id": address.external_id,
-        "created_timestamp": milliseconds(address.created_at),
-    }
+        return adapter.choose_by_query(request).list_addresses(require_vault(request, ids["vault_id"]))

@@ -2,7 +2,7 @@
 
 import heapq
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import date, datetime, timedelta
 from fractions import Fraction
@@ -10,11 +10,11 @@ from itertools import repeat
 
 from django.db import connection, transaction
 
-from quorate.deposits.models import Rate, VaultScan
+from quorate.deposits.models import Rate
 from quorate.deposits.representation import format_signed
 from quorate.deposits.statements import responses
-from quorate.deposits.statements.evm import EvmSource
 from quorate.deposits.statements.source import Asset, Kind, Source, Sums, get_balance
+from quorate.networks.reader import list_readers
 from tss.representation import milliseconds
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault
@@ -22,16 +22,11 @@ from vaults.time_zones import load_time_zone
 
 # A value has this many decimals, because the fees of a rollup are fractions of a cent.
 _VALUE_DECIMALS = 6
-# Another kind of network adds its function here when its application is ready.
-other_sources: list[Callable[[Vault], Iterable[Source]]] = []
 
 
 def list_sources(vault: Vault) -> list[Source]:
     """Return the vault's records on each network."""
-    scans = list(VaultScan.objects.filter(vault=vault).order_by("chain_id"))
-    for scan in scans:
-        scan.vault = vault
-    return [*map(EvmSource, scans), *(each for find in other_sources for each in find(vault))]
+    return [each for reader in list_readers() for each in reader.list_sources(vault)]
 
 
 @contextmanager

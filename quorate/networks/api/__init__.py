@@ -1,0 +1,1 @@
+"""The routes of the REST API that all kinds of network share."""

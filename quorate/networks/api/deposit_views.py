@@ -1,0 +1,110 @@
+"""API views for deposits, rescans and recorded balances."""
+
+from django.db.models import Q
+
+from quorate.deposits import responses
+from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS
+from quorate.deposits.models import DepositState
+from quorate.networks.api import adapter
+from quorate.networks.api.adapter import on_all_networks
+from quorate.payments.api import query
+from quorate.payments.api.schemas import CHAIN_ID
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
+from vaults.api.pagination import paginate_without_total
+from vaults.api.views import require_vault
+from vaults.errors import as_api_errors
+from wire.codec.client_fields import ClientFields
+
+_DEPOSIT_SCOPE, _BALANCE_SCOPE, _TAG = "mpc_key_group.read", "mpc_vault.read", "Deposits"
+
+
+class DepositListView(ApiView):
+    @on_all_networks(by_query=True)
+    @ApiOperation(
+        _DEPOSIT_SCOPE,
+        "List the deposits of all vaults",
+        _TAG,
+        (QueryParameter("vault_id", UUID, "Filter by vault"), *DEPOSIT_PARAMETERS),
+        references_objects=True,
+    )
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.DepositPage:
+        return _list_deposits(request, None)
+
+
+class VaultDepositListView(ApiView):
+    @on_all_networks(by_query=True)
+    @ApiOperation(_DEPOSIT_SCOPE, "List a vault's deposits", _TAG, DEPOSIT_PARAMETERS)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.DepositPage:
+        return _list_deposits(request, ids["vault_id"])
+
+
+class DepositDetailView(ApiView):
+    @on_all_networks()
+    @ApiOperation(_DEPOSIT_SCOPE, "Get a deposit", _TAG)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Deposit:
+        kind, deposit = adapter.find_row(
+            request, "deposit", ids["deposit_id"], lambda reader: reader.deposits.select_related("address")
+        )
+        return kind.serialize_deposits([deposit])[0]
+
+
+class RescanView(ApiView):
+    @on_all_networks()
+    @ApiOperation(
+        "mpc_vault.update",
+        "Scan past blocks for a vault's deposits",
+        _TAG,
+        body=ref("NewRescan"),
+        description="This replaces an unfinished rescan. The vault's total balances show the progress.",
+    )
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.Rescan:
+        vault = require_vault(request, ids["vault_id"])
+        with as_api_errors():
+            kind = adapter.choose_by_body(request, body := ClientFields(request.body().fields(), ""))
+        return kind.start_rescan(vault, body)
+
+
+class TotalsView(ApiView):
+    @on_all_networks(by_query=True)
+    @ApiOperation(
+        _BALANCE_SCOPE,
+        "Get a vault's total of each asset over all its watched addresses",
+        _TAG,
+        (QueryParameter("chain_id", CHAIN_ID, "By default, every chain that is scanned for deposits"),),
+    )
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Totals:
+        kind = adapter.choose_by_query(request, "chain_id")
+        return kind.load_totals(require_vault(request, ids["vault_id"]))
+
+
+class AddressBalanceListView(ApiView):
+    @on_all_networks(by_query=True)
+    @ApiOperation(
+        _BALANCE_SCOPE,
+        "List the watched addresses that hold an asset or have an unexplained difference",
+        _TAG,
+        BALANCE_PARAMETERS,
+    )
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.AddressBalancePage:
+        kind = adapter.choose_by_query(request, "chain_id", "unexplained")
+        return kind.list_address_balances(require_vault(request, ids["vault_id"]))
+
+
+def _list_deposits(request: ApiRequest, vault_id: str | None) -> responses.DepositPage:
+    """Return a page of the deposits that match the query's filters. A repeated filter matches any value."""
+    kind = adapter.choose_by_query(request, "chain_id", "from")
+    rows = kind.reader.deposits.filter(
+        adapter.parse_vaults(request, vault_id),
+        adapter.any_of(
+            state=request.query_choices("state", DepositState.values),
+            transaction_hash=[each.lower() for each in query.parse_texts(request, "transaction_hash")],
+        ),
+    )
+    rows = kind.filter_deposits(rows).filter(
+        query.parse_flag(request, "internal", Q(internal=True)),
+        query.parse_flag(request, "held", kind.reader.is_held),
+        query.parse_times(request, "min_created_timestamp", "max_created_timestamp", "min_updated_timestamp"),
+    )
+    page = paginate_without_total(rows, request, shape=lambda row: row)
+    return {"data": [*kind.serialize_deposits(page["data"])], "pagination": page["pagination"]}
