@@ -18,6 +18,11 @@ from chains.bitcoin.transfers import NETWORKS
 
 _MIN_TOKEN_LENGTH = 32
 _MAX_PORT = 65535
+# A provider's URL may end in headers, as #NAME=VALUE&NAME=VALUE. A value has no @, so that a password with a
+# bare # is refused instead of being sent elsewhere. A password in the URL would replace Authorization.
+_HEADER = r"(?!host=|content-|transfer-|connection=)[\w-]+=(?:(?![#%&@])[!-~]|%(?!7f)[2-7][0-9a-f])+"
+_PROVIDER_URL = rf"https?://(?ai:(?![^/#]*@.*[#&]authorization=)[^\s#]+(?:#{_HEADER}(?:&{_HEADER})*)?)"
+_HEADER_HELP = " A URL may end in #HEADER=VALUE, with special characters percent-encoded."
 
 
 class InvalidSetting(ImproperlyConfigured, SystemExit):
@@ -132,10 +137,10 @@ def read_rpc_providers(name: str) -> dict[int, str | list[str]]:
     providers: dict[int, list[str]] = {}
     for item in read_list(name):
         chain_id, _, url = item.partition("=")
-        if not re.fullmatch(r"[1-9][0-9]{0,15}", chain_id) or not re.fullmatch(r"https?://[^\s#]+", url):
+        if not re.fullmatch(r"[1-9][0-9]{0,15}", chain_id) or not re.fullmatch(_PROVIDER_URL, url):
             raise InvalidSetting(
                 f"{name} must be a comma-separated list of CHAIN_ID=URL pairs, "
-                "such as 1=https://node.example.com."
+                f"such as 1=https://node.example.com.{_HEADER_HELP}"
             )
         providers.setdefault(int(chain_id), []).append(url)
     return {chain_id: urls[0] if len(urls) == 1 else urls for chain_id, urls in providers.items()}
@@ -143,7 +148,7 @@ def read_rpc_providers(name: str) -> dict[int, str | list[str]]:
 
 def read_bitcoin_nodes(name: str) -> dict[str, list[str]]:
     """Return the URLs by network, from items such as btc=http://... in the variable `name`."""
-    return _read_network_pairs(name, "URL", r"https?://[^\s#]+")
+    return _read_network_pairs(name, "URL", _PROVIDER_URL, _HEADER_HELP)
 
 
 def read_bitcoin_confirmations(name: str) -> dict[str, int]:
@@ -153,14 +158,14 @@ def read_bitcoin_confirmations(name: str) -> dict[str, int]:
     return {network: int(value) for network, (value,) in pairs.items()}
 
 
-def _read_network_pairs(name: str, unit: str, pattern: str) -> dict[str, list[str]]:
+def _read_network_pairs(name: str, unit: str, pattern: str, hint: str = "") -> dict[str, list[str]]:
     pairs: dict[str, list[str]] = {}
     for item in read_list(name):
         network, _, value = item.partition("=")
         if network not in NETWORKS or not re.fullmatch(pattern, value):
             raise InvalidSetting(
                 f"{name} must be a comma-separated list of NETWORK={unit} pairs. The networks are"
-                f" {', '.join(NETWORKS)}."
+                f" {', '.join(NETWORKS)}.{hint}"
             )
         pairs.setdefault(network, []).append(value)
     return pairs

@@ -33,6 +33,7 @@ from signers.checks.share_sets import source_and_target
 from signers.store.engine import encryption
 from tests import fixture_cache
 from tests.group_ids import has_derived_or_test_id, is_bound_or_readable_id
+from tests.provider_notes import forget_providers
 from tests.run_plugin import is_collected
 from tests.scheduling import Scheduling, sort_key
 from tests.services import migrated_database
@@ -75,6 +76,7 @@ def pytest_configure() -> None:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     fixture_cache.PAIRED = item.get_closest_marker("paired") is not None
     fixture_cache.PROVED = item.get_closest_marker("unproved") is None
+    forget_providers()
 
 
 def _pair_setup(curves: Collection[str], holders: int) -> PairSetup:

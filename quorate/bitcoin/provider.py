@@ -1,6 +1,5 @@
 """A client for the seven methods of Bitcoin Core's RPC that the coordinator needs. None uses a wallet."""
 
-import json
 import math
 import re
 from collections.abc import Callable, Sequence
@@ -11,8 +10,19 @@ from typing import Any, TypeVar
 from chains.bitcoin.transfers import DECIMALS
 from foundation.app_settings import app_settings
 from quorate.bitcoin.blocks import CONSENSUS, Block, Header, InvalidBlock, parse_block
+from quorate.bitcoin.models import NetworkCursor
+from quorate.payments.endpoints import Endpoint
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
-from quorate.payments.failover import BadResponse, FailoverClient, exchange, parse_result
+from quorate.payments.failover import (
+    BadResponse,
+    Behind,
+    FailoverClient,
+    Misconfigured,
+    NotAllowed,
+    explain_error,
+    parse_result,
+    post,
+)
 from vaults.errors import wrong_state
 
 T = TypeVar("T")
@@ -25,13 +35,10 @@ _BLOCK_SCALE = 3
 # These are the codes of Bitcoin Core's rpc/protocol.h that are about a transaction.
 _VERDICT_CODES, _ALREADY_MINED = (-22, -25, -26, -27), -27
 _ALREADY_KNOWN = re.compile("already have transaction|txn-already-(known|in-mempool)")
-# With these codes, a provider says that it does not have a method (JSON-RPC 2.0, EIP-1474).
-_NO_METHOD_CODES = (-32600, -32601, -32004)
+# Bitcoin Core answers -28 while it loads its data. Hosted providers answer -32600 for a method that they do
+# not allow, and the other two codes for an overload (EIP-1474).
+_STARTING, _INVALID_REQUEST, _OVERLOAD_CODES = -28, -32600, (-32005, -32603)
 _OUTPOINTS_PER_REQUEST = 1000
-
-
-class _NotAllowed(BadResponse):
-    """One URL does not allow the method, as with Bitcoin Core's `rpcwhitelist`."""
 
 
 def configured_networks() -> list[str]:
@@ -52,12 +59,12 @@ class BitcoinProvider(FailoverClient):
     def __init__(self, network: str, purpose: str = "transfers") -> None:
         require_configured(network)
         super().__init__(network, app_settings.BITCOIN_NODES[network], purpose)
-        self.network = network
+        self.network, self._scanned = network, 0
 
-    def head_number(self) -> int:
-        return self._ask(
-            self._ranked(), "getblockcount", lambda url: _read(url, int.__index__, "getblockcount")
-        )
+    def head_number(self, scanned: int = 0) -> int:
+        """Return the number of the newest block. A URL below the block `scanned` counts as behind."""
+        endpoints = {each.url: each for each in self._ranked()}
+        return self._ask(self._ranked(), "getblockcount", lambda url: _read_head(endpoints[url], scanned))
 
     def block_hash(self, number: int) -> str:
         return self._ask(self._ranked(), "getblockhash", lambda url: _read_hash(url, number))
@@ -89,10 +96,19 @@ class BitcoinProvider(FailoverClient):
         return self._ask(self._ranked(), "getblockheader", request)
 
     def estimate_rate(self) -> int | None:
-        """Return the fee rate for the next few blocks, or None if no URL has an estimate."""
+        """Return the fee rate for the next few blocks, or None if no URL at the head has an estimate."""
+        # Unlike a height that a URL claims, the scan's blocks are verified.
+        cursor = NetworkCursor.objects.filter(pk=self.network).first()
+        self._scanned = cursor.tip_number if cursor else 0
 
         def request(url: str) -> int:
-            result = _post(url, "estimatesmartfee", _TARGET_BLOCKS)
+            try:
+                result = _post(url, "estimatesmartfee", _TARGET_BLOCKS)
+            except BadResponse as error:
+                # A plan may also exclude the method in the words of a rate limit.
+                if not (isinstance(error, Misconfigured) or isinstance(error.__cause__, ProviderRefusal)):
+                    raise
+                result = {}
             rate: int = parse_result(
                 lambda each: math.ceil(Decimal(each.get("feerate", 0)).scaleb(DECIMALS)), result
             )
@@ -107,27 +123,25 @@ class BitcoinProvider(FailoverClient):
             return MIN_RATE if self.network == REGTEST else None
 
     def broadcast(self, signed: str) -> str:
-        """Send a transaction, and return the providers' refusal or "". Neither says what will be mined."""
+        """Send a transaction to every URL, and return their refusal or "". Neither says what will be mined.
 
-        def request(url: str) -> str:
+        A node without peers accepts transactions too, so a URL that is behind counts only if all URLs are.
+        """
+        ranked, answers = self._ranked(), dict[Endpoint, str]()
+        judges, outages = [each for each in ranked if not each.is_behind] or ranked, []
+        for endpoint in ranked:
             try:
-                _post(url, "sendrawtransaction", signed)
-            except ProviderRefusal as error:
-                if error.rpc_code not in _VERDICT_CODES:
-                    raise BadResponse(f"JSON-RPC error {error.rpc_code}") from None
-                if error.rpc_code != _ALREADY_MINED and not _ALREADY_KNOWN.search(error.message):
-                    raise
-            return ""
-
-        try:
-            return self._ask(self._ranked(), "sendrawtransaction", request)
-        except ProviderRefusal as error:
-            return error.message or f"JSON-RPC error {error.rpc_code}"
+                answers[endpoint] = self._ask([endpoint], "sendrawtransaction", partial(_send, signed))
+            except ProviderUnavailable as outage:
+                outages.append(outage)
+        if verdicts := [answers[each] for each in self._endpoints if each in judges and each in answers]:
+            return verdicts[0] if all(verdicts) else ""
+        raise outages[0]
 
     def find_mempool_spenders(self, outpoints: Sequence[str]) -> set[str]:
         """Return the ids of the unmined transactions that spend these coins, from every URL that can tell."""
         found, outages = set[str](), list[ProviderUnavailable]()
-        for endpoint in self._endpoints:
+        for endpoint in self._ranked():
             try:
                 found |= self._ask(
                     [endpoint], "gettxspendingprevout", partial(_read_spenders, outpoints), is_optional=True
@@ -140,7 +154,36 @@ class BitcoinProvider(FailoverClient):
 
     def _verify_chain(self, url: str) -> None:
         if _read_hash(url, 0) != CONSENSUS[self.network].genesis:
-            raise BadResponse("it serves another network")
+            raise Misconfigured("it serves another network")
+
+    def _require_head(self, endpoint: Endpoint, method: str) -> None:
+        if method == "estimatesmartfee" and (head := _read_head(endpoint, self._scanned)) < self._scanned:
+            raise Behind(f"it is at block {head}, behind the scan")
+
+
+def _read_head(endpoint: Endpoint, scanned: int) -> int:
+    head = _read(endpoint.url, int.__index__, "getblockcount")
+    if head < scanned:
+        endpoint.note_behind(scanned)
+    else:
+        endpoint.note_caught_up()
+    return head
+
+
+def _send(signed: str, url: str) -> str:
+    """Return one URL's refusal of a transaction, or ""."""
+    try:
+        _post(url, "sendrawtransaction", signed)
+    except ProviderRefusal as error:
+        code = f"JSON-RPC error {error.rpc_code}"
+        if error.rpc_code in _OVERLOAD_CODES:
+            raise BadResponse(code) from None
+        if error.rpc_code != _ALREADY_MINED and not _ALREADY_KNOWN.search(error.message):
+            # Only a node's own verdict is quoted, because a gateway's text may repeat the API key.
+            return (
+                error.message[:_MAX_MESSAGE] if error.message and error.rpc_code in _VERDICT_CODES else code
+            )
+    return ""
 
 
 def _read_hash(url: str, number: int) -> str:
@@ -165,11 +208,10 @@ def _read_spenders(outpoints: Sequence[str], url: str) -> set[str]:
         for start in range(0, len(coins), _OUTPOINTS_PER_REQUEST):
             page = coins[start : start + _OUTPOINTS_PER_REQUEST]
             found |= parse_result(parse, _post(url, "gettxspendingprevout", page))
-    except _NotAllowed:
+    except NotAllowed:
         pass
     except ProviderRefusal as error:
-        if error.rpc_code not in _NO_METHOD_CODES:
-            raise BadResponse(f"JSON-RPC error {error.rpc_code} for gettxspendingprevout") from None
+        raise explain_error(error, "gettxspendingprevout") from None
     return found
 
 
@@ -177,27 +219,20 @@ def _read(url: str, parse: Callable[[Any], T], method: str, *parameters: Any) ->
     try:
         return parse_result(parse, _post(url, method, *parameters))
     except ProviderRefusal as error:
-        # The provider's own text is left out, because it may repeat the API key.
-        problem = (
-            "it has pruned the block"
-            if "pruned" in error.message
-            else f"JSON-RPC error {error.rpc_code} for {method}"
-        )
-        raise BadResponse(problem) from None
+        if "pruned" in error.message:
+            raise Misconfigured("it has pruned the block") from None
+        raise explain_error(error, method) from None
 
 
 def _post(url: str, method: str, *parameters: Any) -> Any:
-    """Send one request, and return its result. Raises `BadResponse` or `ProviderRefusal`."""
-    request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
-    status, content = exchange(url, request, _BLOCK_SCALE if method == "getblock" else 1)
+    """Send one request. Raises `BadResponse`, or `ProviderRefusal` if the error may be about the request."""
     try:
-        body = json.loads(content, parse_float=Decimal)
-    except (ArithmeticError, ValueError, RecursionError):
-        body = None
-    match status, body:
-        # Before version 28, Bitcoin Core gives an error the status 404 or 500.
-        case 200 | 400 | 404 | 500, {"error": {"code": int(code), "message": str(text)}}:
-            raise ProviderRefusal(code, "".join(filter(str.isprintable, text[:_MAX_MESSAGE])))
-        case 200, {"result": result} if body.get("error") is None:
-            return result
-    raise (_NotAllowed if status in (403, 405) else BadResponse)(f"HTTP status {status} without a result")
+        return post(url, method, parameters, _BLOCK_SCALE if method == "getblock" else 1, is_bitcoin=True)
+    except ProviderRefusal as error:
+        if error.rpc_code == _STARTING:
+            raise BadResponse(f"it is still starting: JSON-RPC error {_STARTING}") from None
+        if error.rpc_code == _INVALID_REQUEST:
+            raise NotAllowed(f"it does not allow {method}: JSON-RPC error {_INVALID_REQUEST}") from None
+        if isinstance(problem := explain_error(error, method), Misconfigured):
+            raise problem from None
+        raise

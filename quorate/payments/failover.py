@@ -1,84 +1,89 @@
-"""HTTP requests to the RPC providers that the operator configured, with failover between their URLs."""
+"""JSON-RPC requests to the providers of any network, with failover between the operator's URLs."""
 
+import json
 import logging
-import math
+import re
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from copy import copy
-from dataclasses import dataclass, field
+from decimal import Decimal
 from functools import cache, partial
 from typing import Any, Self, TypeVar
+from urllib.parse import unquote
 
 import httpx2
 from django.db import connection
 
 from foundation.runtime.thread_pool import release_connection
+from quorate.payments.endpoints import Endpoint
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
 from quorate.payments.pacing import Pacer
 
 T = TypeVar("T")
 logger = logging.getLogger("quorate.payments")
-_TIMEOUT_S = 4.0
+# A client with this purpose sends signed transactions. An error may be about one transaction alone, so only
+# a URL that does not respond at all loses its turn.
+BROADCASTS = "broadcasts"
+# With these codes, a provider says that it does not have a method (JSON-RPC 2.0, EIP-1474).
+NO_METHOD_CODES = (-32601, -32004)
+# These limit a silence. A provider may load or buffer a whole block before it sends the first byte.
+_TIMEOUT_S, _LARGE_TIMEOUT_S = 4.0, 30.0
 # This limits one response, however slowly its bytes arrive.
 _MAX_RESPONSE_S = 10.0
 _MAX_RESPONSE_BYTES = 16 * 1024 * 1024
-_MIN_TRIES = 2
+_MIN_TRIES, _MAX_MESSAGE, _MAX_PROBLEMS = 2, 300, 2
 # A client with a pacer makes a request this often before it gives way to a rate limit.
 _PACED_TRIES = 4
 # A URL that has been over its limit for this long has used up its quota, and counts as down.
 _EXHAUSTED_S = 600.0
 # A URL is skipped for a while after this many failures in a row, so that callers do not wait for a dead host.
 _FAILURES_BEFORE_PAUSE, _PAUSE_S = 4, 3.0
+# After a failure, a URL is asked last for this long. Then the operator's order applies again.
+_DEMOTED_S = 60.0
+# A client that is in use for longer loads the other processes' notes again.
+_REFRESH_S = 1.0
 # After a time-out, a URL is not asked for evidence with the same method for this long. Otherwise each
 # transfer without evidence would add its time-outs to every pass, and delay the chain's other transfers.
 _TIMED_OUT_PAUSE_S = 20.0
 _CHAIN_ID_VALID_S = 600.0
 # A label of a host name with at least this many characters may be an API key.
 _MIN_SECRET_LABEL = 16
-# A URL that does not have a method is not asked for it again for this long.
-_NO_METHOD_S = 600.0
-
-
-@dataclass
-class Endpoint:
-    """What this process knows about the health of one URL. Times are monotonic."""
-
-    url: str
-    failures: int = 0
-    is_behind: bool = False
-    paused_until: float = 0.0
-    verified_until: float = 0.0
-    method_paused_until: dict[str, float] = field(default_factory=dict)
-    method_missing_until: dict[str, float] = field(default_factory=dict)
-    # This is when the URL's current run of denials of a method began. It is infinite after a result.
-    method_denied_since: dict[str, float] = field(default_factory=dict)
-    limited_since: float = math.inf
-
-    def note_missing(self, method: str) -> None:
-        """Stop asking for a method. If the URL has served it before, that takes a long run of denials."""
-        now = time.monotonic()
-        since = self.method_denied_since[method] = min(now, self.method_denied_since.get(method, -math.inf))
-        if now - since >= _NO_METHOD_S:
-            self.method_missing_until[method] = now + _NO_METHOD_S
-
-    @property
-    def is_exhausted(self) -> bool:
-        """Return whether waiting for this URL's rate limit is futile, also if it has never answered."""
-        return not self.verified_until or time.monotonic() - self.limited_since >= _EXHAUSTED_S
+_RATE_LIMIT_TEXT = re.compile(
+    r"rate.?limit|too many requests|request (rate|limit|count)|per second|quota|credits|capacity",
+    re.IGNORECASE,
+)
+_WRONG_KEY_TEXT = re.compile(r"unauthori[sz]ed|(invalid|missing|wrong|unknown) api.?key", re.IGNORECASE)
+VERDICT_TEXT = re.compile(r"\b(EVM|VM|gas|funds|balance|nonce|opcode|transaction|known)\b", re.IGNORECASE)
 
 
 class BadResponse(Exception):
     """One URL gave no usable response. The text never contains the URL, which may have a password in it."""
 
 
-class _TimedOut(BadResponse):
+class _NoResponse(BadResponse):
+    """One URL could not be reached."""
+
+
+class _TimedOut(_NoResponse):
     """One URL did not respond in time."""
 
 
 class OverLimit(BadResponse):
     """One URL refused a request because of its rate limit."""
+
+
+class Behind(BadResponse):
+    """One URL has not reached the chain's head. It is not down, so this does not count as a failure."""
+
+
+class Misconfigured(BadResponse):
+    """One URL gave an answer that will not change until the operator acts."""
+
+
+class NotAllowed(Misconfigured):
+    """One URL forbids or lacks a method, as with Bitcoin Core's `rpcwhitelist`."""
 
 
 def display_host(url: str) -> str:
@@ -98,15 +103,21 @@ class FailoverClient(ABC):
     def __init__(
         self, chain: int | str, urls: str | Sequence[str], purpose: str, pacer: Pacer | None = None
     ) -> None:
-        self._chain, self.pacer = chain, pacer
-        self._endpoints = [
-            _endpoint(chain, url, purpose) for url in ([urls] if isinstance(urls, str) else urls)
-        ]
+        self._chain, self._purpose, self.pacer = chain, purpose, pacer
+        self._urls = [urls] if isinstance(urls, str) else list(urls)
+        self._endpoints = [_endpoint(chain, url) for url in self._urls]
         self._used_urls: set[str] = set()
+        self._refresh_at = 0.0
+        # These are the names of the notes that count only for this purpose.
+        self._failed, self._limited = f"{purpose} failed", f"{purpose} limited"
 
     @abstractmethod
     def _verify_chain(self, url: str) -> None:
         """Raise `BadResponse` if the URL serves another chain, whose blocks would mislead."""
+
+    @abstractmethod
+    def _require_head(self, endpoint: Endpoint, method: str) -> None:
+        """Raise `Behind` if the result is a fee estimate, and the URL is not at the chain's head."""
 
     def _may_pause(self, method: str) -> bool:
         """Return whether repeated failures of this method pause the URL."""
@@ -123,8 +134,19 @@ class FailoverClient(ABC):
         """Return the display names of the providers that have given this client a result."""
         return sorted({display_host(url) for url in self._used_urls})
 
-    def _ranked(self) -> list[Endpoint]:
-        return sorted(self._endpoints, key=lambda each: (each.is_behind, each.failures > 0))
+    def _ranked(self, *, by_head: bool = True) -> list[Endpoint]:
+        """Return the URLs in the operator's order, but those that are behind or have just failed last."""
+        if self._refresh_at <= time.monotonic():
+            self._refresh_at = time.monotonic() + _REFRESH_S
+            for endpoint in self._endpoints:
+                endpoint.refresh()
+        return sorted(
+            self._endpoints,
+            key=lambda each: (by_head and each.is_behind, each.age(self._failed) < _DEMOTED_S),
+        )
+
+    def _has_timed_out(self, endpoint: Endpoint, method: str) -> bool:
+        return endpoint.age(f"{self._purpose} timed out {method}") < _TIMED_OUT_PAUSE_S
 
     def _ask(
         self,
@@ -158,10 +180,16 @@ class FailoverClient(ABC):
         *,
         is_optional: bool,
     ) -> T:
-        problem, limited = "it failed repeatedly just now", set[str]()
-        refusals: dict[str, ProviderRefusal] = {}
+        problems: dict[Endpoint, BadResponse] = {}
+        refusals: dict[Endpoint, ProviderRefusal] = {}
+        limited = set[Endpoint]()
         for endpoint in ranked if is_optional else (ranked * _MIN_TRIES)[: max(_MIN_TRIES, len(ranked))]:
-            if endpoint.paused_until > time.monotonic() or endpoint.url in {*refusals, *limited}:
+            if endpoint in {*refusals, *limited} or isinstance(problems.get(endpoint), Behind):
+                continue
+            if refusals and endpoint.is_behind and self._purpose == BROADCASTS:
+                continue  # A node without peers would accept the transaction, and so hide the refusal.
+            if pause := self._explain_pause(endpoint):
+                problems.setdefault(endpoint, pause)
                 continue
             try:
                 if endpoint.verified_until <= time.monotonic():
@@ -169,42 +197,63 @@ class FailoverClient(ABC):
                     endpoint.verified_until = time.monotonic() + _CHAIN_ID_VALID_S
                 self._pace(method)
                 value = request(endpoint.url)
+                self._require_head(endpoint, method)
             except ProviderRefusal as refusal:
                 if is_conclusive(refusal):
                     raise
-                refusals[endpoint.url] = refusal
+                refusals[endpoint] = refusal
             except BadResponse as error:
-                problem = str(error)
+                problems[endpoint] = error
                 if self.pacer is not None and isinstance(error, OverLimit):
-                    limited.add(endpoint.url)
-                    endpoint.limited_since = min(endpoint.limited_since, time.monotonic())
-                    endpoint.failures = max(1, endpoint.failures)
-                elif not is_optional:
-                    self._record_failure(endpoint, method, problem)
+                    limited.add(endpoint)
+                    endpoint.note_once(self._limited)
+                    self._note_failure(endpoint, error, counts=False)
+                elif not (is_optional or isinstance(error, Behind)):
+                    self._record_failure(endpoint, method, error)
                 elif isinstance(error, _TimedOut):
-                    endpoint.method_paused_until[method] = time.monotonic() + _TIMED_OUT_PAUSE_S
+                    endpoint.note(f"{self._purpose} timed out {method}")
             else:
-                endpoint.failures, endpoint.limited_since = 0, math.inf
+                endpoint.forget(self._failed, self._limited)
                 self._used_urls.add(endpoint.url)
                 if self.pacer is not None:
                     self.pacer.speed_up()
                 return value
-        # One exhausted quota must not stop what another URL can serve, even with another method.
-        is_brief = any(each.url in limited and not each.is_exhausted for each in ranked)
-        if is_brief or all(each.url in limited for each in self._endpoints):
+        # One exhausted quota must not stop what another URL can serve, even with another method. Waiting is
+        # also futile for a URL that has never answered.
+        is_brief = any(each.verified_until and each.age(self._limited) < _EXHAUSTED_S for each in limited)
+        if is_brief or limited.issuperset(self._endpoints):
             raise RateLimited(self._chain, "its rate limit is reached")
-        raise next(iter(refusals.values()), ProviderUnavailable(self._chain, problem))
+        raise next(iter(refusals.values()), self._explain_outage(list(problems.values())))
 
     def _pace(self, method: str) -> None:
         if self.pacer is not None:
             self.pacer.wait(method)
 
-    def _record_failure(self, endpoint: Endpoint, method: str, problem: str) -> None:
-        position = self._endpoints.index(endpoint) + 1
-        logger.warning("RPC provider %d of chain %s failed %s: %s", position, self._chain, method, problem)
-        endpoint.failures = endpoint.failures + 1 if self._may_pause(method) else max(1, endpoint.failures)
-        if endpoint.failures >= _FAILURES_BEFORE_PAUSE:
-            endpoint.paused_until = time.monotonic() + _PAUSE_S
+    def _record_failure(self, endpoint: Endpoint, method: str, error: BadResponse) -> None:
+        position = self._urls.index(endpoint.url) + 1
+        logger.warning("RPC provider %d of chain %s failed %s: %s", position, self._chain, method, error)
+        if self._purpose != BROADCASTS or isinstance(error, _NoResponse):
+            # A forbidden method must not pause the methods that are allowed.
+            counts = self._may_pause(method) and not isinstance(error, NotAllowed)
+            self._note_failure(endpoint, error, counts=counts)
+
+    def _note_failure(self, endpoint: Endpoint, error: BadResponse, *, counts: bool) -> None:
+        failures = endpoint.get(self._failed, [0])[0] + 1 if counts else 1
+        endpoint.note(self._failed, [failures, str(error), isinstance(error, Misconfigured)])
+
+    def _explain_pause(self, endpoint: Endpoint) -> BadResponse | None:
+        """Return the reason why the URL is skipped for now, or None if it is not."""
+        failures, problem, is_permanent = endpoint.get(self._failed, (0, "", False))
+        if failures < _FAILURES_BEFORE_PAUSE or endpoint.age(self._failed) >= _PAUSE_S:
+            return None
+        return Misconfigured(problem) if is_permanent else BadResponse("it failed repeatedly just now")
+
+    def _explain_outage(self, problems: list[BadResponse]) -> ProviderUnavailable:
+        """Name the permanent answers first, because another URL's outage must not hide them."""
+        permanent = [each for each in problems if isinstance(each, Misconfigured)]
+        texts = list(dict.fromkeys(map(str, permanent + problems)))[:_MAX_PROBLEMS]
+        problem = "; ".join(texts) or "no URL has the method"
+        return ProviderUnavailable(self._chain, problem, is_permanent=0 < len(permanent) == len(problems))
 
 
 def parse_result(parse: Callable[[Any], T], result: Any) -> T:
@@ -214,11 +263,70 @@ def parse_result(parse: Callable[[Any], T], result: Any) -> T:
         raise BadResponse("its result was malformed") from None
 
 
-def exchange(url: str, body: dict[str, Any], scale: int) -> tuple[int, bytes]:
-    """Return the status and the body of the response to an HTTP request. Raises `BadResponse`."""
-    deadline, content = time.monotonic() + scale * _MAX_RESPONSE_S, bytearray()
+def explain_error(error: ProviderRefusal, method: str) -> BadResponse:
+    """Name a JSON-RPC error that is no verdict. Its own text is left out, because it may repeat the key."""
+    code = f"JSON-RPC error {error.rpc_code}"
+    if error.rpc_code in NO_METHOD_CODES:
+        return NotAllowed(f"it does not have or allow {method}: {code}")
+    if _WRONG_KEY_TEXT.search(error.message):
+        return Misconfigured(f"it refuses the password or key: {code}")
+    return BadResponse(f"{code} for {method}")
+
+
+def post(
+    url: str, method: str, parameters: Sequence[Any], scale: int = 1, *, is_bitcoin: bool = False
+) -> Any:
+    """Send one request, and return its result. Raises `BadResponse` or `ProviderRefusal`.
+
+    `scale` multiplies the limits of time and size. Bitcoin Core writes amounts as decimal numbers, and before
+    version 28 it gives an error the status 404 or 500.
+    """
+    status, content = _exchange(
+        url, {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}, scale
+    )
+    # Some providers send JSON-RPC errors with status 400. Any other status comes from a gateway.
+    has_body = status in ((200, 400, 404, 500) if is_bitcoin else (200, 400))
     try:
-        request = _client().build_request("POST", url, json=body)
+        body: Any = json.loads(content, parse_float=Decimal if is_bitcoin else None) if has_body else None
+    except (ArithmeticError, ValueError, RecursionError):
+        body = None
+    match body:
+        case {"error": {"code": int(code), "message": str(text)} as error} if abs(code) < 2**63:
+            message = "".join(each if each.isprintable() else " " for each in text[:_MAX_MESSAGE])
+            refusal = ProviderRefusal(code, message, error.get("data"))
+            is_limit = _RATE_LIMIT_TEXT.search(message) or (code == 429 and not VERDICT_TEXT.search(message))
+            if is_limit and not refusal.is_revert and code not in NO_METHOD_CODES:
+                raise OverLimit(f"JSON-RPC error {code}") from refusal
+            raise refusal
+        case {"result": result} if status == httpx2.codes.OK and body.get("error") is None:
+            return result
+    raise _explain_status(status, method)
+
+
+def _explain_status(status: int, method: str) -> BadResponse:
+    problem = f"HTTP status {status}"
+    match status:
+        case 200:
+            return BadResponse("its response had no JSON-RPC result")
+        case 301 | 302 | 303 | 307 | 308:
+            return Misconfigured(f"it redirects to another URL: {problem}")
+        case 401:
+            return Misconfigured(f"it refuses the password or key: {problem}")
+        case 403 | 405:
+            return NotAllowed(f"it does not allow {method}: {problem}")
+        case 429:
+            return OverLimit(problem)
+    return BadResponse(problem)
+
+
+def _exchange(url: str, body: dict[str, Any], scale: int) -> tuple[int, bytes]:
+    """Return the status and the body of the response. The URL's fragment holds headers, as NAME=VALUE&..."""
+    deadline, content = time.monotonic() + scale * _MAX_RESPONSE_S, bytearray()
+    address, _, fragment = url.partition("#")
+    headers = [(name, unquote(value).strip()) for name, value in re.findall("([^&=]+)=([^&]+)", fragment)]
+    timeout = _client().timeout if scale == 1 else httpx2.Timeout(_TIMEOUT_S, read=_LARGE_TIMEOUT_S)
+    try:
+        request = _client().build_request("POST", address, json=body, headers=headers, timeout=timeout)
         with closing(_client().send(request, stream=True)) as response:
             for chunk in response.iter_bytes():
                 content += chunk
@@ -231,16 +339,16 @@ def exchange(url: str, body: dict[str, Any], scale: int) -> tuple[int, bytes]:
     except httpx2.TimeoutException as error:
         raise _TimedOut(type(error).__name__) from None
     except (httpx2.HTTPError, httpx2.InvalidURL) as error:
-        raise BadResponse(type(error).__name__) from None
+        raise _NoResponse(type(error).__name__) from None
     return response.status_code, bytes(content)
 
 
 @cache
-def _endpoint(chain: int | str, url: str, purpose: str) -> Endpoint:
-    return Endpoint(url)
+def _endpoint(chain: int | str, url: str) -> Endpoint:
+    return Endpoint(chain, url)
 
 
 @cache
 def _client() -> httpx2.Client:
-    """Return the shared HTTP client. It follows no redirects, so it reaches only the configured URLs."""
+    """Return the shared HTTP client. It follows no redirects, so keys reach only the configured URLs."""
     return httpx2.Client(timeout=_TIMEOUT_S, follow_redirects=False)

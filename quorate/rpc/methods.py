@@ -46,7 +46,8 @@ def dispatch(context: RpcContext, method: str, parameters: Parameters) -> Any:
         return handler(context, parameters)
     if method not in _PROXIED_METHODS:
         raise RpcError(NO_METHOD, f"The method {method} does not exist or is not supported.")
-    result = RpcProvider(context.chain_id).forward(lambda result: result, method, parameters)
+    # An API client chooses these requests, so their failures must not pause a URL for transfers.
+    result = RpcProvider(context.chain_id, "clients").forward(lambda result: result, method, parameters)
     if method == "eth_getTransactionReceipt" and result:
         deduplication.mark_receipt_read(context, str(parameters[0]))
     return result

@@ -42,7 +42,7 @@ def scan_new_blocks(lease: Lease[NetworkCursor]) -> bool:
     cursor, started, heads, errors = lease.row, db_clock.now(), [], list[ProviderUnavailable]()
     for provider in BitcoinProvider(cursor.network, "deposits").split():
         try:
-            heads.append((provider.head_number(), provider))
+            heads.append((provider.head_number(cursor.tip_number), provider))
         except ProviderUnavailable as error:
             errors.append(error)
     for head, provider in reversed(sorted(heads, key=lambda each: each[0])):  # noqa: C413 - the last URL wins a tie

@@ -20,7 +20,8 @@ from quorate.bitcoin.models import (
 from quorate.bitcoin.provider import BitcoinProvider
 from quorate.bitcoin.transfers.driver import DRIVER
 from quorate.payments import attempts, lifecycle
-from quorate.payments.errors import VaultRestored
+from quorate.payments.errors import ProviderUnavailable, VaultRestored
+from quorate.payments.failover import BROADCASTS
 from quorate.payments.models import OPEN_STATES, AttemptState, RestoreCause, RestoreFinding, TransferState
 from quorate.payments.restore import state
 from tss.requests.lifecycle import CANCELLABLE_STATES
@@ -54,9 +55,16 @@ def track_transfers(lease: Lease[NetworkCursor], account: BitcoinAccount, *, has
     # After an unnoticed restore, an unread block may have paid a transfer whose request seems unsigned.
     if has_all_blocks:
         attempts.follow_requests(DRIVER, "account", account)
+    outages = []
     for transfer in rows.filter(outcome="", held=False):
         _show_conflict(transfer, spenders)
-        _broadcast(lease, transfer, spenders)
+        try:
+            _broadcast(lease, transfer, spenders)
+        except ProviderUnavailable as outage:
+            # A gateway may fail for this transaction alone, and no transfer spends another's unmined change.
+            outages.append(outage)
+    if outages:
+        raise outages[0]
 
 
 def _follow_anchor(
@@ -181,7 +189,7 @@ def _broadcast(
     for attempt in reversed(usable):
         if attempt.send_at is None or attempt.send_at <= timezone.now():
             lease.renew()
-            refusal = BitcoinProvider(transfer.account.network).broadcast(attempt.signed)
+            refusal = BitcoinProvider(transfer.account.network, BROADCASTS).broadcast(attempt.signed)
             _record_broadcast(transfer, attempt, refusal, is_newest=attempt is signed[-1])
         # If providers refuse a speed-up, the transaction before it must not be forgotten.
         if not attempt.refusal:

@@ -4,21 +4,29 @@ web3.py is not used: the coordinator's package also runs the service signer, whe
 could steal a key share (docs/development/payments.md).
 """
 
-import json
-import math
 import re
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, TypeVar
 
-import httpx2
-
 from foundation.app_settings import app_settings
+from quorate.payments.endpoints import Endpoint
 from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable
-from quorate.payments.failover import BadResponse, Endpoint, FailoverClient, OverLimit, exchange, parse_result
+from quorate.payments.failover import (
+    NO_METHOD_CODES,
+    VERDICT_TEXT,
+    BadResponse,
+    Behind,
+    FailoverClient,
+    Misconfigured,
+    NotAllowed,
+    OverLimit,
+    explain_error,
+    parse_result,
+    post,
+)
 from quorate.payments.pacing import Pacer
 
 T = TypeVar("T")
@@ -26,9 +34,7 @@ T = TypeVar("T")
 # A response that cannot be requested in parts gets this multiple of both limits. Anybody can make a receipt
 # grow by about one byte for each unit of gas, with empty logs.
 _LARGE_SCALE = 16
-_MAX_MESSAGE = 300
-# These codes mean that a URL does not have a method (EIP-1474).
-_NO_METHOD_CODES = (-32601, -32004)
+_FEE_METHODS = ("eth_feeHistory", "eth_gasPrice", "eth_maxPriorityFeePerGas", "eth_blobBaseFee")
 # Only some of the nodes behind a load balancer may lack a method, so a URL must say so this often in a row.
 _NO_METHOD_TRIES = 3
 # A URL whose newest block is older than this may have stopped following the chain.
@@ -39,14 +45,9 @@ _OVERLOAD_TEXT = re.compile(
     r"|quota|credits|capacity|unauthori[sz]ed|api.?key",
     re.IGNORECASE,
 )
-_RATE_LIMIT_TEXT = re.compile(
-    r"rate.?limit|too many requests|request (rate|limit|count)|per second|quota|credits|capacity",
-    re.IGNORECASE,
-)
 # These codes mean an internal error or overload (EIP-1474, HTTP), unless the text is about the transaction:
 # anvil and Hardhat give verdicts with -32603, and Besu gives them with -32005. -32046 is Cloudflare's.
 _PROVIDER_CODES = frozenset({-32603, -32005, -32046, 429})
-_VERDICT_TEXT = re.compile(r"\b(EVM|VM|gas|funds|balance|nonce|opcode|transaction|known)\b", re.IGNORECASE)
 # This call runs no code and moves nothing, so only the provider can make it fail.
 _HARMLESS_CALL = {"from": f"0x{bytes(20).hex()}", "to": f"0x{'11' * 20}", "data": "0x"}
 _QUANTITY, _HASH = re.compile(r"0x[0-9a-fA-F]{1,64}"), re.compile(r"0x[0-9a-fA-F]{64}")
@@ -62,6 +63,10 @@ class Block:
     base_fee: int | None
     gas_limit: int | None
     parent_hash: str | None = None
+
+    @property
+    def is_recent(self) -> bool:
+        return datetime.now(UTC) - self.time < _MAX_HEAD_AGE
 
 
 def configured_chains() -> list[int]:
@@ -86,6 +91,8 @@ class RpcProvider(FailoverClient):
             raise NoProvider(chain_id)
         super().__init__(chain_id, app_settings.ETHEREUM_NODES[chain_id], purpose, pacer)
         self.chain_id = chain_id
+        # These are the newest blocks of the URLs that `latest_block` has asked.
+        self._heads: dict[str, Block] = {}
 
     def call(self, method: str, parameters: Sequence[Any] = ()) -> Any:
         """Call a JSON-RPC method that reads, and return its result unparsed."""
@@ -106,7 +113,11 @@ class RpcProvider(FailoverClient):
 
         def request(url: str) -> T:
             try:
-                return parse_result(parse, _post(url, method, parameters))
+                return parse_result(parse, post(url, method, parameters))
+            except NotAllowed as error:
+                if method in _FEE_METHODS:
+                    raise ProviderRefusal(NO_METHOD_CODES[0], str(error)) from None
+                raise
             except OverLimit as error:
                 # A client without a pacer cannot wait, and a plan may exclude the method in these words.
                 if self.pacer is None and isinstance(error.__cause__, ProviderRefusal):
@@ -127,15 +138,14 @@ class RpcProvider(FailoverClient):
                 if tries:
                     self._pace(method)
                 try:
-                    result = _post(url, method, parameters)
+                    result = post(url, method, parameters)
                 except ProviderRefusal as error:
-                    if error.rpc_code not in _NO_METHOD_CODES:
-                        raise BadResponse(f"JSON-RPC error {error.rpc_code} for {method}") from None
+                    if error.rpc_code not in NO_METHOD_CODES:
+                        raise explain_error(error, method) from None
                 else:
-                    endpoint.method_denied_since[method] = math.inf
-                    endpoint.method_missing_until.pop(method, None)
+                    endpoint.note_served(method)
                     return parse_result(parse, result)
-            endpoint.note_missing(method)
+            endpoint.note_denied(method)
             raise BadResponse(f"it does not have {method}")
 
         try:
@@ -150,8 +160,7 @@ class RpcProvider(FailoverClient):
         return bool(self._offering(method))
 
     def _offering(self, method: str) -> list[Endpoint]:
-        now = time.monotonic()
-        return [each for each in self._ranked() if each.method_missing_until.get(method, 0.0) <= now]
+        return [each for each in self._ranked() if not each.lacks(method)]
 
     def read_each(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> Iterator[T]:
         """Yield the result of each URL that has one, for evidence that only some providers can give."""
@@ -161,7 +170,7 @@ class RpcProvider(FailoverClient):
 
     def _read_from(self, endpoint: Endpoint, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
         """Read from one URL, whose failure is not held against it. Raises `ProviderUnavailable`."""
-        if endpoint.method_paused_until.get(method, 0.0) > time.monotonic():
+        if self._has_timed_out(endpoint, method):
             raise ProviderUnavailable(self.chain_id, "it timed out just now")
         return self._ask(
             [endpoint], method, lambda url: _read(url, parse, method, parameters), is_optional=True
@@ -209,7 +218,19 @@ class RpcProvider(FailoverClient):
         self._pace("eth_chainId")
         actual = _read(url, parse_quantity, "eth_chainId", ())
         if actual != self.chain_id:
-            raise BadResponse(f"it serves chain {actual}")
+            raise Misconfigured(f"it serves chain {actual}")
+
+    def _require_head(self, endpoint: Endpoint, method: str) -> None:
+        # A single URL cannot be compared, and an old block may only mean that the chain is idle.
+        if method not in _FEE_METHODS or len(self._endpoints) == 1:
+            return
+        if endpoint.url not in (heads := self._heads):
+            own = _read_head(endpoint.url)
+            if not (heads or own[endpoint.url].is_recent):
+                self.latest_block()
+            self._compare_heads(heads := self._heads | own)
+        if endpoint.is_behind:
+            raise Behind(f"it is at block {heads[endpoint.url].number}, behind the chain")
 
     def _may_pause(self, method: str) -> bool:
         # A token can make the scan's calls time out, which must not pause the URL for the other assets.
@@ -220,20 +241,32 @@ class RpcProvider(FailoverClient):
         return self.read(parse_quantity, method, *parameters)
 
     def latest_block(self) -> Block:
-        """Return the newest block. If it is old, compare all URLs, and prefer those that are ahead."""
-        method, parameters = "eth_getBlockByNumber", ("latest", False)
-        head = self.read(parse_block, method, *parameters)
-        if len(self._endpoints) == 1 or datetime.now(UTC) - head.time < _MAX_HEAD_AGE:
-            return head
-        heads = []
-        for endpoint in self._endpoints:
-            with suppress(ProviderUnavailable):
-                block = self._ask([endpoint], method, lambda url: _read(url, parse_block, method, parameters))
-                heads.append((endpoint, block))
-        head = max((head, *(block for _, block in heads)), key=lambda block: block.number)
-        for endpoint, block in heads:
-            endpoint.is_behind = block.number < head.number
-        return head
+        """Return the newest block of the first URL that has a recent one, or else the highest of all URLs.
+
+        A URL that is behind is asked in its usual turn, so it is back in use as soon as it has caught up.
+        """
+        method, ranked = "eth_getBlockByNumber", self._ranked(by_head=False)
+        heads = self._ask(ranked, method, _read_head)
+        for endpoint in ranked:
+            if endpoint.url not in heads and not any(each.is_recent for each in heads.values()):
+                with suppress(ProviderUnavailable):
+                    heads |= self._ask([endpoint], method, _read_head)
+        return self._compare_heads(heads)
+
+    def _compare_heads(self, heads: dict[str, Block]) -> Block:
+        """Note which URLs are behind, and return the best head.
+
+        A URL with a recent block is never behind, so no other URL can displace it by claiming a higher head.
+        """
+        self._heads, best = heads, max(heads.values(), key=lambda block: (block.is_recent, block.number))
+        for endpoint in (each for each in self._endpoints if each.url in heads):
+            block = heads[endpoint.url]
+            if not block.is_recent and (best.is_recent or block.number < best.number):
+                endpoint.note_behind(best.number)
+            elif block.is_recent or block.number >= endpoint.missed_head:
+                # An old block alone does not clear the note, because the URL that was ahead may be down.
+                endpoint.note_caught_up()
+        return best
 
     def finalized_block(self, head: Block) -> Block | None:
         """Return the newest final block, or None if every URL answers for `latest` and has no such block.
@@ -317,46 +350,22 @@ def parse_block(block: Any) -> Block:
 def _read(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any], scale: int = 1) -> T:
     """Send a request that cannot give a verdict, and parse its result. Raises `BadResponse`."""
     try:
-        return parse_result(parse, _post(url, method, parameters, scale))
+        return parse_result(parse, post(url, method, parameters, scale))
     except ProviderRefusal as error:
-        # The provider's own text is left out, because it may repeat the API key.
-        raise BadResponse(f"JSON-RPC error {error.rpc_code}") from None
+        raise explain_error(error, method) from None
+
+
+def _read_head(url: str) -> dict[str, Block]:
+    return {url: _read(url, parse_block, "eth_getBlockByNumber", ("latest", False))}
 
 
 def _request_verdict(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any]) -> T:
     """Send a request that can give a verdict. Raises `BadResponse` or `ProviderRefusal`."""
     try:
-        return parse_result(parse, _post(url, method, parameters))
+        return parse_result(parse, post(url, method, parameters))
     except ProviderRefusal as error:
-        is_internal = error.rpc_code in _PROVIDER_CODES and not _VERDICT_TEXT.search(error.message)
+        is_internal = error.rpc_code in _PROVIDER_CODES and not VERDICT_TEXT.search(error.message)
         # A contract chooses its revert reason, which may contain any of the words for overload.
         if not error.is_revert and (is_internal or _OVERLOAD_TEXT.search(error.message)):
-            raise BadResponse(f"JSON-RPC error {error.rpc_code}") from None
+            raise explain_error(error, method) from None
         raise
-
-
-def _post(url: str, method: str, parameters: Sequence[Any], scale: int = 1) -> Any:
-    """Send one request, and return its result. Raises `BadResponse` or `ProviderRefusal`."""
-    status, content = exchange(
-        url, {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}, scale
-    )
-    if status == httpx2.codes.TOO_MANY_REQUESTS:
-        raise OverLimit(f"HTTP status {status}")
-    # Some providers send JSON-RPC errors with status 400. Any other status comes from a gateway.
-    if status not in (httpx2.codes.OK, httpx2.codes.BAD_REQUEST):
-        raise BadResponse(f"HTTP status {status}")
-    try:
-        body = json.loads(content)
-    except (ValueError, RecursionError):
-        raise BadResponse("its response was not JSON") from None
-    match body:
-        case {"error": {"code": int(code), "message": str(text)} as error}:
-            message = "".join(each if each.isprintable() else " " for each in text[:_MAX_MESSAGE])
-            refusal = ProviderRefusal(code, message, error.get("data"))
-            is_limit = _RATE_LIMIT_TEXT.search(message) or (code == 429 and not _VERDICT_TEXT.search(message))
-            if is_limit and not refusal.is_revert and code not in _NO_METHOD_CODES:
-                raise OverLimit(f"JSON-RPC error {code}") from refusal
-            raise refusal
-        case {"result": result} if status == httpx2.codes.OK and body.get("error") is None:
-            return result
-    raise BadResponse("its response had no result")

@@ -25,11 +25,12 @@ from quorate.cobo.tasks import advance_orders
 from quorate.deposits import tasks as deposit_tasks  # noqa: F401 (It adds the scan to `poll_due_chains`.)
 from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow
-from quorate.payments import failover, restore_guard
+from quorate.payments import restore_guard
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
 from quorate.payments.tasks import advance_sweeps, poll_due_chains
 from quorate.webhooks.representation import event_fields
 from signers.store.tables.requests import ASK
+from tests.provider_notes import forget_providers
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -210,4 +211,4 @@ def _forget_process_state():
     throttle.reset()
     handlers._NODE_CACHE.clear()
     balances._known_sizes.clear()
-    failover._endpoint.cache_clear()
+    forget_providers()

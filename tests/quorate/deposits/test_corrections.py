@@ -12,6 +12,7 @@ from quorate.deposits.models import BalanceReading, ChainCursor, Deposit
 from quorate.payments import failover
 from quorate.payments.errors import ProviderRefusal
 from quorate.payments.evm import provider
+from tests.provider_notes import forget_providers
 from tests.quorate.deposits.recorded import SENDER
 from tests.quorate.deposits.rows import CHAIN, block_hash, header, outcomes
 
@@ -39,8 +40,8 @@ def scan(rows, monkeypatch):
 
         urls = {f"https://{position}.example": each for position, each in enumerate(balances)}
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {CHAIN: list(urls)})
-        monkeypatch.setattr(provider, "_post", post)
-        failover._endpoint.cache_clear()
+        monkeypatch.setattr(provider, "post", post)
+        forget_providers()
         chain = LeasedChain(lease)
         chain.is_selective, chain.map = False, map
         chain.update_cursor(final_hash=block_hash(20))

@@ -18,6 +18,7 @@ from quorate.payments.evm import accounts
 from quorate.payments.evm.tracking import worker
 from quorate.payments.models import Account, Attempt, Transfer
 from tests.fixture_cache import cached_setup
+from tests.provider_notes import forget_providers
 from tests.quorate.payments.fake_chain import TOKEN, FakeChain
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tests.vaults.client import ApiReply, Client
@@ -150,7 +151,7 @@ def pipeline(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> Pipelin
 
 def connect_pipeline(coordinator: Any, secret: str, monkeypatch: pytest.MonkeyPatch) -> Pipeline:
     throttle.reset()
-    failover._endpoint.cache_clear()
+    forget_providers()
     made = Pipeline(coordinator, Client(secret), accounts.find_sender(coordinator.vault, None).address)
     client = httpx2.Client(transport=httpx2.MockTransport(made.chain.respond))
     monkeypatch.setattr(failover, "_client", lambda: client)

@@ -1,15 +1,14 @@
 """The provider client fails over between URLs, checks their chain, and keeps chains apart."""
 
 import threading
-import time
 
 import httpx2
 import pytest
 from django.conf import settings
 
-from config.environment import InvalidSetting, read_confirmations, read_rpc_providers
+from config.environment import InvalidSetting, read_bitcoin_nodes, read_confirmations, read_rpc_providers
 from foundation.runtime.keyed_pool import KeyedPool
-from quorate.payments import failover, pacing
+from quorate.payments import endpoints, failover, pacing
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
 from quorate.payments.evm.provider import RpcProvider, parse_quantity
 from quorate.payments.evm.receipts import read_receipt
@@ -21,7 +20,6 @@ def hosts(monkeypatch):
     """Return the chains behind the two URLs of chain 1, which both contain a password."""
     chains = {"first": FakeChain(), "second": FakeChain()}
     transport = httpx2.MockTransport(lambda request: chains[request.url.host].respond(request))
-    failover._endpoint.cache_clear()
     monkeypatch.setattr(failover, "_client", lambda: httpx2.Client(transport=transport))
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: [f"https://{name}/hunter2" for name in chains]}
@@ -232,7 +230,7 @@ def test_the_provider_switches_away_from_a_url_whose_latest_block_is_stale(hosts
 
 
 @pytest.mark.core
-def test_a_method_counts_as_missing_only_after_repeated_denials(hosts):
+def test_a_method_counts_as_missing_only_after_repeated_denials(hosts, monkeypatch):
     def ask(method, denials):
         left = [deny] * denials
         hosts[0].intercept = lambda name, values: (
@@ -247,5 +245,61 @@ def test_a_method_counts_as_missing_only_after_repeated_denials(hosts):
         ask("eth_gasPrice", 3)
     assert ask("eth_gasPrice", 0)
     assert (ask("trace_block", 3), client.may_offer("trace_block")) == (None, False)
-    client._endpoints[0].method_denied_since["eth_gasPrice"] = time.monotonic() - 600
+    denied = client._endpoints[0].age
+    monkeypatch.setattr(client._endpoints[0], "age", lambda name: denied(name) + 600 * ("denied" in name))
     assert ask("eth_gasPrice", 3) is None
+
+
+def test_a_url_with_a_false_head_displaces_the_first_only_until_that_has_a_recent_block(hosts):
+    first, second = hosts
+    first.blocks[0].time -= 600
+    for _ in range(50):
+        second.mine()
+    assert RpcProvider(1).latest_block().number == 50
+    first.mine()
+    assert RpcProvider(1).latest_block().number == 1
+    second.calls.clear()
+    assert RpcProvider(1).quantity("eth_gasPrice")
+    assert not second.calls
+
+
+def test_a_stalled_url_gives_no_fee_while_the_url_that_was_ahead_is_down(hosts, monkeypatch):
+    first, second = hosts
+    first.blocks[0].time -= 600
+    second.mine()
+    RpcProvider(1).latest_block()
+    second.intercept = lambda *_: httpx2.Response(502)
+    with pytest.raises(ProviderUnavailable, match="at block 0, behind the chain"):
+        RpcProvider(1).forward(str, "eth_gasPrice", [])
+    # The other URL may have lied about an idle chain, so its word does not count for ever.
+    monkeypatch.setattr(endpoints, "_BEHIND_S", 0)
+    assert RpcProvider(1).forward(str, "eth_gasPrice", [])
+
+
+def test_a_method_that_the_url_at_the_head_lacks_is_not_taken_from_a_stalled_url(hosts):
+    first, second = hosts
+    first.mine()
+    second.blocks[0].time -= 600
+    first.intercept = lambda method, _: httpx2.Response(403) if "Priority" in method else None
+    assert RpcProvider(1).read_optional(parse_quantity, "eth_maxPriorityFeePerGas") is None
+
+
+def test_a_forbidden_nonce_is_an_outage_and_not_a_missing_answer(hosts):
+    for chain in hosts:
+        chain.intercept = lambda method, _: httpx2.Response(403) if "Count" in method else None
+    with pytest.raises(ProviderUnavailable, match="does not allow eth_getTransactionCount"):
+        RpcProvider(1).read_optional(parse_quantity, "eth_getTransactionCount", CALL["from"], "latest")
+
+
+@pytest.mark.parametrize(("read", "name"), [(read_rpc_providers, "1"), (read_bitcoin_nodes, "btc")])
+def test_a_url_in_the_settings_may_end_in_headers(monkeypatch, read, name):
+    for url in ("http://a:b@c/?d=e&f", "https://a/#X-Key=b+/=", "https://a#Authorization=Bearer%20b&Id=c"):
+        monkeypatch.setenv("NODES", f"{name}={url},{name}=https://other")
+        assert list(read("NODES").values()) == [[url, "https://other"]]
+    endings = ("#hunter2", "#Key=", "#Key=hunter2%0A", "#Key=hunter2é", "#Host=hunter2", "#Key=hunter2&")
+    passwords = ("http://user:1#hunter2=a@host", "http://user:a@host#authorization=hunter2")
+    for url in (*(f"https://a/{each}" for each in endings), *passwords):
+        monkeypatch.setenv("NODES", f"{name}={url}")
+        with pytest.raises(InvalidSetting) as raised:
+            read("NODES")
+        assert "hunter2" not in str(raised.value)

@@ -17,6 +17,7 @@ from quorate.payments.errors import ProviderRefusal
 from quorate.payments.evm import accounts, queue
 from quorate.payments.evm.provider import RpcProvider, parse_hash
 from quorate.payments.evm.tracking.payment_events import record_payment_event
+from quorate.payments.failover import BROADCASTS
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 
 _FIRST_PAUSE, _MAX_PAUSE = timedelta(seconds=4), timedelta(minutes=1)
@@ -101,7 +102,9 @@ def _send(attempt: Attempt, provider: RpcProvider) -> bool:
     try:
         if not refusal:
             check, parameters = partial(_check_hash, attempt), [f"0x{attempt.signed}"]
-            provider.forward(check, "eth_sendRawTransaction", parameters, _needs_no_broadcast)
+            # Failed reads must not move the first URL back, because it may be a private relay.
+            sender = RpcProvider(provider.chain_id, BROADCASTS)
+            sender.forward(check, "eth_sendRawTransaction", parameters, _needs_no_broadcast)
     except ProviderRefusal as error:
         if _NONCE_USED.search(error.message):
             return False
