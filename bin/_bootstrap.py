@@ -35,6 +35,7 @@ OLDEST, NEWEST = (3, 11), (3, 14)
 _PYTHON = str(Path(sys.executable).resolve())
 
 # The environment folder of each lock. .venv has only what users get, and the tests start the product from it.
+# .venv-dev adds the tools, and takes the product's packages from .venv, so they are installed only once.
 ENVIRONMENTS = {
     "run": ".venv",
     "dev": ".venv-dev",
@@ -50,14 +51,13 @@ ENVIRONMENTS = {
 
 
 # The groups are installed in parallel, because pip spends half of its time waiting. Locks within a group are
-# installed in order, because the last group depends on `node`.
+# installed in order, because the later ones depend on the first.
 _INSTALL_GROUPS = (
-    ("run",),
-    ("dev",),
+    ("run", "dev"),
     ("cobo-waas2", "cobo-waas2-140", "package", "bundle", "moto"),
     ("node", "chains", "differential"),
 )
-# The demo waits for the lock `run` alone, so this many processes share its installation.
+# The demo and the tests wait for the locks `run` and `dev`, so this many processes share their installation.
 _PIP_PROCESSES = 2
 # Only one thread at a time may install what the machine lacks.
 _system_install_lock = Lock()
@@ -119,9 +119,14 @@ def _is_ready(name: str) -> bool:
 def _stamp(name: str, venv: Path) -> dict[str, str]:
     """Return the values that identify an up-to-date environment: the Python version and the lock's hash."""
     # The environment of a copied checkout would still run the code of the original checkout.
-    find = "import sys; print(sys.version if sys.argv[1] in sys.path else 'of another checkout')"
-    version = _output([str(venv / "bin" / "python"), "-I", "-c", find, str(ROOT)])
+    find = "import sys; print(sys.version if set(sys.argv[1:]) <= set(sys.path) else 'of another checkout')"
+    version = _output([str(venv / "bin" / "python"), "-I", "-c", find, *_list_linked_folders(name)])
     return {"python": version, name: _lock_digest(name)}
+
+
+def _list_linked_folders(name: str) -> list[str]:
+    """Return the folders that the environment can import from, besides its own packages."""
+    return [str(ROOT), *([str(_site_packages(ROOT / ENVIRONMENTS["run"]))] if name == "dev" else [])]
 
 
 def _make_missing(names: list[str]) -> None:
@@ -131,48 +136,50 @@ def _make_missing(names: list[str]) -> None:
 
 
 def _make_environment(name: str) -> None:
-    folder = ENVIRONMENTS[name]
-    venv = ROOT / folder
+    folder, lock = ENVIRONMENTS[name], find_lock(name)
+    venv, interpreter = ROOT / folder, _PYTHON
+    if name == "dev":
+        _make_missing(["run"])
+        # The packages in .venv work only with the Python that they were installed for.
+        interpreter = str((ROOT / ENVIRONMENTS["run"] / "bin" / "python").resolve())
     # Start from scratch, because packages left by an older lock could hide a missing requirement.
     shutil.rmtree(venv, ignore_errors=True)
-    _debian.print_progress(f"Creating {folder} with Python {sys.version.split()[0]} ...")
-    _make_venv(venv)
-    _debian.print_progress(f"Installing {find_lock(name).relative_to(REQUIREMENTS.parent)} into {folder} ...")
+    _debian.print_progress(f"Creating {folder} with {_output([interpreter, '--version'])} ...")
+    _make_venv(venv, interpreter)
+    _debian.print_progress(f"Installing {lock.relative_to(REQUIREMENTS.parent)} into {folder} ...")
     python = venv / "bin" / "python"
-    if name == "run":
-        _install_in_parts(venv, find_lock(name))
+    if name in ("run", "dev"):
+        linked = find_lock("run").read_text() if name == "dev" else ""
+        _install_in_parts(venv, split_lock(lock.read_text(), _PIP_PROCESSES, without=linked))
     else:
-        run_pip([str(python), "-m", "pip"], "install", "--requirement", str(find_lock(name)))
-    if name in ("run", "dev") and sys.version_info[:2] == (3, 14):
+        run_pip([str(python), "-m", "pip"], "install", "--requirement", str(lock))
+    if name == "run" and sys.version_info[:2] == (3, 14):
         _coincurve.install(python, REQUIREMENTS / "coincurve-py314.txt")
     if name == "dev":
         # Build isolation is off, because it would download build tools that are not locked.
         source = ["--no-binary=embit", "--no-build-isolation"]
-        embit = find_lock("embit")
-        run_pip([str(python), "-m", "pip"], "install", *source, "--requirement", str(embit))
-        cosmic_ray = find_lock("cosmic-ray")
-        run_pip([str(python), "-m", "pip"], "install", "--requirement", str(cosmic_ray))
+        locks = [f"--requirement={find_lock(each)}" for each in ("embit", "cosmic-ray")]
+        run_pip([str(python), "-m", "pip"], "install", *source, *locks)
     if name == "node":
         _node.install(venv)
     elif name in JAVASCRIPT:
-        if not _is_ready("node"):
-            _make_environment("node")
+        _make_missing(["node"])
         # The tests use only the contracts in these packages, and not their peer dependencies.
         _node.install_packages(ROOT / ENVIRONMENTS["node"], JAVASCRIPT[name], venv, "--omit=peer")
     # Make the checkout importable from any working directory.
-    (_site_packages(venv) / "quorate.pth").write_text(f"{ROOT}\n")
+    (_site_packages(venv) / "quorate.pth").write_text("\n".join(_list_linked_folders(name)) + "\n")
     partial = venv / "quorate.json.new"
     partial.write_text(json.dumps(_stamp(name, venv), indent=1))
     partial.replace(venv / "quorate.json")
 
 
-def _install_in_parts(venv: Path, lock: Path) -> None:
-    """Install a lock file with several pip processes, because one process does one thing at a time."""
+def _install_in_parts(venv: Path, parts: list[str]) -> None:
+    """Install each part of a lock file with its own pip process, which does one thing at a time."""
 
     def install(part: str) -> None:
         # Each process writes to its own folder, so that it never reads another's half-installed package.
         with tempfile.TemporaryDirectory(dir=venv) as folder:
-            file = Path(folder, lock.name)
+            file = Path(folder, "requirements.txt")
             file.write_text(part)
             options = ("--root", folder, "--ignore-installed", "--no-warn-script-location")
             run_pip(
@@ -182,12 +189,16 @@ def _install_in_parts(venv: Path, lock: Path) -> None:
                 shutil.copytree(installed, venv, copy_function=os.replace, dirs_exist_ok=True)
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(install, split_lock(lock.read_text(), _PIP_PROCESSES)))
+        list(pool.map(install, parts))
 
 
-def split_lock(text: str, parts: int) -> list[str]:
-    """Return the texts of lock files that together have each requirement of `text`, with its hashes."""
+def split_lock(text: str, parts: int, without: str = "") -> list[str]:
+    """Return the texts of lock files that together have each requirement of `text`, with its hashes.
+
+    The requirements of the lock file `without` are left out.
+    """
     _header, *requirements = re.split(r"^(?=\w)", text, flags=re.MULTILINE)
+    requirements = [each for each in requirements if each.splitlines()[0] not in without.splitlines()]
     return ["".join(requirements[first::parts]) for first in range(parts)]
 
 
@@ -196,11 +207,11 @@ def _site_packages(venv: Path) -> Path:
     return Path(_output([str(venv / "bin" / "python"), "-c", find]))
 
 
-def _make_venv(venv: Path) -> None:
+def _make_venv(venv: Path, interpreter: str = _PYTHON) -> None:
     """Create a virtual environment with the locked pip, even if this Python lacks ensurepip."""
     if importlib.util.find_spec("venv") is None:
         raise BootstrapError(f"{sys.executable} has no venv module. Install Python's full standard library.")
-    command = [_PYTHON, "-m", "venv", "--clear", "--without-pip", str(venv)]
+    command = [interpreter, "-m", "venv", "--clear", "--without-pip", str(venv)]
     result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise BootstrapError(f"{' '.join(command)}: {result.stdout}{result.stderr}")

@@ -78,3 +78,22 @@ def test_the_parts_of_a_lock_file_have_each_requirement_once_and_with_its_hashes
     assert abs(len(first) - len(second)) <= 1
     assert sorted(first + second) == sorted(requirements(text))
     assert all("--hash=sha256:" in line for line in first + second)
+
+
+def test_the_tools_are_installed_without_the_packages_of_the_product():
+    def names(text):
+        return {line.partition("==")[0] for line in text.splitlines() if "==" in line.partition("#")[0]}
+
+    run, dev = (_bootstrap.find_lock(name).read_text() for name in ("run", "dev"))
+    assert names("".join(_bootstrap.split_lock(dev, 2, without=run))) == names(dev) - names(run)
+
+
+def test_the_environment_of_the_tools_is_not_ready_without_that_of_the_product(venv):
+    tools = venv.with_name(_bootstrap.ENVIRONMENTS["dev"])
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(tools)], check=True)
+    (link,) = (each / "quorate.pth" for each in tools.glob("lib/python*/site-packages"))
+    link.write_text("\n".join(_bootstrap._list_linked_folders("dev")))
+    (tools / "quorate.json").write_text(json.dumps(_bootstrap._stamp("dev", tools)))
+    assert _bootstrap._is_ready("dev")
+    link.write_text(f"{_bootstrap.ROOT}\n")
+    assert not _bootstrap._is_ready("dev")

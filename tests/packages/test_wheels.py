@@ -2,10 +2,11 @@
 
 import re
 import sys
-import sysconfig
 import zipfile
 from email.parser import Parser
+from pathlib import Path
 
+import django
 import pytest
 
 import product
@@ -109,7 +110,7 @@ def run_python(installed, folder, own_files, *arguments):
     for name in own_files:
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).touch()
-    path = f"{installed}:{sysconfig.get_path('purelib')}"
+    path = f"{installed}:{Path(django.__file__).parent.parent}"
     return run(sys.executable, "-S", *arguments, cwd=folder, PYTHONPATH=path)
 
 
