@@ -7,12 +7,14 @@ from urllib.parse import urlencode
 
 from django.urls import reverse
 
-from quorate.bitcoin.provider import configured_networks
-from quorate.dashboard.payments.payment_status import AnyTransfer, list_attempts
-from quorate.dashboard.payments.transfer_details import find_gap, is_unmined
+from quorate.dashboard.forms.networks import choose_default_network
+from quorate.dashboard.payments.payment_status import list_attempts
+from quorate.dashboard.payments.transfer_details import is_unmined
 from quorate.dashboard.permissions import Viewer
-from quorate.payments.evm.provider import configured_chains
-from quorate.payments.models import AttemptState, Transfer
+from quorate.networks.reader import (
+    get_reader,
+)
+from quorate.payments.models import AttemptState, BaseTransfer, TransferState
 from quorate.status.node_setup import can_pair, node_page_url
 from quorate.vault_setup.archiving import is_archived
 from tss.models import RequestType, State, TssRequest
@@ -65,10 +67,9 @@ def request_actions(
     return ()
 
 
-def transfer_actions(viewer: Viewer, transfer: AnyTransfer) -> tuple[ActionLink, ...]:
+def transfer_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink, ...]:
     """Return the actions that the viewer can take on a transfer. Prefetch `attempts` with their requests."""
-    evm = transfer if isinstance(transfer, Transfer) else None
-    if evm and evm.needs_settlement and transfer.organisation_id in viewer.administers:
+    if transfer.outcome == TransferState.MINED and transfer.organisation_id in viewer.administers:
         return (ActionLink("Settle", reverse("desk:settle_transfer", args=[transfer.pk])),)
     if transfer.organisation_id not in viewer.works_in or not is_unmined(transfer):
         return ()
@@ -78,7 +79,7 @@ def transfer_actions(viewer: Viewer, transfer: AnyTransfer) -> tuple[ActionLink,
     links: list[ActionLink] = []
     if pending := next((each for each in attempts if each.state == AttemptState.PENDING), None):
         if pending.request.state in CANCELLABLE_STATES:
-            is_batch = pending.request.transfer_attempts.count() > 1
+            is_batch = get_reader(transfer).driver.attempts.filter(request=pending.request_id).count() > 1
             label = "Cancel the whole batch" if is_batch else "Cancel the open request"
             links.append(ActionLink(label, reverse("desk:cancel", args=[pending.request_id]), quiet=True))
     elif attempts:
@@ -86,13 +87,12 @@ def transfer_actions(viewer: Viewer, transfer: AnyTransfer) -> tuple[ActionLink,
         if not attempts[-1].cancels:
             links.append(ActionLink("Speed up", url))
         links.append(ActionLink("Cancel", f"{url}?instead=nothing"))
-    return (*links, *(fill_gap_actions(viewer, evm) if evm else ()))
+    return (*links, *fill_gap_actions(viewer, transfer))
 
 
-def fill_gap_actions(viewer: Viewer, transfer: Transfer) -> tuple[ActionLink, ...]:
+def fill_gap_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink, ...]:
     """Return a "Fill gap" button if the transfer waits for a nonce that no transfer will use."""
-    gap = find_gap(transfer.account) if transfer.organisation_id in viewer.works_in else None
-    if gap is None or gap > transfer.nonce:
+    if transfer.organisation_id not in viewer.works_in or not get_reader(transfer).waits_for_gap(transfer):
         return ()
     return (ActionLink("Fill gap", reverse("desk:fill_gap", args=[transfer.pk])),)
 
@@ -132,9 +132,7 @@ def primary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...
     """Return the buttons in the header of a vault's tabs. Prefetch `root_keys`."""
     if not vault.root_keys.all():
         return _vault_actions(viewer, vault, ("Generate key", "first_key"))
-    query = (
-        f"?network={configured_networks()[0]}" if configured_networks() and not configured_chains() else ""
-    )
+    query = f"?network={network}" if (network := choose_default_network()) else ""
     links = _vault_actions(viewer, vault, ("Pay", "pay"), ("Batch payout", "payout"))
     return tuple(ActionLink(each.label, each.url + query) for each in links)
 

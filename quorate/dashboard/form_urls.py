@@ -20,6 +20,7 @@ from quorate.dashboard.organisation import (
 from quorate.dashboard.payments import (
     bitcoin_form,
     fee_bump_forms,
+    nonce_queues,
     pay_form,
     payout_form,
     restore_pages,
@@ -125,7 +126,7 @@ urlpatterns = [
     path("request/<id:request_id>/again/", request_actions.resubmit, name="again"),
     path("request/<id:request_id>/replace/", fee_bump_forms.replace, name="stuck"),
     path("transfer/<id:transfer_id>/replace/", fee_bump_forms.replace_transfer, name="replace_transfer"),
-    path("transfer/<id:transfer_id>/fill-gap/", fee_bump_forms.fill_gap, name="fill_gap"),
+    path("transfer/<id:transfer_id>/fill-gap/", nonce_queues.fill_gap, name="fill_gap"),
     path("transfer/<id:transfer_id>/held/", restore_pages.decide_held, name="held_transfer"),
     path("transfer/<id:transfer_id>/settle/", settlement_form.settle, name="settle_transfer"),
     path("deposit/<id:deposit_id>/settle/", settlement_forms.settle, name="settle_deposit"),

@@ -1,7 +1,7 @@
 """Models for deposits, the ledger of watched addresses, and the positions of the scans."""
 
 import uuid
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from django.db import models
 from django.db.models import Q
@@ -173,6 +173,11 @@ class AssetAtAddress(models.Model):
 
 class BaseDeposit(models.Model):
     """The columns that a deposit has on any kind of network."""
+
+    # Each network's model has these too.
+    address: Any
+    amount: Any
+    internal: Any
 
     id = models.UUIDField(primary_key=True, editable=False)  # It does not depend on the block.
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+", db_index=False)

@@ -199,8 +199,10 @@ OPEN_STATES = ("AwaitingApproval", "Signed", "Broadcast", "Mined")
 class BaseTransfer(models.Model):
     """The columns of the state machine. A transfer has one conflict key, which a chain accepts only once."""
 
-    # Each network's model has this relation, to its own kind of attempt.
+    # Each network's model has these, with its own kind of account and attempt.
+    account: Any
     attempts: Any
+    fee_paid: Any
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+", db_index=False)
@@ -357,6 +359,7 @@ class BaseAttempt(models.Model):
     """One transaction for a transfer's conflict key: the original, a speed-up, or a cancellation."""
 
     transfer: Any
+    transfer_id: Any
     position: Any
 
     request = models.ForeignKey(TssRequest, on_delete=models.PROTECT, related_name="+")

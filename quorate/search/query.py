@@ -9,7 +9,6 @@ from django.db import connection
 from django.db.models import Q, QuerySet
 
 from chains.address_validation import ADDRESS_VALIDATORS
-from chains.addresses import evm_checksum_address
 from chains.amounts import MAX_DECIMALS
 from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS, evm_chain
 from quorate.dashboard.models import SearchTerm
@@ -95,18 +94,6 @@ def parse_query(text: str) -> list[TermPattern]:
 def find_named_addresses(book: AddressBook, text: str) -> set[str]:
     """Return the addresses of the recipients whose names contain the text."""
     return {each.address for each in book.payees if text.casefold() in each.name.casefold()}
-
-
-def parse_evm_address(text: str) -> str:
-    """Return the EVM address in a pasted text or link with its checksum, or "" if there is none."""
-    found = re.fullmatch("0x([0-9a-f]{40})", parse_identifier(text).lower())
-    return evm_checksum_address(bytes.fromhex(found[1])) if found else ""
-
-
-def parse_evm_hash(text: str) -> str:
-    """Return the EVM transaction hash in a pasted text or link in lower case, or "" if there is none."""
-    found = re.fullmatch("0x[0-9a-f]{64}", parse_identifier(text).lower())
-    return found[0] if found else ""
 
 
 def parse_identifier(text: str) -> str:

@@ -35,7 +35,7 @@ from chains.solana_token_account import TOKEN_ACCOUNT_LABEL
 from mpc.base58 import b58encode
 from mpc.message_hash import hash_message
 from quorate.dashboard.models import MAX_TERM_LENGTH
-from quorate.payments.models import Transfer
+from quorate.payments.models import BaseTransfer
 from tss.ceremonies import signatures
 from tss.models import RequestType, TssRequest
 from tss.reports.summaries import load_documents
@@ -79,7 +79,7 @@ def request_terms(request: TssRequest, transfer_texts: Iterable[str]) -> set[str
     return terms
 
 
-def transfer_terms(transfer: Transfer, book: AddressBook) -> Iterator[str]:
+def transfer_terms(transfer: BaseTransfer, book: AddressBook) -> Iterator[str]:
     """Yield the terms of one transfer, without those of the others in its request. Prefetch `attempts`."""
     yield from word_terms(f"{transfer.description} {transfer.external_id}")
     yield identifier_term(transfer.account.address)

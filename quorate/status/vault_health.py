@@ -10,9 +10,11 @@ from typing import Any
 from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
 
 from mpc.session import MAX_PAIRED
-from quorate.bitcoin.accounts import select_accounts
+from quorate.networks.reader import (
+    list_readers,
+)
 from quorate.payments.drivers import list_drivers
-from quorate.payments.models import OPEN_STATES, AddressCounter, VaultRestore
+from quorate.payments.models import OPEN_STATES, VaultRestore
 from tss.models import State, TssRequest
 from tss.nodes import backup_status
 from tss.reports.lockouts import Requesters, Roster
@@ -213,12 +215,12 @@ def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     own = Q(vault=OuterRef("vault"))
     is_held = own & Q(state__in=OPEN_STATES, outcome="", held=True)
     held = Q(*(Exists(each.transfers.filter(is_held)) for each in list_drivers()), _connector=Q.OR)
-    stopped = Exists(AddressCounter.objects.filter(own, database_identity=""))
-    bitcoin = Exists(select_accounts(vaults).filter(own, database_identity=""))
+    counters = (rows for each in list_readers() for rows in each.select_counters(vaults))
+    stopped = (Exists(each.filter(own, database_identity="")) for each in counters)
     rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=held).order_by("pk")
     return {
         each.vault_id: (HELD if each.has_held else NO_ALLOCATION) if each.ended_at else RESTORED
-        for each in rows.filter(Q(ended_at=None) | Q(has_held=True) | stopped | bitcoin)
+        for each in rows.filter(Q(Q(ended_at=None), Q(has_held=True), *stopped, _connector=Q.OR))
     }
 
 

@@ -13,14 +13,13 @@ from django.core.exceptions import ValidationError
 from django.db.models import QuerySet
 from django.urls import reverse
 
-from chains.amounts import format_decimal
 from foundation.audit import display_names
 from foundation.audit.models import AuditRow
 from foundation.events.models import WebhookEndpoint
-from quorate.bitcoin.models import BitcoinTransfer
-from quorate.bitcoin.naming import format_coins
 from quorate.dashboard.audit.audit_sentences import FALLBACK, LAST_APPROVAL, RETRY, SENTENCES
-from quorate.payments.models import Transfer
+from quorate.networks.reader import (
+    list_readers,
+)
 from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment
 from tss.models import Ceremony, TssRequest
@@ -113,19 +112,6 @@ def _request_phrase(request: TssRequest) -> Phrase:
     return Phrase(text, reverse("admin:request", args=[request.pk]))
 
 
-def _transfer_phrase(transfer: Transfer) -> Phrase:
-    amount = f"{format_decimal(transfer.amount, transfer.decimals)} {transfer.asset}".strip()
-    text = f"the transfer of {amount} to {transfer.recipient}" if transfer.recipient else "a transaction"
-    return Phrase(f"{text} in {transfer.vault.name}", reverse("admin:transfer", args=[transfer.pk]))
-
-
-def _bitcoin_phrase(transfer: BitcoinTransfer) -> Phrase:
-    text = (
-        f"the transfer of {format_coins(transfer.account.network, transfer.amount)} in {transfer.vault.name}"
-    )
-    return Phrase(text, reverse("admin:transfer", args=[transfer.pk]))
-
-
 def _group_phrase(group: Group) -> Phrase:
     text = f"the {labels.label_for(group.type)} of {group.vault.name}"
     return Phrase(text, reverse("admin:group", args=[group.vault_id, group.pk]))
@@ -147,7 +133,6 @@ _LINKED: dict[str, tuple["QuerySet[Any]", Callable[[Any], Phrase]]] = {
         RpcKey.objects.all(),
         lambda row: Phrase(f"the RPC key “{row.name}”", reverse("desk:tools", args=[row.vault_id])),
     ),
-    "transfer": (Transfer.objects.select_related("vault"), _transfer_phrase),
     "tss_request": (TssRequest.objects.select_related("vault"), _request_phrase),
     "vault": (
         Vault.objects.all(),
@@ -185,14 +170,18 @@ def _load_names(all_labels: set[str]) -> dict[str, Phrase]:
         # An invalid id means that the log was edited, which its verification reports.
         with suppress(ValidationError):
             names |= {f"{kind}:{row.pk}": to_phrase(row) for row in rows.filter(pk__in=keys[kind])}
-    others = [parse_id(key) for key in keys["transfer"] if f"transfer:{key}" not in names]
-    for row in BitcoinTransfer.objects.filter(pk__in=filter(None, others)).select_related("account", "vault"):
-        names[f"transfer:{row.pk}"] = _bitcoin_phrase(row)
+    for reader in list_readers():
+        ids = filter(None, (parse_id(key) for key in keys["transfer"] if f"transfer:{key}" not in names))
+        for row in reader.driver.transfers.filter(pk__in=list(ids)).select_related("account", "vault"):
+            text = f"{reader.name_transfer(row)} in {row.vault.name}"
+            names[f"transfer:{row.pk}"] = Phrase(text, reverse("admin:transfer", args=[row.pk]))
     return names | dict(_unlinked_names(all_labels - names.keys()))
 
 
 def _unlinked_names(remaining: set[str]) -> Iterator[tuple[str, Phrase]]:
-    known = display_names.resolve_labels(each for each in remaining if each.partition(":")[0] not in _LINKED)
+    known = display_names.resolve_labels(
+        each for each in remaining if each.partition(":")[0] not in (*_LINKED, "transfer")
+    )
     for label in remaining:
         kind, _, key = label.partition(":")
         if kind == "system":

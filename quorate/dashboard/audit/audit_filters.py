@@ -12,10 +12,9 @@ from django.http import QueryDict
 
 from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import current_rows
-from quorate.bitcoin.models import BitcoinTransfer
 from quorate.dashboard.audit.audit_sentences import SENTENCES
 from quorate.dashboard.forms.date_range import DateRangeForm, TimeZoneField, in_period
-from quorate.payments.models import Transfer
+from quorate.payments.drivers import list_drivers
 from quorate.rpc.models import RpcKey
 from tss.models import Ceremony, TssRequest
 from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
@@ -25,7 +24,7 @@ from vaults.selectors import parse_id
 _MAX_EXAMINED = 20_000
 _OF_A_VAULT: tuple[tuple[str, type[Model]], ...] = (
     *(("vault", Vault), ("group", Group), ("rpc_key", RpcKey), ("tss_request", TssRequest)),
-    *(("ceremony", Ceremony), ("transfer", Transfer), ("transfer", BitcoinTransfer)),
+    ("ceremony", Ceremony),
 )
 
 
@@ -129,6 +128,7 @@ def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[Audi
     subjects = [f"vault:{vault.pk}", *_labels("group", Group.objects.filter(vault=vault)), *rpc_keys]
     # SQLite stores a UUID without its hyphens, and Postgres reads it in either form.
     transfer_id = Cast(Replace(_subject_id("transfer:"), Value("-")), UUIDField())
+    transfers = (_belongs_to(vault, x.transfers.filter(pk=OuterRef("of_transfer"))) for x in list_drivers())
     return rows.annotate(
         of_request=_subject_id("tss_request:"), of_ceremony=_subject_id("ceremony:"), of_transfer=transfer_id
     ).filter(
@@ -136,8 +136,7 @@ def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[Audi
         | Q(actor__in=rpc_keys)
         | _belongs_to(vault, TssRequest.objects.filter(pk=OuterRef("of_request")))
         | _belongs_to(vault, Ceremony.objects.filter(pk=OuterRef("of_ceremony")))
-        | _belongs_to(vault, Transfer.objects.filter(pk=OuterRef("of_transfer")))
-        | _belongs_to(vault, BitcoinTransfer.objects.filter(pk=OuterRef("of_transfer")))
+        | Q(*transfers, _connector=Q.OR)
     )
 
 
@@ -147,7 +146,7 @@ def find_vaults(rows: Sequence[AuditRow], organisation: Organisation) -> dict[st
     for label in {label for row in rows for label in (row.actor, row.subject)}:
         kind, _, key = label.partition(":")
         keys[kind].append(key)
-    for kind, model in _OF_A_VAULT:
+    for kind, model in (*_OF_A_VAULT, *(("transfer", each.transfers.model) for each in list_drivers())):
         path = "" if model is Vault else "vault__"
         # The subject of a refused request can be any text.
         ids = [key for key in keys[kind] if not isinstance(model._meta.pk, UUIDField) or parse_id(key)]

@@ -11,12 +11,14 @@ from chains.bitcoin.descriptors import electrum_xpub
 from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
 from chains.schemes import ECDSA, ED25519, ED25519_COBO
 from mpc.xpub import HARDENED
-from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.display.fingerprints import qr_code_svg
-from quorate.payments.evm.addresses import FIRST_INDEX
+from quorate.networks.reader import (
+    list_readers,
+)
 from vaults.models import Vault
 from vaults.representation import addresses
 from wire.address_list import AddressQuery
+from wire.signing import own_addresses
 
 PAGE_SIZE = 5
 # The chains and address types that the page offers. The API supports more.
@@ -33,6 +35,7 @@ CHOICES = {
     ("cosmos", ECDSA): "Cosmos Hub",
 }
 _EVM = f"eth/{ECDSA}"
+_FIRST_ALLOCATED = {_EVM: own_addresses.FIRST_CUSTOMER_INDEX, "p2wpkh": FIRST_CUSTOMER_INDEX}
 
 # The names that Bitcoin wallets use for the script types.
 SCRIPT_TYPE_LABELS = {
@@ -50,7 +53,7 @@ def address_choices(vault: Vault) -> dict[str, str]:
         f"{chain}/{type}": name
         for (chain, type), name in CHOICES.items()
         if ADDRESS_TYPES[chain][type].curve in curves
-        and (chain != "btc-regtest" or chain in configured_networks())
+        and (chain != "btc-regtest" or any(chain in each.list_connected() for each in list_readers()))
     }
 
 
@@ -85,7 +88,7 @@ def context(vault: Vault, query: QueryDict) -> dict[str, Any]:
     address_query = parse_address_query(query, choices)
     chain, type, first = address_query.chain, address_query.type, address_query.first
     listing, chosen = addresses(vault, address_query), f"{chain}/{type}"
-    allocated = FIRST_INDEX if chosen == _EVM else FIRST_CUSTOMER_INDEX if type == "p2wpkh" else HARDENED
+    allocated = _FIRST_ALLOCATED.get(type if type == "p2wpkh" else chosen, HARDENED)
     return {
         "choices": choices,
         "chosen": chosen,

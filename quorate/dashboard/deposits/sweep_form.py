@@ -11,13 +11,14 @@ from chains.amounts import format_decimal
 from chains.evm_networks import evm_chain, labelled_name
 from quorate.dashboard.forms.base import as_form_errors, form_view, get_or_404
 from quorate.dashboard.forms.typed_fields import AmountField
-from quorate.dashboard.payments.transfer_details import coin_symbol, first_senders
+from quorate.dashboard.payments.pay_form import first_senders
 from quorate.dashboard.requests.sign_forms import PaymentForm
 from quorate.dashboard.templatetags.quorate import neutral
 from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.deposits.evm.selectors import followed_chains
 from quorate.deposits.evm.sweep_senders import find_senders, load_holdings, select_holdings, sort_holdings
 from quorate.deposits.models import AddressBalance
+from quorate.evm.reader import coin_symbol
 from quorate.payments.evm import queue
 from quorate.payments.evm.representation import serialize_sweep
 from quorate.payments.evm.sweeps.creation import create_sweep, plan_sweep

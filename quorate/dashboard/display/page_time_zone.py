@@ -10,10 +10,10 @@ from django.http import HttpRequest
 from django.urls import Resolver404, resolve
 
 from foundation.events.models import WebhookEndpoint
-from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer
 from quorate.dashboard.permissions import Viewer, get_viewer
-from quorate.deposits.models import Deposit
-from quorate.payments.models import Transfer
+from quorate.networks.reader import (
+    list_readers,
+)
 from tss.models import TssRequest
 from vaults.models import Member, Organisation, Vault
 from vaults.time_zones import list_time_zones, load_time_zone
@@ -25,8 +25,6 @@ _SUBJECTS: dict[str, tuple[type[Model], ...]] = {
     "request_id": (TssRequest,),
     "member_id": (Member,),
     "endpoint_id": (WebhookEndpoint,),
-    "transfer_id": (Transfer, BitcoinTransfer),
-    "deposit_id": (Deposit, BitcoinDeposit),
 }
 
 
@@ -54,7 +52,11 @@ def _find_subject_zone(request: HttpRequest, viewer: Viewer) -> frozenset[str]:
     with suppress(Resolver404, ValidationError, ValueError, FieldError):
         match: Any = resolve(request.path_info)
         table = getattr(match.func, "model_admin", None)
-        subjects = {"object_id": (table.model,)} if table else _SUBJECTS
+        of_networks = {
+            "transfer_id": tuple(each.driver.transfers.model for each in list_readers()),
+            "deposit_id": tuple(each.deposits.model for each in list_readers()),
+        }
+        subjects = {"object_id": (table.model,)} if table else _SUBJECTS | of_networks
         for parameter, key in match.kwargs.items():
             for model in subjects.get(parameter, ()):
                 column = "pk" if model is Organisation else "organisation_id"

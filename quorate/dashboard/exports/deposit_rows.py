@@ -7,21 +7,22 @@ from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from typing import Any
 
-from django.db.models import Count, Max, Min, Q, QuerySet
+from django.db.models import Count, Max, Min, Q
 from django.utils import timezone
 
-from chains.bitcoin.transfers import DECIMALS
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import display_name
 from mpc.xpub import path_text
-from quorate.bitcoin.models import BitcoinDeposit
-from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
 from quorate.dashboard.exports.csv_writer import format_id, read_by_id, read_newest_first
 from quorate.dashboard.forms.date_range import in_period
-from quorate.dashboard.payments.payment_status import AnyDeposit, deposit_status
-from quorate.deposits.evm.selectors import select_deposits
-from quorate.deposits.models import AddressBalance, Adjustment, Deposit, DepositState
+from quorate.dashboard.payments.payment_status import deposit_status
+from quorate.deposits.models import DepositState
 from quorate.deposits.representation import format_signed
-from quorate.payments.evm.accounts import as_sender
+from quorate.networks.descriptions import Place
+from quorate.networks.reader import (
+    AnyReader,
+    Rows,
+    list_readers,
+)
 from vaults.models import Organisation
 from vaults.time_zones import load_time_zone
 
@@ -43,19 +44,20 @@ def list_streams(
     in_vault = Q(vault=filters["vault"]) if filters["vault"] else Q()
     owner = in_vault or Q(vault__organisation=organisation)
     today = timezone.localdate(timezone=load_time_zone(filters["time_zone"]))
-    # A difference is known only as it is now.
-    if (filters["since"] or today) <= today <= (filters["until"] or today):
-        yield _difference_rows(AddressBalance.objects.filter(owner).exclude(unexplained=0))
-    yield _adjustment_rows(Adjustment.objects.filter(owner, in_period("created_at", filters)))
-    yield _deposit_rows(select_deposits(organisation).filter(in_vault), in_period("mined_at", filters))
-    bitcoin = BitcoinDeposit.objects.filter(in_vault, organisation=organisation)
-    yield _deposit_rows(bitcoin.prefetch_related("address__account"), in_period("mined_at", filters))
+    for reader in list_readers():
+        differences, adjustments = reader.select_corrections()
+        # A difference is known only as it is now.
+        if (filters["since"] or today) <= today <= (filters["until"] or today):
+            yield _difference_rows(reader, differences.filter(owner))
+        yield _adjustment_rows(reader, adjustments.filter(owner, in_period("created_at", filters)))
+        deposits = reader.select_deposits().filter(in_vault, organisation=organisation)
+        yield _deposit_rows(reader, deposits, in_period("mined_at", filters))
 
 
-def _difference_rows(balances: "QuerySet[AddressBalance]") -> Iterator[dict[str, Any]]:
+def _difference_rows(reader: AnyReader, balances: Rows) -> Iterator[dict[str, Any]]:
     now = timezone.now()
     for row in read_by_id(balances.prefetch_related("address", "vault")):
-        yield _address_cells(row) | {
+        yield _address_cells(row, reader.locate(row)) | {
             "time (UTC)": now,
             "status": "Unexplained difference",
             "what it does": "No recorded deposit, payment or fee explains this part of the balance.",
@@ -64,9 +66,9 @@ def _difference_rows(balances: "QuerySet[AddressBalance]") -> Iterator[dict[str,
         }
 
 
-def _adjustment_rows(adjustments: "QuerySet[Adjustment]") -> Iterator[dict[str, Any]]:
+def _adjustment_rows(reader: AnyReader, adjustments: Rows) -> Iterator[dict[str, Any]]:
     for adjustment in read_newest_first(adjustments.prefetch_related("address", "vault")):
-        yield _address_cells(adjustment) | {
+        yield _address_cells(adjustment, reader.locate(adjustment)) | {
             "time (UTC)": adjustment.created_at,
             "status": "Adjustment",
             "what it does": "An administrator booked this change of the balance, which has no transaction.",
@@ -75,7 +77,7 @@ def _adjustment_rows(adjustments: "QuerySet[Adjustment]") -> Iterator[dict[str, 
         }
 
 
-def _deposit_rows(deposits: "QuerySet[Any]", period: Q) -> Iterator[dict[str, Any]]:
+def _deposit_rows(reader: AnyReader, deposits: Rows, period: Q) -> Iterator[dict[str, Any]]:
     if period:
         # The chunks follow the index of `created_at`, so they need bounds in that column too. The count keeps
         # Postgres from searching that whole index for the minimum and the maximum.
@@ -86,13 +88,12 @@ def _deposit_rows(deposits: "QuerySet[Any]", period: Q) -> Iterator[dict[str, An
             return
         deposits = deposits.filter(period, created_at__range=(span["first"], span["last"]))
     for deposit in read_newest_first(deposits.prefetch_related("vault")):
-        cells, is_evm = _address_cells(deposit), isinstance(deposit, Deposit)
-        amount = format_signed(deposit.amount, deposit.decimals if is_evm else DECIMALS)
-        sender, resembles = (deposit.sender, deposit.resembles) if is_evm else ("", "")
-        yield cells | {
+        place, (sender, resembles, *_) = reader.locate(deposit), reader.describe_deposit(deposit)
+        amount = format_signed(deposit.amount, place.decimals)
+        yield _address_cells(deposit, place) | {
             "time (UTC)": deposit.created_at,
             "status": f"Deposit {deposit_status(deposit).label.lower()}",
-            "what it does": f"Receive {amount} {cells['deposit currency']}.",
+            "what it does": f"Receive {amount} {place.symbol}.",
             "note": resembles and f"The sender imitates {resembles}. Never pay to the sender.",
             "hash": deposit.transaction_hash,
             "time mined (UTC)": deposit.mined_at,
@@ -105,20 +106,14 @@ def _deposit_rows(deposits: "QuerySet[Any]", period: Q) -> Iterator[dict[str, An
         }
 
 
-def _address_cells(row: AddressBalance | Adjustment | AnyDeposit) -> dict[str, Any]:
-    if isinstance(row, BitcoinDeposit):
-        address, path = row.address.address, row.address.path
-        chain, symbol = NETWORK_NAMES[row.network], get_coin(row.network).symbol
-    else:
-        address, path = row.address.checksummed, as_sender(row.address).path
-        chain, symbol = display_name(evm_chain(row.chain_id)), row.asset or "coins"
+def _address_cells(row: Any, place: Place) -> dict[str, Any]:
     return {
         "vault": row.vault.name,
         "vault id": row.vault.pk,
         "to": row.address.label,
-        "address": address,
-        "chain": chain,
-        "deposit currency": symbol,
-        "received by key": path_text(path),
+        "address": place.address,
+        "chain": display_name(place.chain_key),
+        "deposit currency": place.symbol,
+        "received by key": path_text(place.path),
         "address id": format_id(row.address.external_id),
     }

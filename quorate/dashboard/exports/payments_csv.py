@@ -1,7 +1,7 @@
 """The CSV export of payments for accounting: amounts, recipients, approvers, and what became of each."""
 
 import heapq
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import islice
@@ -13,20 +13,20 @@ from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
 from chains import evm_networks
-from chains.decoders.effects import NETWORK, Asset, DetailEffect, Effect, PaymentEffect
+from chains.decoders.effects import NETWORK, DetailEffect, Effect, PaymentEffect
 from mpc.xpub import path_text
-from quorate.bitcoin.models import BitcoinAttempt
-from quorate.bitcoin.naming import NETWORK_NAMES, format_script, get_coin
-from quorate.bitcoin.representation import format_btc
 from quorate.dashboard.exports import deposit_rows
 from quorate.dashboard.exports.csv_writer import csv_response, format_id, name_owner, read_newest_first
 from quorate.dashboard.exports.export_form import EXPORT_SCOPE, ExportForm, render_export_form
 from quorate.dashboard.forms.base import form_view, require_member
 from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments import payment_status
-from quorate.dashboard.payments.payment_status import AnyAttempt
-from quorate.dashboard.payments.transfer_details import coin_symbol, find_own_addresses
-from quorate.payments.models import Attempt, Transfer, TransferState
+from quorate.dashboard.payments.transfer_details import find_own_addresses
+from quorate.networks.reader import (
+    get_reader,
+    list_readers,
+)
+from quorate.payments.models import BaseAttempt
 from quorate.search.untracked_requests import has_transfer
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
@@ -39,7 +39,7 @@ from wire.intents.intent import Intent
 from wire.intents.payloads import DecodedPayload
 from wire.policy.address_book import AddressBook
 from wire.signing.conflict_keys import evm_payments, payload_conflict_keys
-from wire.signing.transfer_request import COIN_DECIMALS, format_amount
+from wire.signing.transfer_request import format_amount
 from wire.summaries.effects import describe_effect
 
 _ROWS_PER_LOOKUP = 200
@@ -122,8 +122,7 @@ def _payment_rows(organisation: Organisation, filters: Mapping[str, Any]) -> Ite
             "approvals",
             "voters",
             *payment_status.prefetch_transfers(),
-            "bitcoin_attempts__transfer__attempts",
-            "transfer_attempts__transfer__attempts",
+            *(f"{each.attempts_name}__transfer__attempts" for each in list_readers()),
         )
     )
     period, newer = in_period("created_at", filters), dict[str, str]()
@@ -151,7 +150,7 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
         "approved by": ", ".join(names.get(node_id, node_id) for node_id in approved),
         "note": request.description,
         "request": format_id(request.id),
-        "external id": format_id(request.external_id),
+        "external id": request.external_id,
     }
     try:
         intent, policy = parse_intent(request.intent), parse_policy(request.policy)
@@ -174,31 +173,6 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
             "hash": outcome.hash,
             "time mined (UTC)": outcome.mined_at or "",
         }
-        if isinstance(attempt, BitcoinAttempt):
-            yield from (cells | each for each in _bitcoin_cells(attempt, outcome, book))
-            continue
-        # Only the first row of a transaction has these cells, so that their sums are right.
-        once: dict[str, str] = {}
-        if attempt is None:
-            cells["nonce"] = next(
-                (each.transaction.nonce for each in evm_payments(intent, payload.items)), ""
-            )
-        else:
-            transfer, chain_id = attempt.transfer, attempt.transfer.account.chain_id
-            cells |= {
-                "chain": evm_networks.display_name(evm_networks.evm_chain(chain_id)),
-                "note": transfer.description or request.description,
-                "nonce": transfer.nonce,
-                "transfer": transfer.pk,
-                "external id": format_id(transfer.external_id),
-            }
-            if outcome.counts and transfer.amount and transfer.amount_paid is not None:
-                once["amount received"] = format_amount(transfer.amount_paid, transfer.decimals)
-            if outcome.fee is not None:
-                once |= {
-                    "fee": format_amount(outcome.fee, COIN_DECIMALS),
-                    "fee currency": coin_symbol(book, chain_id),
-                }
         # The maximum fee is not what was paid, so it has no row. A transaction without other effects has one.
         effects = [
             each
@@ -206,35 +180,36 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
             if not (isinstance(each, PaymentEffect) and each.to == NETWORK)
             and not isinstance(each, DetailEffect)
         ]
-        first, *others = [_effect_cells(each, book, counts=outcome.counts) for each in effects] or [
-            {"what it does": "Use the nonce, and pay only the fee."}
-        ]
-        yield cells | first | once
-        yield from (cells | each for each in others)
+        if attempt:
+            rows = _attempt_cells(attempt, effects, outcome, book)
+        else:
+            cells["nonce"] = next(
+                (each.transaction.nonce for each in evm_payments(intent, payload.items)), ""
+            )
+            rows = [_effect_cells(each, book, counts=outcome.counts) for each in effects]
+        for row in rows or [{"what it does": "Use the nonce, and pay only the fee."}]:
+            merged = cells | row
+            yield merged | {"external id": format_id(merged["external id"])}
 
 
-def _bitcoin_cells(attempt: BitcoinAttempt, outcome: _Outcome, book: AddressBook) -> list[dict[str, Any]]:
-    """Return the cells of each payment in a transaction. Only the first row has the fee."""
-    transfer, rows = attempt.transfer, []
-    coin = get_coin(network := transfer.account.network)
-    for each in () if attempt.cancels else transfer.payments:
-        asset = Asset(coin.chain, symbol=coin.symbol, decimals=coin.decimals)
-        cells = _effect_cells(
-            PaymentEffect(asset, each.amount, format_script(network, each.script)),
-            book,
-            counts=outcome.counts,
-        )
-        rows.append(
-            cells
-            | {"amount received": cells["amount"] if transfer.outcome == TransferState.CONFIRMED else ""}
-        )
-    rows = rows or [{"what it does": "Spend the anchor, and pay only the fee."}]
+def _attempt_cells(
+    attempt: BaseAttempt, effects: Sequence[Effect], outcome: _Outcome, book: AddressBook
+) -> list[dict[str, Any]]:
+    """Return the cells of each row of a transfer's transaction. Only the first row has the fee."""
+    reader, transfer = get_reader(attempt), attempt.transfer
+    booking, line = reader.book_attempt(attempt, effects), reader.describe_transfer(transfer, attempt, book)
+    counts = outcome.counts and not line.fills_gap
+    rows = [_effect_cells(each, book, counts=counts) for each in booking.effects]
+    rows = rows or [{"what it does": booking.without_effects}]
+    for row, amount in zip(rows, booking.received if counts else (), strict=False):
+        row["amount received"] = amount
     if outcome.fee is not None:
-        rows[0] |= {"fee": format_btc(outcome.fee), "fee currency": coin.symbol}
-    return [each | {"chain": NETWORK_NAMES[network], "transfer": transfer.pk} for each in rows]
+        rows[0] |= {"fee": format_amount(outcome.fee, line.coin.decimals), "fee currency": line.coin.symbol}
+    common = {"chain": evm_networks.display_name(line.chain_key), "transfer": transfer.pk, **booking.cells}
+    return [each | common for each in rows]
 
 
-def _transfer_outcome(attempt: AnyAttempt, request: TssRequest) -> _Outcome:
+def _transfer_outcome(attempt: BaseAttempt, request: TssRequest) -> _Outcome:
     """Return the outcome of a tracked transfer's attempt. Only the first attempt has the amount."""
     transfer, attempts = attempt.transfer, list(attempt.transfer.attempts.all())
     included = transfer.included_hash
@@ -252,7 +227,7 @@ def _transfer_outcome(attempt: AnyAttempt, request: TssRequest) -> _Outcome:
         status = payment_status.transfer_status(transfer)
     return _Outcome(
         status.label,
-        not (isinstance(transfer, Transfer) and transfer.fills_gap),
+        True,
         transfer.transaction_hash,
         None if is_cancelled else transfer.fee_paid,
         transfer.mined_at if included == transfer.transaction_hash else None,
@@ -279,7 +254,7 @@ def _untracked_outcome(
     # A replacement may be signed after its transfer was mined, and then never becomes an attempt.
     replaces_transfer = (
         request.replaces_id is not None
-        and Attempt.objects.filter(request=request.replaces_id, withheld=False).exists()
+        and TssRequest.objects.filter(has_transfer(withheld=False), pk=request.replaces_id).exists()
     )
     return _Outcome(payment_status.request_status(request).label, counts=not replaces_transfer)
 

@@ -6,15 +6,16 @@ from dataclasses import replace
 from django.db.models import Q
 from django.urls import reverse
 
-from chains.evm_networks import evm_chain, evm_chain_id, labelled_name
+from chains.evm_networks import evm_chain_id, labelled_name
 from quorate.accounts.services.invitations import lacks_first_node
-from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.actions import ActionLink, new_vault_actions
 from quorate.dashboard.models import KeyPlan
 from quorate.dashboard.onboarding.checklists import Checklist, OnboardingStep, StepState
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.permissions import Viewer
-from quorate.payments.evm import provider
+from quorate.networks.reader import (
+    list_connected_chains,
+)
 from quorate.status.node_setup import can_pair, current_report
 from quorate.vault_setup import key_plans
 from quorate.vault_setup.archiving import in_archive
@@ -57,8 +58,8 @@ def _first_vault_step(viewer: Viewer) -> OnboardingStep:
 
 def _network_step(network: str = "") -> OnboardingStep:
     """Return the step for the RPC provider of an EVM network, or of any if `network` is ""."""
-    connected = [evm_chain(chain_id) for chain_id in provider.configured_chains()]
-    if network in connected or (not network and (connected or configured_networks())):
+    connected = list_connected_chains()
+    if network in connected or (connected and not network):
         return OnboardingStep(_NETWORK, StepState.DONE)
     detail = (
         f"Balances and broadcasting on {labelled_name(network) or 'EVM networks'} need an RPC provider. The "

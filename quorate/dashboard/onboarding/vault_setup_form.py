@@ -10,12 +10,11 @@ from django.db import transaction
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from chains.evm_networks import NETWORKS, evm_chain, labelled_name
+from chains.evm_networks import NETWORKS, labelled_name
 from foundation.runtime import task_queue
 from quorate.accounts.models import Invitation
 from quorate.accounts.services import holder_list, invitations, recovery
 from quorate.accounts.services.holder_list import HolderEntry
-from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.address_book.presets import PRESETS
 from quorate.dashboard.forms.base import (
     MemberContext,
@@ -31,7 +30,10 @@ from quorate.dashboard.onboarding.role_field import HolderRolesField
 from quorate.dashboard.organisation.member_fields import require_exclusive_user
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.emails import invitation_emails
-from quorate.payments.evm import provider
+from quorate.networks.reader import (
+    list_connected_chains,
+    list_readers,
+)
 from quorate.vault_setup import key_plans
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies, services
@@ -43,11 +45,13 @@ _SIGN_ONLY_NETWORKS = ("Solana", "Tron", "Cosmos")
 
 
 def _list_networks() -> list[tuple[str, list[tuple[str, str]]]]:
-    connected = [evm_chain(chain_id) for chain_id in provider.configured_chains()]
-    connected += ["Bitcoin"] if configured_networks() else []
+    connected, others = (
+        list_connected_chains(),
+        [each.name for each in list_readers() if each.driver.networks],
+    )
     groups = {
         "Connected": connected,
-        "No RPC provider yet": [chain for chain in (*NETWORKS, "Bitcoin") if chain not in connected],
+        "No RPC provider yet": [chain for chain in (*NETWORKS, *others) if chain not in connected],
         "Signing only": list(_SIGN_ONLY_NETWORKS),
     }
     return [

@@ -9,9 +9,9 @@ from fractions import Fraction
 from django.utils import timezone
 
 from chains.amounts import Amounts
+from foundation.runtime.distinct_values import distinct_values
 from quorate.deposits.models import Rate
 from quorate.networks.amounts import format_value
-from quorate.search.distinct_values import distinct_values
 from vaults.models import Vault
 
 DAYS = 30

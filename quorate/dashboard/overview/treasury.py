@@ -15,10 +15,11 @@ from quorate.dashboard.overview.prices import Prices
 from quorate.dashboard.payments.vault_balances import has_balances, load_totals
 from quorate.dashboard.permissions import Viewer, get_viewer
 from quorate.dashboard.views import live_update_response
-from quorate.deposits.evm.selectors import IS_HELD
-from quorate.deposits.models import Deposit
 from quorate.networks.amounts import shorten
-from quorate.payments.evm import balance_cache
+from quorate.networks.reader import (
+    list_readers,
+    list_vault_readers,
+)
 from quorate.status import vault_health
 from vaults.models import Organisation, Vault
 
@@ -62,7 +63,8 @@ def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
         if has_balances(each) and (each.pk not in totals or totals[each.pk].is_partial)
     ]
     for vault in unread[:_SHOWN]:
-        balance_cache.request_refresh(vault, [], balance_cache.MIN_AGE)
+        for reader in list_vault_readers(vault):
+            reader.request_balances(vault)
     funds = {each: totals[each.pk].sums if each.pk in totals else Counter() for each in vaults}
     sums = sum(funds.values(), Counter[str]())
 
@@ -92,6 +94,8 @@ def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
 
 def count_held_deposits(vaults: Sequence[Vault]) -> list[tuple[Vault, int]]:
     """Return each vault that has held deposits, and their number."""
-    rows = Deposit.objects.filter(IS_HELD, vault__in=vaults)
-    counts = dict(rows.order_by().values_list("vault").annotate(Count("pk")))
+    counts = Counter[Any]()
+    for reader in list_readers():
+        rows = reader.deposits.filter(reader.is_held, vault__in=vaults)
+        counts.update(dict(rows.order_by().values_list("vault").annotate(Count("pk"))))
     return [(each, counts[each.pk]) for each in vaults if each.pk in counts]

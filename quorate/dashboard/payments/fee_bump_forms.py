@@ -1,14 +1,13 @@
-"""The forms for stuck payments: speeding one up, cancelling it, and filling the nonce gap before it."""
+"""The forms for stuck payments: speeding one up, and cancelling it."""
 
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from django import forms
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.bitcoin.transfers import replacement as bitcoin
 from quorate.dashboard.forms.base import (
     MemberContext,
     as_form_errors,
@@ -17,14 +16,13 @@ from quorate.dashboard.forms.base import (
 )
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.payments.bitcoin_transfer_form import BitcoinFeeForm
-from quorate.dashboard.payments.payment_status import AnyTransfer, list_attempts
+from quorate.dashboard.payments.payment_status import list_attempts
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.views import get_request_or_404
-from quorate.payments.evm import replacement
-from quorate.payments.evm.preparation import PreparedTransfers
-from quorate.payments.models import AttemptState, Transfer
+from quorate.payments.drivers import get_driver
+from quorate.payments.models import AttemptState, BaseTransfer
 from tss.abilities import CREATE_REQUEST_SCOPE
 from tss.models import TssRequest
 from tss.reports import labels, summaries
@@ -54,6 +52,10 @@ class FeeBumpForm(RequestForm):
     )
     field_order = ("instead", "rise", "description")
 
+    def get_fees(self) -> dict[str, Any]:
+        """Return the arguments for `prepare_replacement`."""
+        return {"rise": self.cleaned_data["rise"]}
+
 
 class BitcoinFeeBumpForm(FeeBumpForm, BitcoinFeeForm):
     field_order = ("instead", "fee_rate", "max_fee", "description")  # type: ignore[assignment]
@@ -68,12 +70,18 @@ class BitcoinFeeBumpForm(FeeBumpForm, BitcoinFeeForm):
             "max_fee"
         ].help_text = "By default, the limit of the original payment applies, if it had one."
 
+    def get_fees(self) -> dict[str, Any]:
+        return {"fees": self.fees}
 
-def prepare_replacement(transfer: AnyTransfer, **terms: Any) -> Callable[..., TssRequest]:
+
+# A kind of network whose fees are not raised by a percentage has its own form.
+_FORMS: dict[str, type[FeeBumpForm]] = {"bitcoin_transfer": BitcoinFeeBumpForm}
+
+
+def prepare_replacement(transfer: BaseTransfer, **terms: Any) -> Callable[..., TssRequest]:
     """Ask the RPC provider, and return the function that replaces the transfer for an `actor`."""
-    if isinstance(transfer, Transfer):
-        return partial(replacement.replace_transfer, replacement.prepare_replacement(transfer, **terms))
-    return partial(bitcoin.replace_transfer, bitcoin.prepare_replacement(transfer, **terms))
+    driver = get_driver(transfer)
+    return partial(driver.replace, driver.prepare_replacement(transfer, **terms))
 
 
 @form_view
@@ -113,8 +121,8 @@ def replace(request: HttpRequest, request_id: str) -> HttpResponse:
 @form_view
 def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
     """Request a speed-up or a cancellation of a signed transfer. The query may preselect `instead`."""
-    ctx, transfer = _require_transfer(request, transfer_id)
-    form_class = FeeBumpForm if isinstance(transfer, Transfer) else BitcoinFeeBumpForm
+    ctx, transfer = require_transfer(request, transfer_id)
+    form_class = _FORMS.get(get_driver(transfer).event_family, FeeBumpForm)
     form = form_class(ctx.post_data, initial={"instead": request.GET.get("instead", "same")})
     prepared = None
     if form.is_valid() and request.POST.get("act") != "change":
@@ -123,12 +131,8 @@ def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
             if transfer.is_open and all(each.state == AttemptState.PENDING for each in attempts):
                 # Cancelling would end the request at once, which is not what the preview describes.
                 raise wrong_state("The transfer is not signed yet. To stop it, cancel its request.")
-            fee = (
-                {"fees": form.fees}
-                if isinstance(form, BitcoinFeeForm)
-                else {"rise": form.cleaned_data["rise"]}
-            )
-            prepared = prepare_replacement(transfer, cancels=form.cleaned_data["instead"] == "nothing", **fee)
+            cancels = form.cleaned_data["instead"] == "nothing"
+            prepared = prepare_replacement(transfer, cancels=cancels, **form.get_fees())
 
     def create(values: dict[str, Any]) -> TssRequest:
         assert prepared is not None  # noqa: S101 - the form has an error otherwise
@@ -149,39 +153,6 @@ def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
     )
 
 
-@form_view
-def fill_gap(request: HttpRequest, transfer_id: str) -> HttpResponse:
-    """Request a gap filler for the unused nonce that holds up the queue of a transfer's account."""
-    ctx, transfer = _require_transfer(request, transfer_id)
-    if not isinstance(transfer, Transfer):
-        raise Http404("transfer")
-    form, nonce = forms.Form(ctx.post_data), transfer_details.find_gap(transfer.account)
-    prepared: PreparedTransfers | None = None
-    no_gap = "The queue of this address has no gap to fill."
-    if form.is_valid() and request.POST.get("act") != "change":
-        with as_form_errors(form):
-            if nonce is None:
-                raise wrong_state(no_gap)
-            prepared = replacement.prepare_gap_filler(transfer.account, nonce)
-
-    def create(values: dict[str, Any]) -> TssRequest:
-        assert prepared is not None  # noqa: S101 - the form has an error otherwise
-        return replacement.fill_gap(prepared, actor=ctx.actor).attempts.get().request
-
-    return preview_or_submit(
-        ctx,
-        form,
-        create,
-        title="Fill a nonce gap",
-        lead="A gap filler is a transfer of nothing to the address itself. It costs only its fee, and lets "
-        "the transfers behind it be mined.",
-        about=no_gap if nonce is None else f"No transfer of {transfer.account.address} has nonce {nonce}.",
-        caution="If the later transfers depend on a transaction that was meant to have this nonce, cancel "
-        "them first.",
-        back=reverse("admin:transfers", args=[transfer.vault_id]),
-    )
-
-
-def _require_transfer(request: HttpRequest, transfer_id: str) -> tuple[MemberContext, AnyTransfer]:
+def require_transfer(request: HttpRequest, transfer_id: str) -> tuple[MemberContext, BaseTransfer]:
     transfer = get_transfer_or_404(get_viewer(request), transfer_id)  # type: ignore[arg-type]
     return require_member(request, transfer.organisation_id, CREATE_REQUEST_SCOPE), transfer

@@ -14,6 +14,7 @@ from django.utils.html import format_html
 
 from chains.amounts import format_decimal
 from chains.evm_networks import NETWORKS, TEST_NETWORKS, evm_chain, evm_chain_id
+from mpc.curves import SECP256K1
 from quorate.dashboard.deposits.watched_addresses import parse_index
 from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view
 from quorate.dashboard.forms.networks import list_networks, read_network
@@ -24,7 +25,6 @@ from quorate.dashboard.forms.typed_fields import (
     parse_linked_amount,
 )
 from quorate.dashboard.payments.bitcoin_transfer_form import BitcoinPaymentForm, preview_or_pay
-from quorate.dashboard.payments.transfer_details import first_senders
 from quorate.dashboard.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.dashboard.requests.sign_forms import PaymentForm
 from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
@@ -388,3 +388,9 @@ def _warn_of_token_contracts(prepared: PreparedTransfers, book: AddressBook) -> 
                 f"The recipient {token.contract} is the contract of {token.symbol} on "
                 f"{chain_name(token.chain)}. Funds that are sent to a token's contract are usually lost."
             )
+
+
+def first_senders(vault: Vault) -> list[accounts.Sender]:
+    """Return the vault's first EVM addresses, or none if it has no secp256k1 key."""
+    has_key = vault.root_keys.filter(curve=SECP256K1.name.upper()).exists()
+    return accounts.list_senders(vault, accounts.FIRST_SENDER_COUNT) if has_key else []

@@ -13,13 +13,12 @@ from time import monotonic
 from typing import Any
 
 from django import forms
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Q, QuerySet
 from django.http import Http404, QueryDict
 from django.urls import reverse
 
 from chains.address_validation import ADDRESS_VALIDATORS
 from chains.amounts import format_decimal
-from chains.bitcoin.transfers import DECIMALS
 from chains.decoders.effects import (
     AllowanceEffect,
     ContractCallEffect,
@@ -28,37 +27,35 @@ from chains.decoders.effects import (
     PaymentEffect,
     TextEffect,
 )
-from chains.evm_networks import COIN_DECIMALS, KNOWN_CHAINS, evm_chain, evm_chain_id
-from foundation.runtime.trigram_index import contains_text
-from quorate.bitcoin.models import BitcoinAttempt, BitcoinDeposit, BitcoinTransfer
-from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
+from chains.evm_networks import KNOWN_CHAINS, evm_chain_id
 from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
     TRANSFER_STATUSES,
-    AnyDeposit,
-    AnyTransfer,
     Status,
     deposit_status,
     prefetch_transfers,
     request_status,
 )
-from quorate.dashboard.payments.transfer_details import coin_symbol, describe_transfers, find_own_addresses
-from quorate.dashboard.search import deposit_search
-from quorate.deposits.evm.selectors import IS_HELD, followed_chains
-from quorate.deposits.models import Deposit, DepositState
+from quorate.dashboard.payments.transfer_details import describe_transfers, find_own_addresses
+from quorate.deposits.models import BaseDeposit, DepositState
 from quorate.networks.amounts import MINUS, shorten
-from quorate.payments.evm import queue
-from quorate.payments.models import Attempt, Transfer, TransferState, WatchedAddress
+from quorate.networks.descriptions import Search
+from quorate.networks.reader import (
+    Rows,
+    get_reader,
+    list_readers,
+)
+from quorate.payments.models import (
+    BaseTransfer,
+    TransferState,
+)
 from quorate.search import index, untracked_requests
-from quorate.search.distinct_values import distinct_values
 from quorate.search.query import (
     TermPattern,
     find_named_addresses,
     match_requests,
     normalize_query,
-    parse_evm_address,
-    parse_evm_hash,
     parse_identifier,
     parse_query,
 )
@@ -73,17 +70,9 @@ from wire.policy.address_book import AddressBook
 from wire.summaries.effects import describe_effect, format_amount, is_fee
 from wire.typed_input import chain_name
 
-Source = TssRequest | AnyTransfer | AnyDeposit
+Source = TssRequest | BaseTransfer | BaseDeposit
 
 PAGE_SIZE = 50
-# This is the column by which each kind of source is sorted. Sources with equal times are in this order.
-_TIME_COLUMNS: Mapping[type[Source], str] = {
-    TssRequest: "created_at",
-    Transfer: "created_at",
-    Deposit: "mined_at",
-    BitcoinTransfer: "created_at",
-    BitcoinDeposit: "mined_at",
-}
 # A page reads this many sources for each of its rows. A search that has found nothing by then goes on until
 # this time is up, because a vault may have signed millions of messages that pay nothing.
 _SCAN_FACTOR, _MAX_SCAN_S = 4, 3.0
@@ -145,8 +134,8 @@ class HistoryRow:
         return _sort_key(self.source)[0]
 
     @property
-    def deposit(self) -> AnyDeposit | None:
-        return self.source if isinstance(self.source, AnyDeposit) else None
+    def deposit(self) -> BaseDeposit | None:
+        return self.source if isinstance(self.source, BaseDeposit) else None
 
 
 @dataclass(frozen=True)
@@ -176,8 +165,7 @@ class PaymentFilterForm(DateRangeForm):
 
     def __init__(self, query: QueryDict, vault: Vault) -> None:
         super().__init__(query)
-        ids = {*distinct_values(vault.evm_accounts.all(), "chain_id"), *followed_chains()}
-        used = (evm_chain(id) for id in sorted(ids))
+        used = (chain for reader in list_readers() for chain in reader.list_chains(vault))
         chains = dict.fromkeys((*used, *KNOWN_CHAINS, *ADDRESS_VALIDATORS, _COSMOS))
         field: Any = self.fields["chain"]
         field.choices = [("", "Any"), *((_chain_choice(each), chain_name(each)) for each in chains)]
@@ -210,14 +198,12 @@ def _load_page(
         if len(rows) == size or (position >= size * _SCAN_FACTOR and (rows or monotonic() > deadline)):
             return HistoryPage(_mark_internal(vault, rows), after)
         after = str(source.pk)
-        if isinstance(source, Transfer):
+        if isinstance(source, BaseTransfer):
             if not getattr(source, "found_by_batch", False) or _has_all(
                 patterns, transfer_terms(source, book)
             ):
                 rows.append(_describe_transfer(source, book))
-        elif isinstance(source, BitcoinTransfer):
-            rows.append(_describe_bitcoin_transfer(source, book))
-        elif isinstance(source, AnyDeposit):
+        elif isinstance(source, BaseDeposit):
             rows.append(describe_deposit(source, book))
         elif payments := [each for each in _list_payments(source, book, patterns) if _matches(each, values)]:
             rows.append(_describe_request(source, payments))
@@ -244,27 +230,47 @@ def _read_sources(
         streams = (_read_older(last, query, count) for query in queries)
         return merge(*streams, *others, key=_sort_key, reverse=True)
 
-    coins = {each: get_coin(each.network) for each in vault.bitcoin_accounts.all()}
-    accounts = [
-        each for each, coin in coins.items() if _matches(Payment("", coin.chain, symbol=coin.symbol), values)
-    ]
-    in_state, deposits = Q(state=values["state"]) if "state" in values else Q(), read([])
-    if values.get("direction") != "out":
-        bitcoin = (each.filter(in_state) for each in deposit_search.match_bitcoin_deposits(accounts, values))
-        deposits = read([*_select_deposits(vault, book, values), *bitcoin])
-    if values.get("direction") == "in":
-        return deposits
-    sent = BitcoinTransfer.objects.filter(
-        in_state, in_period("created_at", values), vault=vault, account__in=accounts
-    ).prefetch_related("account", "attempts")
-    matches = map(sent.filter, _match_bitcoin_transfer(vault, book, values.get("text", "")))
-    tracked, ahead = tee(read([*_select_transfers(vault, book, values), *matches], deposits))
-    requests = _select_requests(vault, book, values)
+    search, direction = _build_search(vault, book, values), values.get("direction")
+    state, sent, received = values.get("state"), list[Rows](), list[Rows]()
+    for reader in list_readers():
+        transfers, deposits = reader.search(search)
+        if direction != "in":
+            # The index of the states starts with the organisation.
+            in_state = Q(organisation=vault.organisation_id, state=state) if state else Q()
+            sent += (each.filter(in_state, in_period("created_at", values)) for each in transfers)
+        if direction != "out":
+            in_state = reader.is_held if state == _HELD else Q(state=state) if state else Q()
+            received += (each.filter(in_state, in_period("mined_at", values)) for each in deposits)
+    if direction == "in":
+        return read(received)
+    tracked, ahead = tee(read([*sent, *received]))
+    requests = _select_requests(vault, search, values)
     # Without a text, each transfer and deposit is a row, so the page ends before `end`. The search for a
     # request without transfers would otherwise read the requests of all transfers.
     if "text" not in values and (end := next(islice(ahead, count - 1, None), None)):
         requests = [each.filter(created_at__gte=_sort_key(end)[0]) for each in requests]
     return read(requests, tracked)
+
+
+def _build_search(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> Search:
+    search = Search(
+        vault=vault, owner=Q(vault=vault), chain=values.get("chain", ""), asset=values.get("asset", "")
+    )
+    if not (text := values.get("text")):
+        return search
+    named, requests = find_named_addresses(book, text), vault.tss_requests.all()
+    return replace(
+        search,
+        text=text,
+        identifier=parse_identifier(text),
+        named=named,
+        requests=list(match_requests(requests, normalize_query(text))),
+        named_requests=[requests.filter(_pays_any(named))],
+    )
+
+
+def _pays_any(addresses: Iterable[str]) -> Q:
+    return TermPattern(tuple(map(identifier_term, addresses))).request_condition()
 
 
 def _read_older(last: Source | None, rows: "QuerySet[Any]", count: int) -> Iterator[Source]:
@@ -277,15 +283,24 @@ def _read_older(last: Source | None, rows: "QuerySet[Any]", count: int) -> Itera
         last, count = batch[-1], PAGE_SIZE * _SCAN_FACTOR
 
 
+def _list_tables() -> list[type[Any]]:
+    """Return the models of all sources. Sources with equal times are in this order."""
+    return [TssRequest, *(x.model for each in list_readers() for x in (each.driver.transfers, each.deposits))]
+
+
+def _get_time_column(table: type[Source]) -> str:
+    return "mined_at" if issubclass(table, BaseDeposit) else "created_at"
+
+
 def _sort_key(source: Source) -> tuple[datetime, int, str]:
-    kind = type(source)
-    return getattr(source, _TIME_COLUMNS[kind]), list(_TIME_COLUMNS).index(kind), str(source.pk)
+    table = type(source)
+    return getattr(source, _get_time_column(table)), _list_tables().index(table), str(source.pk)
 
 
 def _find_source(vault: Vault, text: str) -> Source:
     source: Source | None
     if key := parse_id(text):
-        tables = (each.objects for each in _TIME_COLUMNS if each is not TssRequest)
+        tables = (each.objects for each in _list_tables() if each is not TssRequest)
         source = next((row for each in tables for row in each.filter(vault=vault, pk=key)), None)
     else:
         source = vault.tss_requests.filter(pk=text.replace("\0", "?")).only("vault", "created_at").first()
@@ -296,7 +311,7 @@ def _find_source(vault: Vault, text: str) -> Source:
 
 def _older_than(last: Source | None, rows: "QuerySet[Any]") -> "QuerySet[Any]":
     """Select the rows whose `_sort_key` is below that of `last`, newest first."""
-    column, own_rank = _TIME_COLUMNS[rows.model], list(_TIME_COLUMNS).index(rows.model)
+    column, own_rank = _get_time_column(rows.model), _list_tables().index(rows.model)
     rows = rows.order_by(f"-{column}", "-id")
     if last is None:
         return rows
@@ -307,48 +322,7 @@ def _older_than(last: Source | None, rows: "QuerySet[Any]") -> "QuerySet[Any]":
     return rows.filter(not_later if own_rank < rank else earlier)
 
 
-def _select_transfers(
-    vault: Vault, book: AddressBook, values: Mapping[str, Any]
-) -> list["QuerySet[Transfer]"]:
-    """Return a query for each way in which a transfer can match."""
-    rows = queue.with_attempts(vault.transfers.select_related("account"))
-    rows = rows.filter(in_period("created_at", values))
-    if "state" in values:
-        rows = rows.filter(organisation=vault.organisation_id)  # The index of the states starts with it.
-    if not values.get("chain", "0").isdecimal():
-        return []
-    lookups = {"state": "state", "chain": "account__chain_id", "asset": "asset__iexact"}
-    rows = rows.filter(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
-    if "text" not in values:
-        return [rows]
-    text = values["text"]
-    by_own_fields = map(rows.filter, _match_transfer_fields(vault, book, text))
-    # The index has the terms of a whole batch payout, so each of its transfers must be compared again.
-    batches = Attempt.objects.filter(request__transfer_attempts__transfer=OuterRef("pk"), position__gt=0)
-    marked = rows.annotate(found_by_batch=Exists(batches))
-    matches = match_requests(vault.tss_requests.all(), normalize_query(text))
-    attempts = (Attempt.objects.filter(request__in=requests) for requests in matches)
-    return [*by_own_fields, *(marked.filter(pk__in=each.values("transfer")) for each in attempts)]
-
-
-def _match_transfer_fields(vault: Vault, book: AddressBook, text: str) -> Iterator[Q]:
-    """Yield conditions for what the search index lacks, such as today's names. Each has its own index."""
-    yield Q(external_id=text)
-    yield contains_text("description", text)
-    yield Q(recipient__in=find_named_addresses(book, text))
-    if key := parse_id(text):
-        yield Q(pk=key)
-    elif address := parse_evm_address(text):
-        yield Q(recipient=address)
-        yield Q(account__in=list(vault.evm_accounts.filter(address=address)))
-    elif transaction_hash := parse_evm_hash(text):
-        yield Q(included_hash=transaction_hash)
-        yield Q(pk__in=Attempt.objects.filter(transaction_hash=transaction_hash).values("transfer"))
-
-
-def _select_requests(
-    vault: Vault, book: AddressBook, values: Mapping[str, Any]
-) -> list["QuerySet[TssRequest]"]:
+def _select_requests(vault: Vault, search: Search, values: Mapping[str, Any]) -> list["QuerySet[TssRequest]"]:
     """Return a query for each way in which a Sign request without transfers can match."""
     has_transfers = untracked_requests.has_transfer()
     rows = TssRequest.objects.filter(
@@ -358,54 +332,19 @@ def _select_requests(
         rows = rows.filter(state__in=_REQUEST_STATES.get(values["state"], ()))
     unused = ("manifest", "source_manifest", "policy", "signed_request")
     rows = rows.defer(*unused).prefetch_related(*prefetch_transfers())
-    if not (text := values.get("text")):
+    if not search.text:
         # The other filters let the transfers fill the page, which limits the requests to read.
         may_be_rare = values.keys() & {"state", "chain", "asset"}
         return [*map(rows.filter, untracked_requests.list_conditions(vault.pk))] if may_be_rare else [rows]
-    return _match_requests(rows, book, text)
+    return [*match_requests(rows, normalize_query(search.text)), rows.filter(_pays_any(search.named))]
 
 
-def _match_bitcoin_transfer(vault: Vault, book: AddressBook, text: str) -> list[Q]:
-    """Return a condition for each way to match. The search index has the terms of a transfer's requests."""
-    if not text:
-        return [Q()]
-    requests = _match_requests(vault.tss_requests.all(), book, text)
-    attempts = [
-        *(Q(request__in=each) for each in requests),
-        Q(transaction_hash=(key := parse_identifier(text).lower())),
-    ]
-    own = Q(external_id=text) | Q(included_hash=key) | Q(pk__in=[parse_id(text)])
-    return [own, *(Q(pk__in=BitcoinAttempt.objects.filter(each).values("transfer")) for each in attempts)]
-
-
-def _match_requests(
-    rows: "QuerySet[TssRequest]", book: AddressBook, text: str
-) -> list["QuerySet[TssRequest]"]:
-    named = TermPattern(tuple(map(identifier_term, find_named_addresses(book, text))))
-    return [*match_requests(rows, normalize_query(text)), rows.filter(named.request_condition())]
-
-
-def _select_deposits(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> list["QuerySet[Deposit]"]:
-    """Return a query for each way in which a deposit can match."""
-    if not values.get("chain", "0").isdecimal():
-        return []
-    lookups = {"chain": "chain_id", "asset": "asset__iexact"}
-    wanted = {lookup: values[name] for name, lookup in lookups.items() if name in values}
-    rows = Deposit.objects.filter(vault=vault, **wanted)
-    if state := values.get("state"):
-        rows = rows.filter(IS_HELD if state == _HELD else Q(state=state))
-    return deposit_search.match_deposits(rows, WatchedAddress.objects.filter(vault=vault), values, book)
-
-
-def describe_deposit(deposit: AnyDeposit, book: AddressBook | None = None) -> HistoryRow:
+def describe_deposit(deposit: BaseDeposit, book: AddressBook | None = None) -> HistoryRow:
     """Return a deposit's row. It shows the vault's own address, so that nobody copies a sender."""
-    if isinstance(deposit, Deposit):
-        address, chain = deposit.address.checksummed, evm_chain(deposit.chain_id)
-        symbol, decimals = deposit.asset or "coins", deposit.decimals
-        sender = book.find_recipient(chain, deposit.sender) if book else None
-    else:
-        address, chain = deposit.address.address, NETWORK_NAMES[deposit.network]
-        symbol, decimals, sender = get_coin(deposit.network).symbol, DECIMALS, None
+    reader = get_reader(deposit)
+    chain, address, _, symbol, decimals = reader.locate(deposit)
+    payer = reader.describe_deposit(deposit).sender
+    sender = book.find_recipient(chain, payer) if book and payer else None
     payment = Payment(
         f"+{format_decimal(deposit.amount, decimals)} {symbol}",
         chain,
@@ -419,25 +358,13 @@ def describe_deposit(deposit: AnyDeposit, book: AddressBook | None = None) -> Hi
     return HistoryRow(deposit, url, deposit_status(deposit), [payment], "")
 
 
-def _describe_transfer(transfer: Transfer, book: AddressBook) -> HistoryRow:
+def _describe_transfer(transfer: BaseTransfer, book: AddressBook) -> HistoryRow:
     (line,) = describe_transfers([transfer], book)
-    chain_id, signed, fee = transfer.account.chain_id, "", ""
-    if not transfer.fills_gap and (transfer.token or not transfer.data):
-        rounded = f"{shorten(-transfer.amount, transfer.decimals)} {transfer.asset or 'coins'}"
-        signed = MINUS + line.title if transfer.state == TransferState.AWAITING_APPROVAL else rounded
-    if transfer.fee_paid is not None:
-        fee = f"{shorten(transfer.fee_paid, COIN_DECIMALS)} {coin_symbol(book, chain_id)}"
-    payment = Payment(line.title, evm_chain(chain_id), transfer.recipient, line.name, signed=signed, fee=fee)
-    note = "" if transfer.fills_gap else transfer.description
-    return HistoryRow(transfer, reverse("admin:transfer", args=[transfer.pk]), line.status, [payment], note)
-
-
-def _describe_bitcoin_transfer(transfer: BitcoinTransfer, book: AddressBook) -> HistoryRow:
-    (line,), url = describe_transfers([transfer], book), reverse("admin:transfer", args=[transfer.pk])
     payment = Payment(
-        line.title, line.chain, line.recipient, line.name, signed=MINUS + line.title, fee=line.fee
+        line.title, line.chain_key, line.recipient, line.name, signed=line.signed, fee=line.short_fee
     )
-    return HistoryRow(transfer, url, line.status, [payment], transfer.description)
+    note = "" if line.fills_gap else transfer.description
+    return HistoryRow(transfer, reverse("admin:transfer", args=[transfer.pk]), line.status, [payment], note)
 
 
 def _describe_request(request: TssRequest, payments: list[Payment]) -> HistoryRow:

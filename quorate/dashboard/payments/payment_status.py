@@ -9,20 +9,17 @@ from django.db.models import Prefetch
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect
 from chains.decoders.registry import parse_transaction
-from quorate.bitcoin.models import BitcoinAttempt, BitcoinDeposit, BitcoinTransfer
-from quorate.bitcoin.provider import configured_networks
-from quorate.deposits.models import Deposit, DepositState
-from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
+from quorate.deposits.models import BaseDeposit, DepositState
+from quorate.networks.reader import (
+    get_reader,
+    list_readers,
+)
+from quorate.payments.models import AttemptState, BaseAttempt, BaseTransfer, TransferState
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
-from tss.notes import NO_DETAILS
 from tss.reports.labels import label_for
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-
-AnyTransfer = Transfer | BitcoinTransfer
-AnyAttempt = Attempt | BitcoinAttempt
-AnyDeposit = Deposit | BitcoinDeposit
 
 
 @dataclass(frozen=True)
@@ -71,37 +68,36 @@ DEPOSIT_STATUSES: dict[str, Status] = {
 }
 
 
-def deposit_status(deposit: AnyDeposit) -> Status:
-    if isinstance(deposit, BitcoinDeposit):
-        return DEPOSIT_STATUSES[deposit.state]
-    if deposit.hold_reason:
-        return Status("Held", "unsent", f"Do not credit it. {deposit.get_hold_reason_display()}")
-    if deposit.is_final and deposit.state == DepositState.MINED:
+def deposit_status(deposit: BaseDeposit) -> Status:
+    description = get_reader(deposit).describe_deposit(deposit)
+    if description.hold_reason:
+        return Status("Held", "unsent", f"Do not credit it. {description.hold_reason}")
+    if description.awaits_check:
         return Status("Mined", "running", "Awaiting confirmation. The address's balance is being checked.")
     return DEPOSIT_STATUSES[deposit.state]
 
 
 def prefetch_transfers() -> "list[Prefetch[str]]":
     """Return the prefetches that let `request_status` work on a list of requests without more queries."""
-    attempts = Attempt.objects.select_related("transfer__account").defer("unsigned", "signed")
-    bitcoin = BitcoinAttempt.objects.select_related("transfer__account").defer("unsigned", "signed")
     return [
-        Prefetch("transfer_attempts", attempts),
-        *([Prefetch("bitcoin_attempts", bitcoin)] if configured_networks() else []),
+        Prefetch(
+            x.attempts_name, x.driver.attempts.select_related("transfer__account").defer("unsigned", "signed")
+        )
+        for x in list_readers()
+        # EVM transfers can be signed without an RPC provider.
+        if x.list_connected() or not x.driver.networks
     ]
 
 
-def list_attempts(request: TssRequest) -> list[AnyAttempt]:
-    """Return the attempts that a request signs. That of a Bitcoin transfer always has details in its note."""
-    attempts: list[AnyAttempt] = [*request.transfer_attempts.all()]
-    return (
-        attempts
-        if attempts or request.note_details in ("", NO_DETAILS)
-        else [*request.bitcoin_attempts.all()]
+def list_attempts(request: TssRequest) -> list[BaseAttempt]:
+    """Return the attempts that a request signs, which are all of one kind."""
+    found = (
+        list(getattr(request, x.attempts_name).all()) for x in list_readers() if x.may_have_attempts(request)
     )
+    return next(filter(None, found), [])
 
 
-def transfer_status(transfer: AnyTransfer) -> Status:
+def transfer_status(transfer: BaseTransfer) -> Status:
     """Return the status of a transfer. Prefetch `attempts` for a list."""
     if transfer.held:
         return _HELD
@@ -128,7 +124,7 @@ def request_status(request: TssRequest) -> Status:
     return Status(label_for(request.state), request.state.lower())
 
 
-def signed_attempt_status(attempt: AnyAttempt) -> Status:
+def signed_attempt_status(attempt: BaseAttempt) -> Status:
     """Return the status of a transfer whose attempt is signed, even if no worker has recorded that yet."""
     if attempt.transfer.held:
         return _HELD
@@ -137,9 +133,8 @@ def signed_attempt_status(attempt: AnyAttempt) -> Status:
     return _state_status(attempt.transfer)
 
 
-def _state_status(transfer: AnyTransfer) -> Status:
-    is_unknown = isinstance(transfer, Transfer) and transfer.needs_settlement
-    return _UNKNOWN_OUTCOME if is_unknown else TRANSFER_STATUSES[transfer.state]
+def _state_status(transfer: BaseTransfer) -> Status:
+    return _UNKNOWN_OUTCOME if transfer.outcome == TransferState.MINED else TRANSFER_STATUSES[transfer.state]
 
 
 @lru_cache(maxsize=2048)

@@ -5,8 +5,6 @@ from django.db.models import Q
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.bitcoin.accounts import select_accounts
-from quorate.bitcoin.addresses import read_state
 from quorate.dashboard.forms.base import (
     as_form_errors,
     check_recent_login,
@@ -16,12 +14,12 @@ from quorate.dashboard.forms.base import (
 )
 from quorate.dashboard.payments.fee_bump_forms import prepare_replacement
 from quorate.dashboard.payments.transfer_details import describe_transfers
-from quorate.dashboard.payments.transfer_pages import get_transfer_or_404, select_unmined_bitcoin
+from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
-from quorate.deposits.models import Deposit, DepositState, HoldReason
+from quorate.networks.reader import (
+    list_readers,
+)
 from quorate.payments.drivers import get_driver
-from quorate.payments.evm import addresses, queue
-from quorate.payments.models import OPEN_STATES
 from quorate.payments.restore import ending, progress, rebuild
 from quorate.payments.restore.held import can_be_released
 from vaults import policies
@@ -64,14 +62,10 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
                 raise wrong_state("The vault is not in the state Restored.")
             ending.end_by_hand(actor=ctx.actor, restore=restore, reason=form.cleaned_data["reason"])
             return HttpResponseRedirect(request.path)
-    transfers = vault.transfers.filter(state__in=OPEN_STATES, outcome="").order_by("created_at", "nonce")
-    transfers = queue.with_attempts(transfers if is_open else transfers.filter(held=True)).select_related(
-        "account"
-    )
-    bitcoin = select_unmined_bitcoin(vault).filter(Q() if is_open else Q(held=True))
-    counters = addresses.read_state(vault), *map(read_state, select_accounts([vault]))
-    deposits = Deposit.objects.filter(
-        vault=vault, state=DepositState.MINED, hold_reason=HoldReason.UNKNOWN_TRANSFER
+    readers = list_readers()
+    transfers = [each.select_unmined(vault).filter(Q() if is_open else Q(held=True)) for each in readers]
+    deposits = (
+        each.deposits.filter(each.lacks_transfer, vault=vault).order_by("mined_at") for each in readers
     )
     return ctx.render_form(
         form,
@@ -82,12 +76,12 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
         is_open=is_open,
         quorums=progress.list_quorums(restore) if restore and is_open else (),
         reported=rebuild.select_reported(vault).count(),
-        transfer_count=transfers.count() + bitcoin.count(),
+        transfer_count=sum(each.count() for each in transfers),
         lines=describe_transfers(
-            [*transfers[:_SHOWN_ROWS], *bitcoin[:_SHOWN_ROWS]], policies.current_policy(vault).book
+            [row for each in transfers for row in each[:_SHOWN_ROWS]], policies.current_policy(vault).book
         ),
-        deposits=deposits.order_by("mined_at")[:_SHOWN_ROWS],
-        is_allocation_stopped=any(each.problem for each in counters),
+        deposits=[row for each in deposits for row in each[:_SHOWN_ROWS]],
+        is_allocation_stopped=any(state.problem for each in readers for state in each.read_allocation(vault)),
         can_end=ctx.member.role == Role.ADMIN,
         button="End the state",
         needs_recent=True,

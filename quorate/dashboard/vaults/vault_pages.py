@@ -15,7 +15,7 @@ from quorate.dashboard.forms.date_range import zone_of_period
 from quorate.dashboard.overview.chart import load_chart
 from quorate.dashboard.overview.prices import Prices
 from quorate.dashboard.overview.treasury import count_held_deposits
-from quorate.dashboard.payments import payment_history, transfer_pages, vault_balances
+from quorate.dashboard.payments import nonce_queues, payment_history, transfer_pages, vault_balances
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.statements import statement_page
 from quorate.dashboard.vaults import group_page, loss_tolerance, policy_overview
@@ -23,7 +23,9 @@ from quorate.dashboard.vaults.freeze_panel import load_freeze_panel
 from quorate.dashboard.vaults.history_panel import load_history_panel
 from quorate.dashboard.vaults.old_shares_panel import load_old_shares_panel
 from quorate.dashboard.views import TemplateAndContext, get_vault_or_404, live_update_response
-from quorate.payments.evm import balance_cache
+from quorate.networks.reader import (
+    list_readers,
+)
 from quorate.status import vault_health
 from quorate.vault_setup.archiving import is_archived
 from tss.abilities import owns
@@ -70,7 +72,7 @@ def vault_list(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
         "lines": [
             {
                 "vault": vault,
-                "has_balances": balance_cache.has_balances(vault),
+                "has_balances": vault_balances.has_balances(vault, cached=True),
                 "total": totals.get(vault.pk),
                 "waiting": waiting.get(vault.pk, 0),
                 "health": health[vault.pk],
@@ -95,7 +97,7 @@ def overview(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
     query = f"?{urlencode({'address': address})}" if address else ""
     return "dashboard/vault.html", {
         **_tab_context(viewer, vault, "overview"),
-        **_live_context(viewer, vault, address, balance_cache.MIN_AGE),
+        **_live_context(viewer, vault, address, timedelta(0)),
         "live_url": reverse("admin:balances", args=[vault.pk]) + query,
         "chart": None if address else load_chart([vault], Prices([vault]), request.GET.get("chart", "")),
         "freezing": load_freeze_panel(viewer, vault),
@@ -122,14 +124,11 @@ def transactions(request: HttpRequest, viewer: Viewer, vault_id: str) -> Templat
     page = payment_history.search_payments(vault, book, filters, request.GET.get("after", ""))
     query = request.GET.copy()
     query["after"] = page.next
-    queued = transfer_pages.find_queued_accounts(vault, request.GET.get("queues"))
     period = {name: day for name in ("since", "until") if (day := request.GET.get(name))}
     return "dashboard/vault_transactions.html", {
         **_tab_context(viewer, vault, "transactions"),
-        "queues": transfer_pages.load_queues(viewer, vault, book, list(queued)),
-        "waiting_bitcoin": transfer_pages.describe_waiting_bitcoin(vault, book),
-        "queue_page": queued,
-        "is_crowded": bool(queued) and transfer_pages.is_crowded(vault),
+        **nonce_queues.load_context(viewer, vault, book, request.GET.get("queues")),
+        "waiting_lists": transfer_pages.list_waiting(vault, book),
         "export_query": urlencode({"vault": vault.pk, **period, **zone_of_period(request.GET)}),
         "filters": filters,
         "history": page.rows,
@@ -158,8 +157,7 @@ def receive(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndC
     return "dashboard/vault_receive.html", {
         **_tab_context(viewer, vault, "receive"),
         "addresses": deposit_addresses.context(vault, request.GET),
-        "bitcoin": list(watched_addresses.list_bitcoin(viewer, vault, request.GET)),
-        "watched": watched_addresses.context(viewer, vault, request.GET),
+        "address_lists": list(watched_addresses.list_sections(viewer, vault, request.GET)),
     }
 
 
@@ -259,7 +257,7 @@ def _live_context(viewer: Viewer, vault: Vault, address: str, max_age: timedelta
         "waiting": waiting,
         "held": count_held_deposits([vault]),
         "more_waiting": more,
-        "unmined": transfer_pages.count_signed(vault),
+        "unmined": sum(each.count_signed(vault) for each in list_readers()),
         "latest": payment_history.latest_payments(vault, book, _OVERVIEW_ROWS),
     }
 

@@ -5,10 +5,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
 
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 from django.utils.module_loading import import_string
 
-from quorate.networks.reader import Reader, make_reader
+from quorate.networks.reader import AnyReader, Rows, make_reader
 from quorate.payments.drivers import list_drivers
 from tss.api import filters
 from vaults.api.base import ApiRequest
@@ -19,8 +19,6 @@ from vaults.models import Vault
 from vaults.selectors import parse_id
 from wire.codec.client_fields import ClientFields
 
-Rows = QuerySet[Any]
-
 
 class ApiAdapter(ABC):
     """One kind's part in a request. `network` is the one that the request names, and "" for EVM chains."""
@@ -30,7 +28,7 @@ class ApiAdapter(ABC):
     bodies: ClassVar[Mapping[str, str]] = {}
     schemas: ClassVar[Mapping[str, Schema]] = {}
 
-    def __init__(self, reader: Reader[Any, Any, Any], request: ApiRequest, network: str = "") -> None:
+    def __init__(self, reader: AnyReader, request: ApiRequest, network: str = "") -> None:
         self.reader, self.request, self.network = reader, request, network
 
     @abstractmethod
@@ -111,7 +109,7 @@ def refuse_parameters(request: ApiRequest, *names: str) -> None:
 
 
 def find_row(
-    request: ApiRequest, what: str, row_id: str, select: Callable[[Reader[Any, Any, Any]], Rows]
+    request: ApiRequest, what: str, row_id: str, select: Callable[[AnyReader], Rows]
 ) -> tuple[ApiAdapter, Any]:
     """Return a transfer or a deposit of any kind, with its adapter. Raises ServiceError 2028."""
     for driver in list_drivers() if (key := parse_id(row_id)) else ():

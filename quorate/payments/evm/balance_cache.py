@@ -21,7 +21,7 @@ from quorate.payments.evm.balances import list_balance_assets, try_read_balance
 from quorate.payments.evm.provider import RpcProvider, configured_chains
 from quorate.payments.models import Account, BalanceSnapshot
 from vaults import policies
-from vaults.models import Curve, Vault
+from vaults.models import Vault
 from wire.address_list import MAX_COUNT
 
 REFRESH = "payments.tasks.refresh_balances"
@@ -42,11 +42,6 @@ class Holding(TypedDict):
     symbol: str
     decimals: int
     balance: str | None
-
-
-def has_balances(vault: Vault) -> bool:
-    """Return whether the vault has addresses on a chain with an RPC provider. Prefetch `root_keys`."""
-    return bool(configured_chains()) and any(key.curve == Curve.SECP256K1 for key in vault.root_keys.all())
 
 
 def select_snapshots() -> "QuerySet[BalanceSnapshot]":

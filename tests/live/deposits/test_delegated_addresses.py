@@ -7,8 +7,8 @@ from chains.addresses import evm_account
 from chains.decoders import rlp
 from foundation.runtime import db_clock
 from mpc.message_hash import hash_message
-from quorate.dashboard.deposits.scan_usage import describe_usage
 from quorate.deposits.models import ChainCursor
+from quorate.evm.address_list import describe_usage
 from quorate.payments.models import WatchedAddress
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, fail
 from tests.quorate.payments.fake_chain import ETHER

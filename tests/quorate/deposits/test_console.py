@@ -127,7 +127,7 @@ def test_an_administrator_states_the_first_index_and_then_allocates_and_lists(va
     monkeypatch.setattr(watched_addresses, "PAGE_SIZE", 2)
     url = reverse("admin:vault_receive", args=[vault.pk])
     older = ada.get(f"{url}?{ada.get(url).context['watched']['older']}")
-    assert [address.index for address, _ in older.context["watched"]["rows"]] == [500]
+    assert [address.index for address, _ in older.context["address_lists"][0]["rows"]] == [500]
     assert "compare it with the address that a key holder's node shows" in visible_text(older)
 
 

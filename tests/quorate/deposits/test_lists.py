@@ -4,7 +4,7 @@ import pytest
 from django.contrib.auth.models import User
 from django.urls import reverse
 
-from quorate.dashboard.payments import payment_history, transfer_pages
+from quorate.dashboard.payments import nonce_queues, payment_history
 from quorate.deposits.evm import selectors
 from quorate.payments.evm import accounts, balance_cache
 from quorate.payments.evm.services import create_sign_request
@@ -61,7 +61,7 @@ def test_a_request_between_deposits_is_on_its_page(pipeline, vault, ada, monkeyp
 
 @pytest.mark.embedded
 def test_queues_have_pages_and_only_the_first_100_accounts_are_cached(pipeline, vault, ada, monkeypatch):
-    monkeypatch.setattr(transfer_pages, "_QUEUES_PER_PAGE", 2)
+    monkeypatch.setattr(nonce_queues, "_QUEUES_PER_PAGE", 2)
     customer, last = allocate(vault, "customer-1"), accounts.sender_at(vault, 99).address
     for sender in (customer, last, pipeline.sender, pipeline.sender):
         pipeline.create(**{"from": sender})

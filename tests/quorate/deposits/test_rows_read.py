@@ -147,7 +147,7 @@ def test_the_sweep_form_and_a_pending_nonce_read_few_rows_of_a_large_vault(pipel
 
 
 def test_pages_read_a_limited_number_of_the_transfers_in_flight(vault, ada, large, monkeypatch):
-    monkeypatch.setattr("quorate.dashboard.payments.transfer_pages.MAX_IN_FLIGHT", 30)
+    monkeypatch.setattr("quorate.evm.queues.MAX_IN_FLIGHT", 30)
     large.grow_to(2_000)
     Transfer.objects.update(state="Broadcast", outcome="")
     analyse()
