@@ -60,7 +60,7 @@ _ADDRESSES_NOTE = (
 
 
 class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
-    name, deposits = "Bitcoin", BitcoinDeposit.objects
+    name, deposit_model = "Bitcoin", BitcoinDeposit
     waiting_note = "Each reserves its coins, and waits for no other payment."
 
     def list_connected(self) -> list[str]:

@@ -13,6 +13,8 @@ from quorate.bitcoin.models import BitcoinTransfer
 from quorate.bitcoin.transfers.orders import BitcoinOrder
 from quorate.cobo import selectors, statuses
 from quorate.cobo.models import Entry, Wallet
+from quorate.cobo.networks.bitcoin import get_network
+from quorate.cobo.networks.evm import get_chain, get_sender
 from quorate.cobo.publishing import publish
 from quorate.cobo.representation import describe_source
 from quorate.payments.errors import ProviderRefusal
@@ -75,8 +77,8 @@ def describe_labels(body: CoboBody) -> dict[str, Any]:
 def order_transfer(wallet: Wallet, body: CoboTransfer | CoboContractCall) -> OrderedTransfers:
     wanted = body.resolve(policies.current_policy(wallet.vault).book)
     field = "token_id" if isinstance(body, CoboTransfer) else "chain_id"
-    selectors.get_chain(cobo_ids.chain_name(wanted.chain_id), field)
-    sender = selectors.get_sender(wallet, wanted.sender)
+    get_chain(cobo_ids.chain_name(wanted.chain_id), field)
+    sender = get_sender(wallet, wanted.sender)
     is_gas = GAS_CATEGORY in body.category_names
     order = TransferOrder(
         wanted.call,
@@ -95,7 +97,7 @@ def order_transfer(wallet: Wallet, body: CoboTransfer | CoboContractCall) -> Ord
 
 
 def order_bitcoin(wallet: Wallet, body: CoboBitcoinTransfer) -> BitcoinOrder:
-    network, terms = selectors.find_network(body.token_id, "token_id"), body.resolve()
+    network, terms = get_network(body.token_id, "token_id"), body.resolve()
     if terms.source and not wallet.bitcoin_addresses.filter(
         account__network=network, script=terms.source.hex()
     ):
@@ -140,7 +142,7 @@ class Draft:
         body = parse_order(type, fields)
         wallet = selectors.get_wallet(organisation, body.source.wallet_id)
         if not isinstance(body, CoboBitcoinTransfer):
-            selectors.get_sender(wallet, body.source.address)
+            get_sender(wallet, body.source.address)
         entry = Entry(pk=_derive_id(wallet, body), organisation=organisation, wallet=wallet, type=type)
         # A callback compares these with its own records, so they keep the client's spelling.
         entry.details = describe_labels(body) | {
@@ -194,9 +196,7 @@ class Draft:
                 type=RequestType.SIGN,
                 target_group_id=self.body.source.group_id,
                 description=self.body.description,
-                batch=self.body.build_batch(
-                    selectors.get_sender(self.entry.wallet, self.body.source.address).path
-                ),
+                batch=self.body.build_batch(get_sender(self.entry.wallet, self.body.source.address).path),
                 external_id=self.body.request_id,
                 signed_call=self.signed_call,
                 names=NATIVE,

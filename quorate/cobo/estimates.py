@@ -14,7 +14,8 @@ from quorate.bitcoin.transfers import replacement
 from quorate.cobo import orders, selectors
 from quorate.cobo.drafts import order_bitcoin, order_transfer
 from quorate.cobo.models import Wallet
-from quorate.cobo.representation import describe_prices, fee_type
+from quorate.cobo.networks.bitcoin import BITCOIN_NETWORKS
+from quorate.cobo.networks.evm import describe_prices, fee_type
 from quorate.cobo.responses import CoboFeeEstimate
 from quorate.deposits.evm.sweep_senders import select_holdings
 from quorate.payments.attempts import find_newest
@@ -78,14 +79,14 @@ class CoboCallEstimate(_Estimate):
 @dataclass(frozen=True, kw_only=True)
 class CoboBitcoinEstimate(_Estimate):
     request_type: Annotated[str, bodies.only("Transfer")]
-    token_id: Annotated[str, bodies.only(*selectors.BITCOIN_NETWORKS)]
+    token_id: Annotated[str, bodies.only(*BITCOIN_NETWORKS)]
     source: UtxoSource
     fee_type: Annotated[str, bodies.only("UTXO")] = ""
     destination: UtxoDestination | None = None
 
     def complete(self) -> CoboBitcoinTransfer:
         """Return a transfer, by default of the smallest amount to an address that the vault does not have."""
-        unused = format_script(selectors.BITCOIN_NETWORKS[self.token_id], p2wpkh(b""))
+        unused = format_script(BITCOIN_NETWORKS[self.token_id], p2wpkh(b""))
         to = self.destination or UtxoDestination("Address", (UtxoOutput(unused, format_btc(DUST)),))
         return CoboBitcoinTransfer(request_id="", source=self.source, token_id=self.token_id, destination=to)
 

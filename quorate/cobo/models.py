@@ -105,6 +105,10 @@ class Entry(models.Model):
     def any_transfer(self) -> Transfer | BitcoinTransfer | None:
         return self.transfer or self.bitcoin_transfer
 
+    @property
+    def any_deposit(self) -> Deposit | BitcoinDeposit | None:
+        return self.deposit or self.bitcoin_deposit
+
 
 def drop_id(transfer_id: uuid.UUID) -> uuid.UUID:
     return uuid.uuid5(transfer_id, "drop")

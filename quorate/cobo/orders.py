@@ -19,6 +19,7 @@ from quorate.bitcoin.transfers import replacement as bitcoin_replacement
 from quorate.cobo import callbacks, statuses
 from quorate.cobo.drafts import GAS_CATEGORY, Draft, describe_labels
 from quorate.cobo.models import Callback, Entry, Order, drop_id
+from quorate.cobo.networks.bitcoin import BITCOIN_NETWORKS
 from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output, describe_outputs
 from quorate.payments import restore_guard
@@ -33,6 +34,7 @@ from tss.services import cancel_request
 from vaults.actors import Actor
 from vaults.errors import ServiceError, duplicate, invalid, wrong_state
 from vaults.models import ApiKey
+from wire.codec.canonical_json import Json
 from wire.signing.bitcoin_request import BitcoinTransferRequest
 from wire.signing.cobo_bitcoin import CoboBitcoinReplacement
 from wire.signing.cobo_request import CoboBody, CoboReplacement
@@ -165,6 +167,12 @@ def get_transfer(entry: Entry) -> Transfer | BitcoinTransfer:
     return transfer
 
 
+def parse_replacement(entry: Entry, fields: Json) -> AnyReplacement:
+    return (CoboBitcoinReplacement if entry.chain_id in BITCOIN_NETWORKS else CoboReplacement).from_json(
+        fields
+    )
+
+
 def prepare_replacement(entry: Entry, body: AnyReplacement, *, drops: bool) -> _Prepared:
     """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
     transfer = get_transfer(entry)
@@ -233,8 +241,9 @@ def _limit_fee(prepared: replacement.PreparedReplacement, named: FeeChoice) -> N
 def replace(order: Order, body: AnyReplacement, prepared: _Prepared, call: SignedHttpRequest) -> UUID:
     """Request a speed-up, which stays the same transaction, or a drop, which is a second one."""
     actor, labels = Actor.of_api_key(order.api_key), describe_labels(body)
-    pipeline = replacement if isinstance(body, CoboReplacement) else bitcoin_replacement
-    pipeline.replace_transfer(prepared, actor=actor, description=body.description, signed_call=call)
+    get_driver(prepared.transfer).replace(
+        prepared, actor=actor, description=body.description, signed_call=call
+    )
     entry = Entry.objects.get(pk=prepared.transfer.pk)
     if prepared.cancels:
         entry = _find_or_create_drop(entry, labels)

@@ -1,30 +1,25 @@
 """Serialization of transactions, for API responses, webhook events and callbacks."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, cast
 from uuid import UUID
 
-from chains.bitcoin.transfers import DECIMALS
-from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
-from quorate.bitcoin.models import BitcoinTransfer
-from quorate.bitcoin.representation import format_btc, format_rate
-from quorate.bitcoin.responses import BitcoinOutput
 from quorate.cobo.models import Entry
+from quorate.cobo.networks.adapter import choose_adapter
 from quorate.cobo.opt_in import show_status
 from quorate.cobo.responses import CoboTransaction
 from quorate.cobo.statuses import FINAL_EVENTS, RESTORED
-from quorate.cobo.wallets import SUBTYPE
-from quorate.deposits.models import BaseDeposit, Deposit, DepositState
-from quorate.deposits.representation import serialize_deposit
+from quorate.cobo.wallets import SUBTYPE, TYPE
+from quorate.deposits.models import BaseDeposit, DepositState
 from quorate.payments.attempts import find_newest
-from quorate.payments.evm.representation import find_delay
-from quorate.payments.models import AttemptState, BaseTransfer, Transfer, TransferState
+from quorate.payments.models import AttemptState, BaseTransfer, TransferState
 from tss.ceremonies import signatures
+from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Refusal
 from tss.representation import milliseconds
 from wire.node_api.node_api_limits import WRONG_CODE
-from wire.signing.cobo_request import EIP_1559, LEGACY_FEE
-from wire.signing.transfer_request import COIN_DECIMALS, format_amount
+
+WALLET_KIND = {"wallet_type": TYPE, "wallet_subtype": SUBTYPE}
 
 
 def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransaction:
@@ -45,14 +40,10 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
     }
     if entry.status not in FINAL_EVENTS:
         fields |= _explain_wait(entry)
-    if deposit := entry.deposit or entry.bitcoin_deposit:
+    if deposit := entry.any_deposit:
         block = deposit.state != DepositState.REORGED and _describe_block(deposit)
         fields |= {"transaction_hash": deposit.transaction_hash, "block_info": block}
-        reason = (
-            serialize_deposit(deposit)["not_creditable_reason"]
-            if isinstance(deposit, Deposit)
-            else deposit.not_creditable_reason
-        )
+        reason = choose_adapter(entry.chain_id).explain_not_creditable(deposit)
         fields |= {"creditable": not reason, "not_creditable_reason": reason}
     elif entry.any_transfer:
         fields |= _describe_progress(entry, entry.any_transfer)
@@ -71,10 +62,8 @@ def _explain_wait(entry: Entry) -> dict[str, Any]:
     if entry.any_transfer:
         own = _list_attempts(entry, entry.any_transfer)
         requests = [each.request_id for each in own if each.state == AttemptState.PENDING]
-    if transfer := entry.transfer:
-        if delay := find_delay(transfer):
-            reasons.append(f"The transaction waits for nonce {delay['nonce']}. {delay['reason']}")
-        reasons.append(transfer.account.provider_error)
+        causes, delay = choose_adapter(entry.chain_id).explain_wait(entry.any_transfer)
+        reasons += causes
     refusals = Refusal.objects.filter(request__in=requests, request__state__in=OPEN_STATES).order_by("pk")
     refusals = refusals.exclude(code=WRONG_CODE)
     reasons += (f"A holder's node refused ({each.code}): {each.message.rstrip('.')}." for each in refusals)
@@ -90,7 +79,7 @@ def _describe_block(row: BaseDeposit | BaseTransfer) -> dict[str, Any]:
     return {"block_number": row.block_number, "block_hash": row.block_hash, "block_timestamp": time}
 
 
-def _describe_progress(entry: Entry, transfer: Transfer | BitcoinTransfer) -> dict[str, Any]:
+def _describe_progress(entry: Entry, transfer: BaseTransfer) -> dict[str, Any]:
     """Return the hash, the fee and the block of the payment, or of its cancellation for a drop."""
     own = _list_attempts(entry, transfer)
     is_cancelled = transfer.outcome == TransferState.CANCELLED
@@ -98,38 +87,14 @@ def _describe_progress(entry: Entry, transfer: Transfer | BitcoinTransfer) -> di
     shown = find_newest(own).transaction_hash if entry.is_drop else transfer.transaction_hash
     shown = transfer.included_hash if is_mined else shown
     attempt = find_newest([each for each in own if each.transaction_hash == shown] or own)
-    fee = {"token_id": entry.chain_id}
-    fields: dict[str, Any] = {"transaction_hash": shown, "fee": fee}
-    if isinstance(transfer, Transfer):
-        fee |= {"fee_type": fee_type(attempt.transaction), **describe_prices(attempt.transaction)}
-        fields["raw_tx_info"] = {"used_nonce": transfer.nonce}
-    else:
-        fee |= {
-            "fee_type": "UTXO",
-            "fee_rate": format_rate(attempt.fee_rate),
-            "estimated_fee_used": format_btc(attempt.fee),
-        }
+    fee, others = choose_adapter(entry.chain_id).describe_fee(transfer, attempt, is_mined=is_mined)
+    fields = {"transaction_hash": shown, "fee": {"token_id": entry.chain_id, **fee}, **others}
     if is_mined:
         fields["block_info"] = _describe_block(transfer)
-        if transfer.fee_paid is not None:
-            fee["fee_used"] = format_amount(transfer.fee_paid, COIN_DECIMALS if entry.transfer else DECIMALS)
-        if isinstance(transfer, Transfer) and transfer.gas_used:
-            fee["gas_used"] = str(transfer.gas_used)
     elif transfer.outcome and not entry.is_drop:
         drop = entry.details.get("replacement", {}) if is_cancelled else {}
         fields["replacement"] = drop | {"replaced_by_transaction_hash": transfer.included_hash}
     return fields if entry.is_drop else {"replacement": None} | fields
-
-
-def fee_type(unsigned: EvmTransaction) -> str:
-    return EIP_1559 if unsigned.type >= DYNAMIC_FEE else LEGACY_FEE
-
-
-def describe_prices(unsigned: EvmTransaction) -> dict[str, str]:
-    gas, price = {"gas_limit": str(unsigned.gas)}, str(unsigned.gas_price)
-    if unsigned.type < DYNAMIC_FEE:
-        return gas | {"gas_price": price}
-    return gas | {"max_fee_per_gas": price, "max_priority_fee_per_gas": str(unsigned.tip)}
 
 
 def describe_source(wallet_id: UUID, address: str) -> dict[str, str]:
@@ -140,6 +105,31 @@ def describe_output(address: str, amount: str) -> dict[str, Any]:
     return {"destination_type": "Address", "account_output": {"address": address, "amount": amount}}
 
 
-def describe_outputs(outputs: Iterable[BitcoinOutput]) -> dict[str, Any]:
+def describe_outputs(outputs: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
     listed = [{"address": each["to"], "amount": each["amount"]} for each in outputs]
     return {"destination_type": "Address", "utxo_outputs": listed}
+
+
+def describe_receipt(wallet_id: UUID, address: str, amount: str, *senders: str) -> dict[str, Any]:
+    destination = {"wallet_id": str(wallet_id), **WALLET_KIND, "address": address, "amount": amount}
+    return {
+        "initiator_type": "External",
+        "source": {"source_type": "DepositFromAddress", "addresses": list(senders)},
+        "destination": {"destination_type": "DepositToAddress", **destination},
+    }
+
+
+def start_entry(transfer: BaseTransfer, wallet_id: UUID, sender: str) -> Entry:
+    requester = parse_intent(transfer.attempts.all()[0].request.intent).requester
+    return Entry(
+        pk=transfer.pk,
+        organisation_id=transfer.organisation_id,
+        wallet_id=wallet_id,
+        type="Withdrawal",
+        details={
+            "request_id": transfer.external_id,
+            "description": transfer.description,
+            "initiator_type": "Web" if requester.kind == "member" and not requester.api_key else "API",
+            "source": describe_source(wallet_id, sender),
+        },
+    )

@@ -2,7 +2,8 @@
 
 from typing import NamedTuple
 
-from quorate.deposits.models import BaseDeposit, Deposit, DepositState, HoldReason
+from quorate.deposits.models import BaseDeposit, DepositState
+from quorate.networks.reader import get_reader
 from quorate.payments.models import BaseTransfer, TransferState
 from tss.models import State, TssRequest
 
@@ -58,8 +59,8 @@ _OF_REQUEST: dict[str, Status] = {
 
 
 def of_deposit(deposit: BaseDeposit) -> Status:
-    if isinstance(deposit, Deposit) and deposit.hold_reason:
-        return Status("Confirming", reason=str(HoldReason(deposit.hold_reason).label))
+    if reason := get_reader(deposit).describe_deposit(deposit).hold_reason:
+        return Status("Confirming", reason=reason)
     return _OF_DEPOSIT[deposit.state]
 
 

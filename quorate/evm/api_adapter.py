@@ -39,7 +39,8 @@ class EvmAdapter(ApiAdapter):
             recipient=query.parse_addresses(self.request, "to"),
             symbol=[each.upper() for each in query.parse_texts(self.request, "asset")],
         )
-        return rows.alias(symbol=Upper("asset")).filter(wanted).select_related("account")
+        rows = rows.alias(symbol=Upper("asset"))
+        return rows.filter(wanted).select_related("account")
 
     def filter_deposits(self, rows: Rows) -> Rows:
         request = self.request

@@ -36,7 +36,7 @@ _GWEI_DECIMALS = 9
 
 
 class EvmReader(Reader[Transfer, Attempt, Deposit]):
-    name, deposits, caches_balances = "EVM", Deposit.objects, True
+    name, deposit_model, caches_balances = "EVM", Deposit, True
     is_held = IS_HELD
     lacks_transfer = Q(state=DepositState.MINED, hold_reason=HoldReason.UNKNOWN_TRANSFER)
 

@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Any, Generic, TypeVar
 from uuid import UUID
 
-from django.db.models import Manager, Q, QuerySet
+from django.db.models import Q, QuerySet
 from django.utils.module_loading import import_string
 
 from chains.decoders.effects import Effect
@@ -33,7 +33,7 @@ class Reader(ABC, Generic[T, A, D]):
 
     name: str
     curve = Curve.SECP256K1
-    deposits: "Manager[D]"
+    deposit_model: type[D]
     # These select the deposits that are held, and those of them whose transfer a restore may have lost.
     is_held = lacks_transfer = Q(pk__in=[])
     # This introduces the list of waiting transfers. It is "" if they form queues, which have their own list.
@@ -43,6 +43,10 @@ class Reader(ABC, Generic[T, A, D]):
 
     def __init__(self, driver: Driver[T, A]) -> None:
         self.driver = driver
+
+    @property
+    def deposits(self) -> "QuerySet[D]":
+        return self.deposit_model._default_manager.all()
 
     @abstractmethod
     def list_connected(self) -> list[str]:
@@ -62,7 +66,7 @@ class Reader(ABC, Generic[T, A, D]):
     @property
     def attempts_name(self) -> str:
         """Return the name of a request's relation to its attempts."""
-        return str(self.driver.attempts.model.request.field.remote_field.related_name)  # type: ignore[attr-defined]
+        return str(self.driver.attempts.model.request.field.remote_field.related_name)
 
     def may_have_attempts(self, request: TssRequest) -> bool:
         """Return False if the request's own columns show that it has no attempt of this kind."""
@@ -173,7 +177,7 @@ def get_reader(row: BaseTransfer | BaseAttempt | BaseDeposit) -> AnyReader:
     return next(
         each
         for each in list_readers()
-        if type(row) in (each.driver.transfers.model, each.driver.attempts.model, each.deposits.model)
+        if type(row) in (each.driver.transfers.model, each.driver.attempts.model, each.deposit_model)
     )
 
 

@@ -56,6 +56,9 @@ class Driver(Generic[T, A]):
     # This requests the signatures of held transfers, with a description and the client's signed request.
     release: Callable[[Sequence[T], Actor, str, SignedHttpRequest | None], None]
 
+    # This is the path of the kind's `CoboAdapter`. Without one, Cobo's API leaves the kind out.
+    cobo_adapter: str = ""
+
 
 _drivers: dict[type, Driver[Any, Any]] = {}
 

@@ -13,6 +13,7 @@ DRIVER = Driver[BitcoinTransfer, BitcoinAttempt](
     networks=NETWORK_NAMES,
     reader="quorate.bitcoin.reader.BitcoinReader",
     api_adapter="quorate.bitcoin.api.adapter.BitcoinAdapter",
+    cobo_adapter="quorate.cobo.networks.bitcoin.BitcoinCoboAdapter",
     transfers=BitcoinTransfer.objects,
     attempts=BitcoinAttempt.objects,
     event_family="bitcoin_transfer",

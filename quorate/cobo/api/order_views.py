@@ -17,8 +17,7 @@ from quorate.cobo.responses import CoboFeeEstimate, CoboSubmission
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import ApiOperation, ref
 from wire.codec.client_fields import ClientFields
-from wire.signing.cobo_bitcoin import CoboBitcoinReplacement, is_bitcoin_order
-from wire.signing.cobo_request import CoboReplacement
+from wire.signing.cobo_bitcoin import is_bitcoin_order
 
 _operation = partial(ApiOperation, tag=TAG, references_objects=True, uses_provider=True)
 _ESTIMATES = {"anyOf": [ref("CoboTransferEstimate"), ref("CoboCallEstimate"), ref("CoboBitcoinEstimate")]}
@@ -100,8 +99,7 @@ class MessageSignView(_CreationView):
 class ReplacementView(_OrderView):
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
         entry = selectors.get_entry(request.organisation, ids["transaction_id"])
-        record = CoboBitcoinReplacement if entry.chain_id in selectors.BITCOIN_NETWORKS else CoboReplacement
-        body = record.from_json(request.body().fields())
+        body = orders.parse_replacement(entry, request.body().fields())
         order = orders.build_order(request.credential.api_key, f"{self.action} {entry.pk}", body)
         if earlier := orders.find_earlier(order):
             return order, lambda: earlier

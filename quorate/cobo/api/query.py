@@ -7,17 +7,16 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from quorate.cobo.selectors import find_network
+from quorate.cobo.networks.adapter import choose_adapter
 from quorate.cobo.wallets import SUBTYPE, TYPE
 from quorate.payments.api.query import parse_texts
 from vaults.api.base import ApiRequest
 from vaults.api.operations import TEXT, QueryParameter, choice
 from vaults.api.pagination import parse_page_parameters
 from vaults.api.schemas import PAGE_PARAMETERS
-from vaults.errors import as_api_errors, invalid
+from vaults.errors import invalid
 from vaults.responses import Page
 from vaults.selectors import parse_id
-from wire.signing import cobo_ids
 
 T = TypeVar("T")
 _MAX_VALUES = 500
@@ -50,10 +49,8 @@ def parse_ids(request: ApiRequest, name: str) -> list[UUID]:
 
 
 def parse_chains(request: ApiRequest) -> list[str]:
-    with as_api_errors():
-        for name in (names := parse_list(request, "chain_ids")):
-            if not find_network(name, "chain_ids"):
-                cobo_ids.find_chain(name, "chain_ids")
+    for name in (names := parse_list(request, "chain_ids")):
+        choose_adapter(name).check_chain(name, "chain_ids")
     return names
 
 
@@ -73,21 +70,22 @@ def paginate_by_key(request: ApiRequest, items: Mapping[str, T]) -> Page[T]:
     return {"data": data, "pagination": {"before": before, "after": after, "total_count": len(keys)}}
 
 
-def paginate_two(
-    request: ApiRequest, tables: Sequence["QuerySet[Any]"], shape: Callable[[Any], T]
+def paginate_tables(
+    request: ApiRequest, tables: Sequence["QuerySet[Any]"], shapes: Sequence[Callable[[Any], T]]
 ) -> Page[T]:
     """Return a page of one table's rows followed by another's. A cursor has a table's number and an id."""
     limit, after, before = parse_page_parameters(request)
-    if not (cursor := re.fullmatch("([01])-([0-9]{1,18})", after or before or "0-0")):
+    if not (cursor := re.fullmatch(f"([0-{len(tables) - 1}])-([0-9]{{1,18}})", after or before or "0-0")):
         raise invalid("after" if after else "before", "is not a valid cursor for this list")
     (start, key), found = map(int, cursor.groups()), []
-    for number in range(start, -1, -1) if before else range(start, 2):
+    for number in range(start, -1, -1) if before else range(start, len(tables)):
         rows = tables[number].filter(Q() if number != start else Q(pk__lt=key) if before else Q(pk__gt=key))
         found += [
-            (f"{number}-{row.pk}", row) for row in rows.order_by("-pk" if before else "pk")[: limit + 1]
+            (f"{number}-{row.pk}", shapes[number], row)
+            for row in rows.order_by("-pk" if before else "pk")[: limit + 1]
         ]
     page, has_more = found[:limit][:: -1 if before else 1], len(found) > limit
     first = page[0][0] if page and (has_more if before else after) else ""
     last = page[-1][0] if page and (before or has_more) else ""
-    data, total = [shape(row) for _, row in page], sum(each.count() for each in tables)
+    data, total = [shape(row) for _, shape, row in page], sum(each.count() for each in tables)
     return {"data": data, "pagination": {"before": first, "after": last, "total_count": total}}

@@ -7,14 +7,12 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 from chains.bitcoin.transfers import MAX_PAYMENTS
 from quorate.cobo.drafts import BODIES
 from quorate.cobo.estimates import CoboBitcoinEstimate, CoboCallEstimate, CoboTransferEstimate
-from quorate.cobo.wallets import SUBTYPE, TYPE
+from quorate.cobo.wallets import P2WPKH, SUBTYPE, TYPE
 from vaults.api.operations import BOOLEAN, TEXT, Schema, array, strict_object
 from wire.codec.fields import FieldReader
 from wire.codec.record import Id, integer, text
 from wire.signing.cobo_bitcoin import CoboBitcoinReplacement, CoboBitcoinTransfer, UtxoOutput
 from wire.signing.cobo_request import CoboRecord, CoboReplacement, only
-
-P2WPKH = "ENCODING_BECH32"
 
 
 @dataclass(frozen=True)

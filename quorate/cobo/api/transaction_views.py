@@ -4,13 +4,12 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from quorate.bitcoin.models import BitcoinDeposit
 from quorate.cobo import callbacks, opt_in, selectors, statuses
 from quorate.cobo.api import query
 from quorate.cobo.models import Entry, Order, drop_id
+from quorate.cobo.networks.adapter import list_adapters
 from quorate.cobo.representation import serialize_entry
 from quorate.cobo.responses import CALLBACK_STATUSES, TYPES, CoboCallbackMessage, CoboTransaction
-from quorate.deposits.models import Deposit
 from quorate.payments.api.query import parse_texts, parse_times
 from quorate.payments.drivers import list_drivers
 from tss.api.filters import DIRECTIONS
@@ -65,8 +64,8 @@ def _filter_entries(request: ApiRequest) -> "QuerySet[Entry]":
         for driver in list_drivers():
             attempts = driver.attempts.filter(has_hash).values_list("transfer", "cancels")
             keys += (drop_id(key) if cancels else key for key, cancels in attempts)
-        for model in (Deposit, BitcoinDeposit):
-            keys += model.objects.filter(has_hash).values_list("pk", flat=True)
+        for adapter in list_adapters():
+            keys += adapter.reader.deposits.filter(has_hash).values_list("pk", flat=True)
         rows = rows.filter(pk__in=keys)
     return rows.filter(parse_times(request, *_TIMES))
 
@@ -89,7 +88,9 @@ class CallbackMessageListView(ApiView):
             ("callback_status", query.parse_list(request, "status", CALLBACK_STATUSES) or CALLBACK_STATUSES),
         ):
             rows = rows.filter(**{f"{column}__in": values}) if values else rows
-        rows = rows.prefetch_related("entry__transfer__attempts", "entry__bitcoin_transfer__attempts")
+        rows = rows.prefetch_related(
+            *(f"entry__{each.transfer_column}__attempts" for each in list_adapters())
+        )
         return paginate(rows, request, total=rows.count(), shape=_serialize_message)
 
 

@@ -54,7 +54,7 @@ def _find_subject_zone(request: HttpRequest, viewer: Viewer) -> frozenset[str]:
         table = getattr(match.func, "model_admin", None)
         of_networks = {
             "transfer_id": tuple(each.driver.transfers.model for each in list_readers()),
-            "deposit_id": tuple(each.deposits.model for each in list_readers()),
+            "deposit_id": tuple(each.deposit_model for each in list_readers()),
         }
         subjects = {"object_id": (table.model,)} if table else _SUBJECTS | of_networks
         for parameter, key in match.kwargs.items():

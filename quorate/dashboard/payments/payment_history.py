@@ -285,7 +285,10 @@ def _read_older(last: Source | None, rows: "QuerySet[Any]", count: int) -> Itera
 
 def _list_tables() -> list[type[Any]]:
     """Return the models of all sources. Sources with equal times are in this order."""
-    return [TssRequest, *(x.model for each in list_readers() for x in (each.driver.transfers, each.deposits))]
+    return [
+        TssRequest,
+        *(x for each in list_readers() for x in (each.driver.transfers.model, each.deposit_model)),
+    ]
 
 
 def _get_time_column(table: type[Source]) -> str:

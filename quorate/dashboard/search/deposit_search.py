@@ -22,7 +22,7 @@ def search_deposits(viewer: Viewer, filters: forms.Form) -> list[BaseDeposit]:
     vault, text, found = values.get("vault"), values["text"], set[BaseDeposit]()
     visible = Q() if viewer.is_superuser else Q(vault__organisation__in=viewer.organisations)
     for reader in list_readers():
-        everyone = distinct_values(reader.deposits.all(), "organisation_id")
+        everyone = distinct_values(reader.deposits, "organisation_id")
         search = Search(
             vault=vault,
             owner=Q(vault=vault) if vault else visible,

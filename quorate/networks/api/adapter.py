@@ -87,7 +87,7 @@ def choose_adapter(request: ApiRequest, network: object) -> ApiAdapter:
     default, *others = list_drivers()
     named = (each for each in others if network in tuple(each.networks))
     driver = default if network is None else next(named, others[0])
-    return import_string(driver.api_adapter)(make_reader(driver), request, network or "")  # type: ignore[no-any-return]
+    return import_string(driver.api_adapter)(make_reader(driver), request, network or "")
 
 
 def choose_by_query(request: ApiRequest, *evm_only: str) -> ApiAdapter:

@@ -12,6 +12,7 @@ DRIVER = Driver[Transfer, Attempt](
     networks={},
     reader="quorate.evm.reader.EvmReader",
     api_adapter="quorate.evm.api_adapter.EvmAdapter",
+    cobo_adapter="quorate.cobo.networks.evm.EvmCoboAdapter",
     transfers=Transfer.objects,
     attempts=Attempt.objects,
     event_family="transfer",

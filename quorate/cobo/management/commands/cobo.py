@@ -12,6 +12,7 @@ from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
 from quorate.cobo import callbacks, opt_in, publishing, selectors, wallets
 from quorate.cobo.models import Callback
+from quorate.cobo.networks.adapter import choose_adapter, list_adapters
 from quorate.cobo.restore import select_waiting
 from quorate.payments.models import RestoreCause
 from quorate.payments.restore.state import enter_all
@@ -102,26 +103,11 @@ def _callback(organisation: Organisation, options: dict[str, Any]) -> dict[str, 
 
 
 def _adopt(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
-    wallet, network = (
-        selectors.get_wallet(organisation, options["wallet"]),
-        selectors.find_network(options["chain"]),
-    )
-    adopted = {
-        "actor": helpers.shell_actor(),
-        "wallet": wallet,
-        "first": options["first"],
-        "last": options["last"],
-    }
-    if network:
-        wallets.adopt_bitcoin_addresses(network=network, **adopted)
-    else:
-        wallets.adopt_addresses(chain_id=selectors.get_chain(options["chain"]), **adopted)
-    reported = 0
-    if since := options["deposits_since"]:
-        reported = publishing.publish_missed_deposits(
-            wallet, options["first"], options["last"], since, network
-        )
+    wallet = selectors.get_wallet(organisation, options["wallet"])
+    chain, first, last, since = (options[name] for name in ("chain", "first", "last", "deposits_since"))
+    choose_adapter(chain).adopt_addresses(helpers.shell_actor(), wallet, chain, first, last)
+    reported = publishing.publish_missed_deposits(wallet, chain, first, last, since) if since else 0
     return {
-        "addresses": wallet.addresses.count() + wallet.bitcoin_addresses.count(),
+        "addresses": sum(each.select_addresses(wallet, None, None).count() for each in list_adapters()),
         "reported_deposits": reported,
     }

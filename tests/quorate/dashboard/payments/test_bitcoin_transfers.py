@@ -13,6 +13,7 @@ from django.urls import reverse
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer
 from quorate.bitcoin.representation import format_btc
 from quorate.cobo import wallets
+from quorate.cobo.networks.adapter import choose_adapter
 from quorate.dashboard.payments import payment_history
 from quorate.status.vault_health import HELD
 from tests.quorate.bitcoin.conftest import (
@@ -158,7 +159,7 @@ def test_a_file_is_one_transfer_which_can_be_cancelled(bitcoin, olga):
 def test_the_review_of_the_largest_file_names_the_wallet_that_pays(bitcoin, olga):
     wallet = wallets.create_wallet(actor=SYSTEM, vault=bitcoin.vault, name="Hot")
     bitcoin.node.pay(
-        {wallets.create_bitcoin_address(actor=SYSTEM, wallet=wallet, network=NETWORK).address: BTC}
+        {choose_adapter("REGTEST_BTC").create_address(SYSTEM, wallet, "REGTEST_BTC", "")["address"]: BTC}
     )
     bitcoin.mine()
     rows = "Recipient;Amount (BTC)\r\n" + "".join(f"{outside_address(n + 1)};0,00005\r\n" for n in range(200))
