@@ -10,7 +10,7 @@ from django.core.management import call_command
 from quorate.deposits.evm import differences, settlement
 from quorate.deposits.evm.rescans import note_extension
 from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, Deposit, Outflow, VaultScan
-from quorate.deposits.statements import cached_source, daily, evm, upkeep
+from quorate.deposits.statements import cached_source, evm, upkeep
 from quorate.deposits.statements.cached_source import LATEST
 from quorate.deposits.statements.evm import EvmSource
 from quorate.networks.statement import Report
@@ -45,7 +45,7 @@ def administrator(rows):
 def test_fees_include_the_l1_fee_and_a_new_contracts_money_is_a_payment(books, monkeypatch):
     for module in (evm, cached_source):
         monkeypatch.setattr(module, "ROWS_PER_QUERY", 1)
-    monkeypatch.setattr(daily, "timezone", SimpleNamespace(now=lambda: at("01-12")))
+    monkeypatch.setattr(daily_series, "timezone", SimpleNamespace(now=lambda: at("01-12")))
     # These blocks have the same time, as on a fast chain.
     books.pay("01-11", OWN, "", 100, fee=3, data_fee=4)
     books.pay("01-11", OWN, OTHER, 500, fee=1)
@@ -54,10 +54,10 @@ def test_fees_include_the_l1_fee_and_a_new_contracts_money_is_a_payment(books, m
     assert books.figures("01-10", "01-11") == {"receipts": 1000, "closing": 1000}
     assert books.network()["warnings"] == []
     assert len(books.network("01-01", "12-02")["warnings"]) == 1
-    (series,) = daily.load_daily_series(books.vault, 4)
+    (series,) = daily_series.load_daily_series(books.vault, 4)
     assert [day[1:] for day in series.days] == [(0, 0, 0), (1000, 1000, 0), (892, 0, 108), (892, 0, 0)]
     DayTotals.objects.all().delete()
-    assert daily.load_daily_series(books.vault, 4) == [series]
+    assert daily_series.load_daily_series(books.vault, 4) == [series]
 
 
 def test_an_adjustment_explains_each_difference_in_its_own_period(books, administrator):
@@ -146,14 +146,16 @@ def test_ten_times_the_history_reads_at_most_twice_the_rows(books, monkeypatch):
         books.sum_days()
         analyse()
         today = Deposit.objects.latest("mined_at").mined_at
-        monkeypatch.setattr(daily, "timezone", SimpleNamespace(now=lambda: today))
+        monkeypatch.setattr(daily_series, "timezone", SimpleNamespace(now=lambda: today))
 
         def read_day():
             report = Report(books.vault, at("01-11 05:00"), at("01-12 05:00"), currency="USD")
             assert report.summarise()["networks"][0]["assets"][0]["receipts"]["amount_base_units"] == "12000"
             assert len(list(report.list_movements())) == 36
 
-        return [count_rows_read(act) for act in (read_day, lambda: daily.load_daily_series(books.vault))]
+        return [
+            count_rows_read(act) for act in (read_day, lambda: daily_series.load_daily_series(books.vault))
+        ]
 
     small = count_rows(range(-200, 200))
     for before, after in zip(small, count_rows(range(-2000, -200), range(200, 2000)), strict=True):
