@@ -1,7 +1,7 @@
 """The OpenAPI 3.1 document at /v2/openapi.json, built from the URL patterns and each view's operations.
 
-msgspec derives the response schemas from the views' return types. Request schemas are written by hand,
-except those that `quorate.cobo.api.schemas` derives.
+msgspec derives the response schemas from the views' return types. The request schemas are the declarations
+by which the views parse their bodies (`vaults.api.declared`).
 """
 
 import json
@@ -16,18 +16,12 @@ from django.http import HttpResponse
 from django.urls import URLPattern, URLResolver, get_resolver
 
 import product
-import quorate.cobo.api.schemas
-import quorate.deposits.api.schemas
-import quorate.payments.api.schemas
-import quorate.webhooks.api.schemas
-import tss.api.schemas
-import vaults.api.schemas
 from foundation.runtime import prefer_wait
-from quorate.networks.api.adapter import list_adapters
 from vaults.api import etags
 from vaults.api.async_view import AsyncApiView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER
 from vaults.api.base import SUCCESS_STATUS
+from vaults.api.declared import find_components
 from vaults.api.errors import SerializedResponse
 from vaults.api.idempotency import IDEMPOTENCY_HEADER
 from vaults.api.operations import TEXT, ApiOperation, QueryParameter, Schema, ref
@@ -102,6 +96,7 @@ def document() -> dict[str, Any]:
     """Build the document for all paths under /v2."""
     views = dict(_api_views())
     response_schemas, components = _derive_schemas(views.values())
+    bodies = [operation.body for view in views.values() for operation in view.operations.values()]
     paths: dict[str, dict[str, Any]] = {}
     for path, view in sorted(views.items()):
         names = _PATH_PARAMETER.findall(path)
@@ -120,13 +115,7 @@ def document() -> dict[str, Any]:
         "components": {
             "schemas": {
                 **components,
-                **vaults.api.schemas.REQUEST_BODIES,
-                **tss.api.schemas.REQUEST_BODIES,
-                **{name: schema for each in list_adapters() for name, schema in each.schemas.items()},
-                **quorate.cobo.api.schemas.REQUEST_BODIES,
-                **quorate.deposits.api.schemas.REQUEST_BODIES,
-                **quorate.payments.api.schemas.REQUEST_BODIES,
-                **quorate.webhooks.api.schemas.REQUEST_BODIES,
+                **dict(sorted({each.name: each.schema for each in find_components(bodies)}.items())),
             },
             "responses": {
                 str(status): _error_response(status, codes) for status, codes in _error_codes().items()

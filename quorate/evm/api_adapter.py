@@ -1,6 +1,7 @@
 """The EVM chains' part in the shared routes of the REST API."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 from django.db.models import Q
 from django.db.models.functions import Upper
@@ -26,7 +27,6 @@ from tss.representation import milliseconds
 from vaults.api.pagination import CREATION_ORDER, paginate_without_total
 from vaults.errors import as_api_errors
 from vaults.models import Vault
-from wire.codec.client_fields import ClientFields
 from wire.signing.transfer_request import parse_address
 
 
@@ -97,14 +97,8 @@ class EvmAdapter(ApiAdapter):
             addresses.allocate_address(actor=actor, vault=vault, external_id=external_id, label=label)
         )
 
-    def start_rescan(self, vault: Vault, body: ClientFields) -> deposit_responses.Rescan:
-        with as_api_errors():
-            chain_id, first = body.integer("chain_id", low=1), body.integer("from_block")
-            last = body.integer("to_block") if body.has("to_block") else None
-            body.end()
-        scan = rescans.start_rescan(
-            actor=self.request.actor, vault=vault, chain_id=chain_id, from_block=first, to_block=last
-        )
+    def start_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> deposit_responses.Rescan:
+        scan = rescans.start_rescan(actor=self.request.actor, vault=vault, **fields)
         return representation.serialize_rescan(scan)
 
     def prepare_transfer(self, vault: Vault) -> Callable[[], tuple[Transfer, bool]]:

@@ -3,28 +3,22 @@
 from collections.abc import Sequence
 
 from tss import responses, selectors, services
-from tss.builders.first_history import (
-    explain_unproved,
-    list_old_nodes,
-)
+from tss.api.schemas import NEW_COMPATIBLE_REQUEST
+from tss.builders.first_history import explain_unproved, list_old_nodes
 from tss.builders.params import COMPATIBLE, RequestParams
-from tss.models import COMPATIBLE_TYPES, OPEN_STATES, RequestType, TssRequest
+from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.review_flags import describe_consequences
 from tss.representation import serialize_request
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.body import RequestBody
-from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
+from vaults.api.declared import Body
+from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
 from vaults.responses import Page, VaultHistory
 from vaults.selectors import get_group, parse_id
-from vaults.text_validation import check_text
-from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.intents.intent import KEY_CREATION_TYPES, SIGN
-
-MAX_DESCRIPTION = 1000
 
 
 class CompatibleRequestListView(ApiView):
@@ -48,24 +42,21 @@ class CompatibleRequestListView(ApiView):
         rows = selectors.select_compatible_requests(vault=vault, group_id=group.id)
         return paginate(rows, request, total=selectors.count_compatible_requests(group.id), shape=_serialize)
 
-    @ApiOperation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=ref("NewTSSRequest"))
+    @ApiOperation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=NEW_COMPATIBLE_REQUEST)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         vault = require_vault(request, ids["vault_id"])
-        body = request.body()
-        type = body.text("type")
-        if type not in COMPATIBLE_TYPES:
-            raise invalid("type", f"must be one of {', '.join(COMPATIBLE_TYPES)}")
-        source_group_id, source_node_ids = _parse_source(body, type)
+        body = Body(request.body(), NEW_COMPATIBLE_REQUEST)
+        source_group_id, source_node_ids = _parse_source(body, body["type"])
         params = RequestParams(
             actor=request.actor,
             vault=vault,
-            type=type,
-            target_group_id=body.text(COMPATIBLE.target),
+            type=body["type"],
+            target_group_id=body[COMPATIBLE.target],
             source_group_id=source_group_id,
             source_node_ids=source_node_ids,
-            description=parse_description(body),
-            accept_overlap=body.boolean("accept_overlap"),
-            history=body.optional_text("history"),
+            description=body["description"],
+            accept_overlap=body["accept_overlap"],
+            history=body["history"],
         )
         return _serialize(services.create_request(params))
 
@@ -104,26 +95,19 @@ def build_creation_notes(created: TssRequest, known: Sequence[str] = ()) -> resp
     return {**notes, "history": history}
 
 
-def parse_description(body: RequestBody) -> str:
-    """Validate and return the description of a new request. Raises ServiceError 2006."""
-    text = body.optional_text("description")
-    return check_text(text, field="description", max_length=MAX_DESCRIPTION)
-
-
 def _serialize(row: TssRequest) -> responses.TSSRequest:
     """Serialize a request. As in Cobo's API, creating, reading and listing it return the same object."""
     return {**serialize_request(row), **build_creation_notes(row)}
 
 
-def _parse_source(body: RequestBody, type: str) -> tuple[str, list[str] | None]:
+def _parse_source(body: Body, type: str) -> tuple[str, list[str] | None]:
     """Return the source group's id and the node ids that the client chose. Raises ServiceError 2003, 2006."""
-    source = body.optional_object(COMPATIBLE.source_object)
+    source = body[COMPATIBLE.source_object]
     # Cobo's demo backend sends {"key_share_holder_group_id": ""} with a KeyGen.
-    if source is None or (type == RequestType.KEY_GEN and not any(source.fields().values())):
+    if source is None or (type == RequestType.KEY_GEN and not any(source.reader.fields().values())):
         return "", None
-    group_id = source.text("key_share_holder_group_id")
     # Cobo's Java SDK sends an empty list where its user names no nodes.
-    return group_id, source.strings("tss_node_ids", max_length=MAX_PARTICIPANTS) or None
+    return source["key_share_holder_group_id"], source["tss_node_ids"] or None
 
 
 def _get_request(request: ApiRequest, ids: dict[str, str]) -> TssRequest:

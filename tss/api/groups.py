@@ -7,6 +7,7 @@ from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import representation, selectors
 from vaults.api import schemas
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
+from vaults.api.declared import Body
 from vaults.api.operations import BOOLEAN, NODE_ID, ApiOperation, body_object, choice
 from vaults.api.views import require_group, require_vault
 from vaults.errors import invalid
@@ -17,6 +18,11 @@ from wire.intents.intent import CONVERTED, RETIRED
 _UPGRADE_ACTION = "UpgradeToMainGroup"
 _HANDLINGS = {"Invalidate": RETIRED, "ConvertToSigningGroup": CONVERTED}
 _DEFAULT_HANDLING = "Invalidate"
+_PROMOTION = body_object(
+    {"update_key_share_holder_group_action": choice(_UPGRADE_ACTION)},
+    {"original_main_group_handling": choice(*_HANDLINGS), "accept_overlap": BOOLEAN},
+)
+_NEW_NODE = body_object({"new_tss_node_id": NODE_ID})
 _DELETION_WARNING = (
     "Deleting a group does not erase its key shares. Its nodes keep usable shares until an Erase request "
     "for this group has succeeded."
@@ -29,27 +35,21 @@ class GroupDetailView(ApiView):
         return representation.group(require_group(request, ids))
 
     @ApiOperation(
-        "mpc_key_group.update",
-        "Request that a group becomes the Main group",
-        "Groups",
-        body=body_object(
-            {"update_key_share_holder_group_action": choice(_UPGRADE_ACTION)},
-            {"original_main_group_handling": choice(*_HANDLINGS), "accept_overlap": BOOLEAN},
-        ),
+        "mpc_key_group.update", "Request that a group becomes the Main group", "Groups", body=_PROMOTION
     )
     def handle_put(self, request: ApiRequest, **ids: str) -> responses.GroupPromotion:
         group = require_group(request, ids)
-        body = request.body()
-        if body.text("update_key_share_holder_group_action") != _UPGRADE_ACTION:
+        body = Body(request.body(), _PROMOTION)
+        if body["update_key_share_holder_group_action"] != _UPGRADE_ACTION:
             raise invalid("update_key_share_holder_group_action", f"must be {_UPGRADE_ACTION}")
-        handling = body.optional_text("original_main_group_handling") or _DEFAULT_HANDLING
+        handling = body["original_main_group_handling"] or _DEFAULT_HANDLING
         if handling not in _HANDLINGS:
             raise invalid("original_main_group_handling", f"must be one of {', '.join(_HANDLINGS)}")
         role_change = guarded_group_changes.upgrade_group(
             actor=request.actor,
             group=group,
             original_main=_HANDLINGS[handling],
-            accept_overlap=body.boolean("accept_overlap"),
+            accept_overlap=body["accept_overlap"],
         )
         return {**representation.group(group), "pending_request_id": role_change.id}
 
@@ -66,16 +66,11 @@ class GroupDeleteView(ApiView):
 class HolderReplaceView(ApiView):
     """The replacement node of a holder. Not part of Cobo's API."""
 
-    @ApiOperation(
-        "mpc_key_group.update",
-        "Set the node that will replace a holder",
-        "Groups",
-        body=body_object({"new_tss_node_id": NODE_ID}),
-    )
+    @ApiOperation("mpc_key_group.update", "Set the node that will replace a holder", "Groups", body=_NEW_NODE)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.HolderReplacement:
         group = require_group(request, ids)
         holder = selectors.get_group_holder(group=group, tss_node_id=ids["tss_node_id"])
-        new_node_id = request.body().text("new_tss_node_id")
+        new_node_id = Body(request.body(), _NEW_NODE)["new_tss_node_id"]
         guarded_group_changes.replace_holder(actor=request.actor, holder=holder, new_tss_node_id=new_node_id)
         changed = selectors.get_group(vault=group.vault, group_id=str(group.id))
         memberships = selectors.memberships_elsewhere(

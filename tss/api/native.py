@@ -1,15 +1,12 @@
 """Native API views, which Cobo's API does not have: requests of every type, and reports on a request."""
 
-import re
-from dataclasses import dataclass
-from typing import Annotated, cast
+from typing import cast
 
 from foundation.db import Batched, gather, run_batched
 from tss import responses, selectors, services
 from tss.api import filters
-from tss.api.cobo_compatible import build_creation_notes, parse_description
-from tss.api.key_import import KeyImportBody
-from tss.api.schemas import EXPECTED_GROUP_PARAMETER, HASH_PATTERN, LIST_PARAMETERS
+from tss.api.cobo_compatible import build_creation_notes
+from tss.api.schemas import EXPECTED_GROUP_PARAMETER, LIST_PARAMETERS, NEW_REQUEST, REPLACEMENT
 from tss.builders.params import NATIVE, RequestParams
 from tss.ceremonies import signatures
 from tss.documents import parse_intent
@@ -20,33 +17,15 @@ from tss.representation import serialize_objection, serialize_request
 from tss.requests.lifecycle import end_wakeup_key
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
-from vaults.api.body import RequestBody
-from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
+from vaults.api.declared import Body
+from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
-from vaults.errors import as_api_errors, invalid
 from vaults.services import HolderChoice
-from wire.codec.client_fields import read_external_id
-from wire.codec.record import Record, text
-from wire.holders.manifest import MAX_PARTICIPANTS
-from wire.intents.key_import_export import ExportRecipient
-from wire.intents.sign_batch import SignBatch
-from wire.signing.batch_input import parse_batch_input
 from wire.summaries import transaction_expiry
 
 _READ_SCOPE = "mpc_key_group.read"
 _UNTIL_ENDED = "the request has ended"
-
-
-@dataclass(frozen=True)
-class _ReshareHolder(Record):
-    """A holder in the body of a Reshare request."""
-
-    ALLOW_DEFAULTS = True
-
-    tss_node_id: Annotated[str, text()]
-    name: Annotated[str, text(empty=True)] = ""
-    signer: bool = False
 
 
 class VaultRequestListView(PreparingApiView[list[str]]):
@@ -65,44 +44,42 @@ class VaultRequestListView(PreparingApiView[list[str]]):
         if body.fields().get("type") != RequestType.POLICY_CHANGE:
             return []
         vault = require_vault(request, ids["vault_id"])
-        return check_proposed_tokens(vault, body.optional_dict("policy"), "policy.")
+        return check_proposed_tokens(vault, Body(body, NEW_REQUEST)["policy"], "policy.")
 
     @ApiOperation(
         "mpc_key_group.create",
         "Create a request of any type",
         "Requests",
         (EXPECTED_GROUP_PARAMETER,),
-        body=ref("NewRequest"),
+        body=NEW_REQUEST,
         waits_until=_UNTIL_ENDED,
         uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         vault = require_vault(request, ids["vault_id"])
         filters.parse_uuids(request, EXPECTED_GROUP_PARAMETER.name)
-        warnings, body = self.prepared(), request.body()
-        holders = body.records("holders", _ReshareHolder, max_length=MAX_PARTICIPANTS)
-        key_import = body.optional_record("import", KeyImportBody)
-        external_id = _parse_external_id(body)
+        warnings, body = self.prepared(), Body(request.body(), NEW_REQUEST)
+        holders, imported_keys, external_id = body["holders"] or (), body["import"], body["external_id"]
         params = RequestParams(
             actor=request.actor,
             vault=vault,
-            type=body.text("type"),
-            target_group_id=body.optional_text(NATIVE.target),
-            source_group_id=body.optional_text(NATIVE.source),
-            source_node_ids=body.strings(NATIVE.source_nodes, max_length=MAX_PARTICIPANTS),
-            description=parse_description(body),
-            accept_overlap=body.boolean("accept_overlap"),
+            type=body["type"],
+            target_group_id=body[NATIVE.target],
+            source_group_id=body[NATIVE.source],
+            source_node_ids=body[NATIVE.source_nodes],
+            description=body["description"],
+            accept_overlap=body["accept_overlap"],
             holders=[
                 HolderChoice(holder.tss_node_id, holder.name, signer=holder.signer) for holder in holders
             ],
-            threshold=body.optional_integer("threshold"),
-            policy=body.optional_dict("policy"),
-            prove_history=body.boolean("prove_history"),
-            history=body.optional_text("history"),
-            original_main=body.optional_text("original_main"),
-            batch=_parse_batch(body),
-            recipient=body.optional_record("export", ExportRecipient),
-            brought=key_import.imported_keys() if key_import else None,
+            threshold=body["threshold"],
+            policy=body["policy"],
+            prove_history=body["prove_history"],
+            history=body["history"],
+            original_main=body["original_main"],
+            batch=body["sign"],
+            recipient=body["export"],
+            brought=imported_keys,
             external_id=external_id,
             signed_call=request.credential.signed_request if external_id else None,
             names=NATIVE,
@@ -112,23 +89,6 @@ class VaultRequestListView(PreparingApiView[list[str]]):
         request.listen(end_wakeup_key(tss_request.pk))
         request.wait_until_final(_READ_SCOPE, lambda: _read_response(request, tss_request.pk, notes))
         return {**_serialize_with_notes(tss_request), **notes}
-
-
-def _parse_batch(body: RequestBody) -> SignBatch | None:
-    with as_api_errors():
-        return parse_batch_input(body.take("sign")) if body.has("sign") else None
-
-
-def _parse_external_id(body: RequestBody) -> str:
-    return read_external_id(body) if body.has("external_id") else ""
-
-
-def _parse_replaces_hash(body: RequestBody) -> str:
-    if not body.has("replaces_hash"):
-        return ""
-    if not re.fullmatch(HASH_PATTERN, value := body.text("replaces_hash")):
-        raise invalid("replaces_hash", "must be 64 hex digits")
-    return value
 
 
 class RequestListView(ApiView):
@@ -284,21 +244,15 @@ class RequestRetryView(ApiView):
 class RequestReplaceView(ApiView):
     """The replacement of a payment that is signed but not mined."""
 
-    @ApiOperation(
-        "mpc_key_group.create", "Speed up or cancel a stuck payment", "Requests", body=ref("Replacement")
-    )
+    @ApiOperation("mpc_key_group.create", "Speed up or cancel a stuck payment", "Requests", body=REPLACEMENT)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
-        body = request.body()
-        external_id = _parse_external_id(body)
+        body = Body(request.body(), REPLACEMENT)
+        signed_call = request.credential.signed_request if body["external_id"] else None
         replacement = services.replace_request(
             actor=request.actor,
             request=_get_request(request, ids),
-            call_off=body.boolean("call_off"),
-            rise=body.optional_integer("rise"),
-            description=parse_description(body),
-            external_id=external_id,
-            signed_call=request.credential.signed_request if external_id else None,
-            replaces_hash=_parse_replaces_hash(body),
+            signed_call=signed_call,
+            **body.read_all(),
         )
         return serialize_request(replacement)
 

@@ -1,45 +1,51 @@
-"""JSON schemas of the request bodies and query parameters for TSS requests."""
+"""The declarations of the request bodies and query parameters for TSS requests."""
+
+import re
+from dataclasses import dataclass
+from functools import partial
+from typing import Annotated
 
 from msgspec.json import schema as schema_of
 
-from mpc.message_hash import MESSAGE_HASHES
-from mpc.signing import MAX_ITEMS, MAX_TWEAKS
 from tss.api.filters import DIRECTIONS, MAX_TEXT, MIN_TEXT, SORT_BY, TIME_FILTERS
-from tss.builders.first_history import (
-    HISTORY_KINDS,
-)
+from tss.api.key_import import KeyImportBody
+from tss.api.record_schemas import derive_schema
+from tss.builders.first_history import HISTORY_KINDS
 from tss.models import COMPATIBLE_TYPES, RequestType, State
-from tss.responses import STATUSES, ExternalId, HexString
+from tss.responses import STATUSES, ExternalId
+from vaults.api.body import RequestBody
+from vaults.api.declared import Component, Parsed
 from vaults.api.operations import (
     BOOLEAN,
     HASH,
     NODE_ID,
-    TEXT,
     UUID,
     QueryParameter,
     Schema,
     array,
     body_object,
     choice,
-    ref,
     strict_object,
 )
 from vaults.api.schemas import PAGE_PARAMETERS, PARTICIPANTS, POLICY_CHANGES
 from vaults.api.timestamps import MAX_TIMESTAMP
+from vaults.errors import invalid
+from vaults.text_validation import check_text
+from wire.codec.client_fields import read_external_id
+from wire.codec.record import Record, text
 from wire.holders.manifest import MAX_PARTICIPANTS
-from wire.intents.intent import CURVES
-from wire.intents.sign_batch import PAYLOAD_KINDS, PROTOCOLS
+from wire.intents.key_import_export import ExportRecipient
+from wire.signing.batch_input import BatchInput, PayloadListInput, parse_batch_input
 from wire.signing.fee_bump import MAX_RISE, MIN_RISE
 from wire.signing.signed_request import EXPECTED_GROUP
 
 _TYPE = choice(*RequestType.values)
-_DESCRIPTION: Schema = {"type": "string", "maxLength": 1000}
-HASH_PATTERN = "^[0-9a-fA-F]{64}$"
+_MAX_DESCRIPTION = 1000
+_HASH_PATTERN = "^[0-9a-fA-F]{64}$"
 EXPECTED_GROUP_PARAMETER = QueryParameter(
     EXPECTED_GROUP, UUID, "For rules with `requesters`: nodes of other groups ignore your signature"
 )
-_EXTERNAL_ID = schema_of(ExternalId)
-_HEX = schema_of(HexString)
+_EXTERNAL_ID = Parsed(schema_of(ExternalId), read_external_id)
 _DATA: Schema = {
     "type": "string",
     "description": "The payload in hex. A PSBT may also be in Base64. Typed data is JSON",
@@ -74,96 +80,83 @@ LIST_PARAMETERS = (
     ),
 )
 
-REQUEST_BODIES: dict[str, Schema] = {
-    "Payloads": strict_object(
-        {
-            "payloads": array(
-                strict_object({"as": choice(*PAYLOAD_KINDS), "data": _DATA}, {"path": _PATH}),
-                minItems=1,
-                maxItems=MAX_ITEMS,
-            ),
-        },
-        # PSBTs need neither a scheme nor a hash.
-        {"scheme": choice(*PROTOCOLS), "hash": choice(*MESSAGE_HASHES)},
+
+@dataclass(frozen=True)
+class _ReshareHolder(Record):
+    """A holder in the body of a Reshare request."""
+
+    ALLOW_DEFAULTS = True
+
+    tss_node_id: Annotated[str, text()]
+    name: Annotated[str, text(empty=True)] = ""
+    signer: bool = False
+
+
+def _parse_description(body: RequestBody, name: str) -> str:
+    return check_text(body.optional_text(name), field=name, max_length=_MAX_DESCRIPTION)
+
+
+def _parse_hash(body: RequestBody, name: str) -> str:
+    if not re.fullmatch(_HASH_PATTERN, value := body.text(name)):
+        raise invalid(name, "must be 64 hex digits")
+    return value
+
+
+_DESCRIPTION = Parsed({"type": "string", "maxLength": _MAX_DESCRIPTION}, _parse_description)
+_NOT_EMPTY = {"minItems": 1}
+_BATCH = derive_schema(BatchInput, items=_NOT_EMPTY, payloads=None, path=_PATH, scalar=HASH)
+_PAYLOADS = derive_schema(PayloadListInput, payloads=_NOT_EMPTY, path=_PATH, data=_DATA)
+_RECIPIENT = strict_object({"node_id": NODE_ID, **derive_schema(ExportRecipient)["properties"]})
+_IMPORTED_KEYS = derive_schema(KeyImportBody, node_id=NODE_ID, keys=_NOT_EMPTY)
+_OPTIONS = {"description": _DESCRIPTION, "accept_overlap": BOOLEAN, "history": choice(*HISTORY_KINDS)}
+_NATIVE_OPTIONS = {
+    "target_group_id": UUID,
+    "source_group_id": UUID,
+    "source_node_ids": _SOURCE_NODE_IDS,
+    **_OPTIONS,
+    "holders": Parsed(
+        array(derive_schema(_ReshareHolder, tss_node_id=NODE_ID), maxItems=MAX_PARTICIPANTS),
+        partial(RequestBody.records, record_type=_ReshareHolder, max_length=MAX_PARTICIPANTS),
     ),
-    "Batch": strict_object(
-        {
-            "scheme": choice(*PROTOCOLS),
-            "hash": choice(*MESSAGE_HASHES),
-            "items": array(
-                strict_object(
-                    {"message": _HEX},
-                    {
-                        "path": _PATH,
-                        "tweaks": array(
-                            strict_object({"scalar": HASH}, {"x_only": BOOLEAN}), maxItems=MAX_TWEAKS
-                        ),
-                    },
-                ),
-                minItems=1,
-                maxItems=MAX_ITEMS,
-            ),
-        }
+    "threshold": PARTICIPANTS,
+    "policy": POLICY_CHANGES,
+    "prove_history": BOOLEAN,
+    "original_main": choice("retired", "signing"),
+    "sign": Parsed(
+        {"anyOf": [Component("Batch", _BATCH), Component("Payloads", _PAYLOADS)]},
+        lambda body, name: parse_batch_input(body.take(name)),
     ),
-    "Recipient": strict_object(
-        {"node_id": NODE_ID, "signing_key": HASH, "encryption_key": HASH, "key": HASH, "signature": _HEX}
+    "export": Parsed(
+        Component("Recipient", _RECIPIENT), lambda body, name: body.record(name, ExportRecipient)
     ),
-    "BroughtKeys": strict_object(
-        {
-            "node_id": NODE_ID,
-            "keys": array(
-                strict_object({"curve": choice(*CURVES), "root_key": _HEX, "chain_code": HASH}),
-                minItems=1,
-                maxItems=len(CURVES),
-            ),
-        }
+    "import": Parsed(
+        Component("BroughtKeys", _IMPORTED_KEYS),
+        lambda body, name: body.record(name, KeyImportBody).imported_keys(),
     ),
-    "NewTSSRequest": body_object(
-        {"type": choice(*COMPATIBLE_TYPES), "target_key_share_holder_group_id": UUID},
-        {
-            "source_key_share_holder_group": body_object(
-                {"key_share_holder_group_id": UUID}, {"tss_node_ids": _SOURCE_NODE_IDS}
-            ),
-            "description": _DESCRIPTION,
-            "accept_overlap": BOOLEAN,
-            "history": choice(*HISTORY_KINDS),
-        },
-    ),
-    "NewRequest": body_object(
-        {"type": _TYPE},
-        {
-            "target_group_id": UUID,
-            "source_group_id": UUID,
-            "source_node_ids": _SOURCE_NODE_IDS,
-            "description": _DESCRIPTION,
-            "accept_overlap": BOOLEAN,
-            "history": choice(*HISTORY_KINDS),
-            "holders": array(
-                strict_object({"tss_node_id": NODE_ID}, {"name": TEXT, "signer": BOOLEAN}),
-                maxItems=MAX_PARTICIPANTS,
-            ),
-            "threshold": PARTICIPANTS,
-            "policy": POLICY_CHANGES,
-            "prove_history": BOOLEAN,
-            "original_main": choice("retired", "signing"),
-            "sign": {"anyOf": [ref("Batch"), ref("Payloads")]},
-            "export": ref("Recipient"),
-            "import": ref("BroughtKeys"),
-            "external_id": _EXTERNAL_ID,
-        },
-    ),
-    "Replacement": body_object(
-        {},
-        {
-            "call_off": BOOLEAN,
-            "rise": {"type": "integer", "minimum": MIN_RISE, "maximum": MAX_RISE},
-            "external_id": _EXTERNAL_ID,
-            "replaces_hash": {
-                "type": "string",
-                "pattern": HASH_PATTERN,
-                "description": "The SHA-256 of PATH|BODY of the POST that created the replaced request",
-            },
-            "description": _DESCRIPTION,
-        },
-    ),
+    "external_id": _EXTERNAL_ID,
 }
+NEW_REQUEST = Component("NewRequest", body_object({"type": _TYPE}, _NATIVE_OPTIONS))
+
+_COMPATIBLE_TYPE = Parsed(choice(*COMPATIBLE_TYPES), partial(RequestBody.text, choices=COMPATIBLE_TYPES))
+_SOURCE = body_object({"key_share_holder_group_id": UUID}, {"tss_node_ids": _SOURCE_NODE_IDS})
+NEW_COMPATIBLE_REQUEST = Component(
+    "NewTSSRequest",
+    body_object(
+        {"type": _COMPATIBLE_TYPE, "target_key_share_holder_group_id": UUID},
+        {"source_key_share_holder_group": _SOURCE, **_OPTIONS},
+    ),
+)
+
+_REPLACED_HASH: Schema = {
+    "type": "string",
+    "pattern": _HASH_PATTERN,
+    "description": "The SHA-256 of PATH|BODY of the POST that created the replaced request",
+}
+_REPLACEMENT_OPTIONS = {
+    "call_off": BOOLEAN,
+    "rise": {"type": "integer", "minimum": MIN_RISE, "maximum": MAX_RISE},
+    "external_id": _EXTERNAL_ID,
+    "description": _DESCRIPTION,
+    "replaces_hash": Parsed(_REPLACED_HASH, _parse_hash),
+}
+REPLACEMENT = Component("Replacement", body_object({}, _REPLACEMENT_OPTIONS))

@@ -7,8 +7,8 @@ meaning of the request.
 
 from typing import Any, TypeVar
 
-from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, missing
-from wire.codec.canonical_json import MAX_SAFE_INTEGER, Json
+from vaults.errors import ErrorCode, ServiceError, invalid, missing
+from wire.codec.canonical_json import MAX_SAFE_INTEGER
 from wire.codec.client_fields import ClientFields
 from wire.codec.fields import FieldReader
 from wire.codec.record import Record
@@ -76,26 +76,15 @@ class RequestBody(FieldReader):
         """Return a nested object, or None if the field is missing."""
         return self.object(name) if self.has(name) else None
 
-    def optional_record(self, name: str, record_type: type[R]) -> R | None:
-        """Parse a nested object as `record_type`, rejecting unknown fields. Return None if it is missing."""
-        return _parse_record(record_type, self._unread[name], self.path(name)) if self.has(name) else None
+    def record(self, name: str, record_type: type[R]) -> R:
+        """Parse a nested object as `record_type`, rejecting unknown fields. Raises `WireError`."""
+        return record_type.from_fields(ClientFields(self.take(name), self.path(name)))
 
     def records(self, name: str, record_type: type[R], *, max_length: int) -> tuple[R, ...]:
-        """Parse a list of nested objects as `record_type`. Return an empty tuple if the list is missing."""
-        entries = self.list(name, max_length=max_length) if self.has(name) else ()
-        path = self.path(name)
-        return tuple(_parse_record(record_type, entry, f"{path}[{i}]") for i, entry in enumerate(entries))
-
-    def optional_dict(self, name: str) -> dict[str, Any] | None:
-        """Return a nested object as a dict for a separate parser, or None if the field is missing."""
-        child = self.optional_object(name)
-        return None if child is None else child.fields()
+        """Parse a list of nested objects like `record`."""
+        entries, path = enumerate(self.list(name, max_length=max_length)), self.path(name)
+        return tuple(record_type.from_fields(ClientFields(each, f"{path}[{i}]")) for i, each in entries)
 
     def fields(self) -> dict[str, Any]:
         """Return all fields that were sent, as a dict."""
         return dict(self._unread)
-
-
-def _parse_record(record_type: type[R], value: Json, path: str) -> R:
-    with as_api_errors():
-        return record_type.from_fields(ClientFields(value, path))

@@ -1,6 +1,7 @@
-"""JSON schemas of the request bodies and query parameters for projects, vaults, groups and policies."""
+"""The declarations of the request bodies and query parameters for projects, vaults, groups and policies."""
 
 from chains.amounts import MAX_DECIMALS
+from vaults.api.declared import Component, Parsed
 from vaults.api.operations import (
     BOOLEAN,
     NODE_ID,
@@ -23,7 +24,7 @@ from wire.policy.vault_policy import CREATORS, MAX_GRACE_MS, MIN_APPROVALS
 
 _NAME = {"type": "string", "minLength": 1, "maxLength": 100}
 PARTICIPANTS: Schema = {"type": "integer", "minimum": 2, "maximum": MAX_PARTICIPANTS}
-VAULT_NAME: Schema = {"type": "string", "minLength": 1, "maxLength": 30}
+_VAULT_NAME: Schema = {"type": "string", "minLength": 1, "maxLength": 30}
 
 PAGE_PARAMETERS = (
     QueryParameter(
@@ -102,22 +103,26 @@ POLICY_CHANGES: Schema = {
     "additionalProperties": False,
 }
 
-REQUEST_BODIES: dict[str, Schema] = {
-    "NewProject": body_object({"name": _NAME, "participants": PARTICIPANTS, "threshold": PARTICIPANTS}),
-    "ProjectName": body_object({"name": _NAME}),
-    "NewVault": body_object(
-        {"name": VAULT_NAME, "vault_type": choice(*VaultType.values)}, {"project_id": UUID}
-    ),
-    "VaultName": body_object({"name": VAULT_NAME}),
-    "NewKeyShareHolderGroup": body_object(
-        {
-            "key_share_holder_group_type": choice(*GroupType.values),
-            "participants": PARTICIPANTS,
-            "threshold": PARTICIPANTS,
-            "key_share_holders": array(
-                body_object({}, {"name": TEXT, "type": TEXT, "tss_node_id": NODE_ID, "signer": BOOLEAN}),
-                maxItems=MAX_PARTICIPANTS,
-            ),
-        },
-    ),
+NEW_PROJECT = Component(
+    "NewProject", body_object({"name": _NAME, "participants": PARTICIPANTS, "threshold": PARTICIPANTS})
+)
+PROJECT_NAME = Component("ProjectName", body_object({"name": _NAME}))
+NEW_VAULT = Component(
+    "NewVault",
+    body_object({"name": _VAULT_NAME, "vault_type": choice(*VaultType.values)}, {"project_id": UUID}),
+)
+VAULT_NAME = Component("VaultName", body_object({"name": _VAULT_NAME}))
+_HOLDER = body_object({}, {"tss_node_id": NODE_ID, "name": TEXT, "type": TEXT, "signer": BOOLEAN})
+_GROUP = {
+    "key_share_holder_group_type": choice(*GroupType.values),
+    "participants": PARTICIPANTS,
+    "threshold": PARTICIPANTS,
+    "key_share_holders": array(_HOLDER, maxItems=MAX_PARTICIPANTS),
 }
+NEW_GROUP = Component("NewKeyShareHolderGroup", body_object(_GROUP))
+# Here null means "never", so it is not treated as a missing field.
+_DAYS = Parsed(
+    nullable({"type": "integer", "minimum": 1, "maximum": 365}),
+    lambda body, name: None if body.is_null(name) else body.integer(name),
+)
+REFRESH_SCHEDULE = body_object({"every_days": _DAYS})

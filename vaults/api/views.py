@@ -1,15 +1,15 @@
 """API views for projects, vaults, groups, holders and the client's own API key."""
 
 from vaults import representation, responses, row_counts, selectors, services
+from vaults.api import schemas
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.body import RequestBody
-from vaults.api.operations import UUID, ApiOperation, QueryParameter, body_object, choice, nullable, ref
+from vaults.api.declared import Body
+from vaults.api.operations import UUID, ApiOperation, QueryParameter, choice
 from vaults.api.pagination import CREATION_ORDER, paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.errors import invalid, missing, not_found
 from vaults.models import Group, GroupType, Project, Vault, VaultType
 from vaults.recovery_overlap import overlap_warning_for_group
-from wire.holders.manifest import MAX_PARTICIPANTS
 
 _MAX_GROUP_IDS = 50
 
@@ -21,16 +21,10 @@ class ProjectListView(ApiView):
         rows = selectors.projects(organisation=request.organisation)
         return paginate(rows, request, total=total, shape=representation.project)
 
-    @ApiOperation("mpc_project.create", "Create a project", "Projects", body=ref("NewProject"))
+    @ApiOperation("mpc_project.create", "Create a project", "Projects", body=schemas.NEW_PROJECT)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Project:
-        body = request.body()
-        project = services.create_project(
-            actor=request.actor,
-            organisation=request.organisation,
-            name=body.text("name"),
-            participants=body.integer("participants"),
-            threshold=body.integer("threshold"),
-        )
+        fields = Body(request.body(), schemas.NEW_PROJECT).read_all()
+        project = services.create_project(actor=request.actor, organisation=request.organisation, **fields)
         return representation.project(project)
 
 
@@ -39,10 +33,10 @@ class ProjectDetailView(ApiView):
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Project:
         return representation.project(_get_project(request, ids["project_id"]))
 
-    @ApiOperation("mpc_project.update", "Rename a project", "Projects", body=ref("ProjectName"))
+    @ApiOperation("mpc_project.update", "Rename a project", "Projects", body=schemas.PROJECT_NAME)
     def handle_put(self, request: ApiRequest, **ids: str) -> responses.Project:
         project = _get_project(request, ids["project_id"])
-        name = request.body().text("name")
+        name = Body(request.body(), schemas.PROJECT_NAME)["name"]
         return representation.project(
             services.update_project(actor=request.actor, project=project, name=name)
         )
@@ -77,18 +71,17 @@ class VaultListView(ApiView):
         )
 
     @ApiOperation(
-        "mpc_vault.create", "Create a vault", "Vaults", body=ref("NewVault"), references_objects=True
+        "mpc_vault.create", "Create a vault", "Vaults", body=schemas.NEW_VAULT, references_objects=True
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Vault:
-        body = request.body()
-        type = body.text("vault_type")
-        user_controlled = type == VaultType.USER_CONTROLLED
+        body = Body(request.body(), schemas.NEW_VAULT)
+        user_controlled = body["vault_type"] == VaultType.USER_CONTROLLED
         vault = services.create_vault(
             actor=request.actor,
             organisation=request.organisation,
-            name=body.text("name"),
-            type=type,
-            project=_optional_project(request, body.optional_text("project_id")) if user_controlled else None,
+            name=body["name"],
+            type=body["vault_type"],
+            project=_optional_project(request, body["project_id"]) if user_controlled else None,
         )
         return representation.vault_with_signing_group(vault)
 
@@ -98,10 +91,10 @@ class VaultDetailView(ApiView):
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Vault:
         return representation.vault_with_signing_group(require_vault(request, ids["vault_id"]))
 
-    @ApiOperation("mpc_vault.update", "Rename a vault", "Vaults", body=ref("VaultName"))
+    @ApiOperation("mpc_vault.update", "Rename a vault", "Vaults", body=schemas.VAULT_NAME)
     def handle_put(self, request: ApiRequest, **ids: str) -> responses.Vault:
         vault = require_vault(request, ids["vault_id"])
-        name = request.body().text("name")
+        name = Body(request.body(), schemas.VAULT_NAME)["name"]
         renamed = services.update_vault(actor=request.actor, vault=vault, name=name)
         return representation.vault_with_signing_group(renamed)
 
@@ -133,20 +126,17 @@ class GroupListView(ApiView):
             selectors.groups(vault=vault, types=types), request, total=total, shape=representation.group
         )
 
-    @ApiOperation("mpc_key_group.create", "Create a group", "Groups", body=ref("NewKeyShareHolderGroup"))
+    @ApiOperation("mpc_key_group.create", "Create a group", "Groups", body=schemas.NEW_GROUP)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.MadeKeyShareHolderGroup:
         vault = require_vault(request, ids["vault_id"])
-        body = request.body()
+        body = Body(request.body(), schemas.NEW_GROUP)
         group = services.create_group(
             actor=request.actor,
             vault=vault,
-            type=body.text("key_share_holder_group_type"),
-            participants=body.integer("participants"),
-            threshold=body.integer("threshold"),
-            holders=[
-                _parse_holder(holder)
-                for holder in body.objects("key_share_holders", max_length=MAX_PARTICIPANTS)
-            ],
+            type=body["key_share_holder_group_type"],
+            participants=body["participants"],
+            threshold=body["threshold"],
+            holders=[services.HolderChoice(**each.read_all()) for each in body["key_share_holders"]],
         )
         warning = overlap_warning_for_group(group)
         created = representation.group(selectors.get_group(vault=vault, group_id=str(group.id)))
@@ -160,13 +150,11 @@ class RefreshScheduleView(ApiView):
         "mpc_key_group.update",
         "Schedule key share rotation (Refresh)",
         "Groups",
-        body=body_object({"every_days": nullable({"type": "integer", "minimum": 1, "maximum": 365})}),
+        body=schemas.REFRESH_SCHEDULE,
     )
     def handle_put(self, request: ApiRequest, **ids: str) -> responses.KeyShareHolderGroup:
         group = require_group(request, ids)
-        body = request.body()
-        # Here null means "never", so it is not treated as a missing field.
-        every_days = None if body.is_null("every_days") else body.integer("every_days")
+        every_days = Body(request.body(), schemas.REFRESH_SCHEDULE)["every_days"]
         return representation.group(
             services.schedule_refresh(actor=request.actor, group=group, every_days=every_days)
         )
@@ -247,12 +235,3 @@ def _parse_groups(vault: Vault, text: str) -> list[Group]:
     if len(groups) != len(ids):
         raise not_found("key share holder group")
     return groups
-
-
-def _parse_holder(body: RequestBody) -> services.HolderChoice:
-    return services.HolderChoice(
-        tss_node_id=body.optional_text("tss_node_id"),
-        name=body.optional_text("name"),
-        type=body.optional_text("type"),
-        signer=body.boolean("signer"),
-    )

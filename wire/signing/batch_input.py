@@ -70,7 +70,7 @@ class _ItemInput(BatchItem):
 
 
 @dataclass(frozen=True)
-class _BatchInput(SignBatch):
+class BatchInput(SignBatch):
     items: Annotated[tuple[BatchItem, ...], list_of(_ItemInput, MAX_ITEMS)]
 
 
@@ -102,7 +102,7 @@ class _PayloadInput(Record):
 
 
 @dataclass(frozen=True)
-class _PayloadListInput(Record):
+class PayloadListInput(Record):
     """A list of payloads as an API client sends it.
 
     `scheme` may be empty if all payloads are PSBTs, which imply it. `hash` is needed only for raw payloads,
@@ -126,8 +126,8 @@ def parse_batch_input(value: Json) -> SignBatch:
     """Parse the `sign` field of an API request, which has either items or payloads. Raises `WireError`."""
     fields = ClientFields(value, "sign")
     if not fields.has("payloads"):
-        return SignBatch.from_json(_BatchInput.from_fields(fields).to_json(), "sign")
-    parsed = _PayloadListInput.from_fields(fields)
+        return SignBatch.from_json(BatchInput.from_fields(fields).to_json(), "sign")
+    parsed = PayloadListInput.from_fields(fields)
     payloads = (
         payload.to_payload(f"sign.payloads[{index}]") for index, payload in enumerate(parsed.payloads)
     )

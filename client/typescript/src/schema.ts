@@ -363,11 +363,11 @@ export type BitcoinTransferPage = {
 };
 
 export type BitcoinTransferReplacement = {
+  fee_rate?: string | null;
+  max_fee?: string | null;
   rise?: number | null;
   description?: string | null;
   external_id?: string | null;
-  fee_rate?: string | null;
-  max_fee?: string | null;
 };
 
 export type BroughtKeys = {
@@ -1218,9 +1218,9 @@ export type NewKeyShareHolderGroup = {
   participants: number;
   threshold: number;
   key_share_holders: Array<{
+    tss_node_id?: string | null;
     name?: string | null;
     type?: string | null;
-    tss_node_id?: string | null;
     signer?: boolean | null;
   }>;
 };
@@ -2259,8 +2259,8 @@ export type Replacement = {
   call_off?: boolean | null;
   rise?: number | null;
   external_id?: string | null;
-  replaces_hash?: string | null;
   description?: string | null;
+  replaces_hash?: string | null;
 };
 
 export type RequestPage = {

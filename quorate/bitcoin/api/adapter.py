@@ -10,7 +10,7 @@ from django.db.models import Q
 from chains.address_validation import bitcoin_script
 from chains.bitcoin.transfers import NETWORKS
 from quorate.bitcoin import accounts, addresses, coins, representation, responses
-from quorate.bitcoin.api.schemas import REQUEST_BODIES
+from quorate.bitcoin.api.schemas import BODIES
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer
 from quorate.bitcoin.representation import format_btc, format_rate
 from quorate.bitcoin.scanning import rescans
@@ -28,7 +28,6 @@ from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults.api.pagination import CREATION_ORDER, paginate_without_total
 from vaults.errors import ServiceError, as_api_errors, invalid
 from vaults.models import Vault
-from wire.codec.client_fields import ClientFields
 from wire.signing.bitcoin_request import BitcoinFees, BitcoinTransferRequest
 
 
@@ -46,14 +45,7 @@ class BitcoinAdapter(ApiAdapter):
         "TransferEstimate": responses.BitcoinTransferEstimate,
         "TransferPage": responses.BitcoinTransferPage,
     }
-    bodies: ClassVar = {
-        "NewAddress": "NewBitcoinAddress",
-        "NewRescan": "NewBitcoinRescan",
-        "NewTransfer": "NewBitcoinTransfer",
-        "NewTransferEstimate": "NewBitcoinTransferEstimate",
-        "TransferReplacement": "BitcoinTransferReplacement",
-    }
-    schemas = REQUEST_BODIES
+    bodies = BODIES
 
     def filter_transfers(self, rows: Rows) -> Rows:
         recipients = (Q(outputs__icontains=f'"{each}"') for each in self._parse_scripts("to"))
@@ -102,15 +94,9 @@ class BitcoinAdapter(ApiAdapter):
         )
         return representation.serialize_address(address)
 
-    def start_rescan(self, vault: Vault, body: ClientFields) -> responses.BitcoinRescan:
-        with as_api_errors():
-            first = body.integer("from_block")
-            body.end()
-        return representation.serialize_rescan(
-            rescans.start_rescan(
-                actor=self.request.actor, vault=vault, network=self.network, from_block=first
-            )
-        )
+    def start_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> responses.BitcoinRescan:
+        scan = rescans.start_rescan(actor=self.request.actor, vault=vault, **fields)
+        return representation.serialize_rescan(scan)
 
     def prepare_transfer(self, vault: Vault) -> Callable[[], tuple[BitcoinTransfer, bool]]:
         rate = (order := self._parse_order(vault, dict(self.request.body().fields()))).choose_rate()
@@ -154,8 +140,8 @@ class BitcoinAdapter(ApiAdapter):
             }
         return estimate
 
-    def read_fees(self, body: ClientFields) -> Mapping[str, Any]:
-        return {"fees": BitcoinFees.read(body)}
+    def choose_fees(self, fields: Mapping[str, Any]) -> Mapping[str, Any]:
+        return {"fees": BitcoinFees(fields["fee_rate"] or None, fields["max_fee"] or None)}
 
     def _parse_order(self, vault: Vault, fields: dict[str, Any]) -> BitcoinOrder:
         filters.parse_uuids(self.request, EXPECTED_GROUP_PARAMETER.name)

@@ -11,18 +11,21 @@ from django.http import HttpRequest
 from quorate.cobo import estimates, orders, restore, selectors
 from quorate.cobo.api.transaction_views import TAG
 from quorate.cobo.drafts import Draft, parse_order
+from quorate.cobo.estimates import CoboBitcoinEstimate, CoboCallEstimate, CoboTransferEstimate
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.opt_in import show_status, translate_errors
 from quorate.cobo.responses import CoboFeeEstimate, CoboSubmission
+from tss.api.record_schemas import describe
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
-from vaults.api.operations import ApiOperation, ref
+from vaults.api.operations import ApiOperation
 from wire.codec.client_fields import ClientFields
-from wire.signing.cobo_bitcoin import is_bitcoin_order
+from wire.signing.cobo_bitcoin import CoboBitcoinReplacement, CoboBitcoinTransfer, is_bitcoin_order
+from wire.signing.cobo_request import CoboContractCall, CoboMessage, CoboReplacement, CoboTransfer
 
 _operation = partial(ApiOperation, tag=TAG, references_objects=True, uses_provider=True)
-_ESTIMATES = {"anyOf": [ref("CoboTransferEstimate"), ref("CoboCallEstimate"), ref("CoboBitcoinEstimate")]}
-_TRANSFERS = {"anyOf": [ref("CoboTransfer"), ref("CoboBitcoinTransfer")]}
-_REPLACEMENTS = {"anyOf": [ref("CoboReplacement"), ref("CoboBitcoinReplacement")]}
+_ESTIMATES = describe(CoboTransferEstimate, CoboCallEstimate, CoboBitcoinEstimate)
+_TRANSFERS = describe(CoboTransfer, CoboBitcoinTransfer)
+_REPLACEMENTS = describe(CoboReplacement, CoboBitcoinReplacement)
 # This is an order, and the function that places it and returns the id of its entry.
 _Placement = tuple[Order, Callable[[], UUID]]
 
@@ -83,7 +86,7 @@ class TransferView(_CreationView):
 class ContractCallView(_CreationView):
     type = "ContractCall"
 
-    @_operation(orders.SCOPES[type], "Call a contract", body=ref("CoboContractCall"))
+    @_operation(orders.SCOPES[type], "Call a contract", body=describe(CoboContractCall))
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
         return self.place(request)
 
@@ -91,7 +94,7 @@ class ContractCallView(_CreationView):
 class MessageSignView(_CreationView):
     type = "MessageSign"
 
-    @_operation(orders.SCOPES[type], "Sign a message", body=ref("CoboMessage"))
+    @_operation(orders.SCOPES[type], "Sign a message", body=describe(CoboMessage))
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
         return self.place(request)
 

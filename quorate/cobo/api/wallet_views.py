@@ -6,8 +6,9 @@ from quorate.cobo.api.schemas import CoboNewAddresses, CoboNewWallet
 from quorate.cobo.models import Wallet
 from quorate.cobo.networks.adapter import choose_adapter, list_adapters
 from quorate.cobo.responses import CoboAddress, CoboTokenBalance, CoboWallet
+from tss.api.record_schemas import describe
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.operations import ApiOperation, ref
+from vaults.api.operations import ApiOperation
 from vaults.api.pagination import CREATION_ORDER, paginate
 from vaults.errors import as_api_errors, not_found
 from vaults.responses import Page
@@ -25,7 +26,9 @@ class WalletListView(ApiView):
             rows = rows.filter(vault__in=vault_ids)
         return paginate(rows, request, total=rows.count(), shape=_serialize_wallet)
 
-    @ApiOperation("wallet.create", "Create a wallet", TAG, body=ref("CoboNewWallet"), references_objects=True)
+    @ApiOperation(
+        "wallet.create", "Create a wallet", TAG, body=describe(CoboNewWallet), references_objects=True
+    )
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboWallet:
         with as_api_errors():
             body = CoboNewWallet.from_json(request.body().fields())
@@ -65,7 +68,7 @@ class AddressListView(ApiView):
         "wallet.create_address",
         "Create addresses in a wallet",
         TAG,
-        body=ref("CoboNewAddresses"),
+        body=describe(CoboNewAddresses),
         uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> list[CoboAddress]:

@@ -1,9 +1,10 @@
-"""The OpenAPI schemas of the request bodies and query parameters of the deposit endpoints."""
+"""The declarations of the request bodies and query parameters of the deposit endpoints."""
 
 from quorate.deposits.models import DepositState
 from quorate.deposits.statements.rates import MAX_RATES
 from quorate.payments.api.query import FLAGS
 from quorate.payments.api.schemas import ADDRESS, CHAIN_ID
+from vaults.api.declared import Component
 from vaults.api.operations import TEXT, TIME, QueryParameter, Schema, array, choice, strict_object
 from vaults.api.schemas import PAGE_PARAMETERS
 
@@ -14,11 +15,13 @@ _DAY: Schema = {"type": "string", "format": "date"}
 _RATE = strict_object({"date": _DAY, "asset": TEXT, "currency": TEXT, "rate": TEXT})
 MAX_MOVEMENTS = 1000
 
-REQUEST_BODIES = {
-    "NewRescan": strict_object({"chain_id": CHAIN_ID, "from_block": _BLOCK}, {"to_block": _BLOCK}),
-    "NewRates": strict_object({"rates": array(_RATE, minItems=1, maxItems=MAX_RATES)}),
-    "RateDeletion": strict_object({"asset": TEXT, "currency": TEXT, "first_day": _DAY, "last_day": _DAY}),
-}
+NEW_RESCAN = Component(
+    "NewRescan", strict_object({"chain_id": CHAIN_ID, "from_block": _BLOCK}, {"to_block": _BLOCK})
+)
+NEW_RATES = Component("NewRates", strict_object({"rates": array(_RATE, minItems=1, maxItems=MAX_RATES)}))
+RATE_DELETION = Component(
+    "RateDeletion", strict_object({"asset": TEXT, "currency": TEXT, "first_day": _DAY, "last_day": _DAY})
+)
 
 DEPOSIT_PARAMETERS = (
     QueryParameter("state", choice(*DepositState.values), "Filter by state"),

@@ -2,6 +2,7 @@
 
 from quorate.deposits.evm.sweep_senders import find_senders
 from quorate.payments import responses
+from quorate.payments.api.schemas import NEW_SWEEP
 from quorate.payments.evm.representation import serialize_sweep
 from quorate.payments.evm.sweeps.creation import SweepPlan, create_sweep, plan_sweep
 from quorate.payments.models import Sweep
@@ -9,7 +10,7 @@ from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults import policies
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
-from vaults.api.operations import ApiOperation, ref
+from vaults.api.operations import ApiOperation
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, not_found
 from vaults.scopes import SWEEP_SCOPE
@@ -32,7 +33,7 @@ class VaultSweepsView(PreparingApiView[SweepPlan]):
         "Start a sweep, which funds and empties many of a vault's addresses",
         _TAG,
         (EXPECTED_GROUP_PARAMETER,),
-        body=ref("NewSweep"),
+        body=NEW_SWEEP,
         uses_provider=True,
         description="Give `senders`, `min_amount` or both. A repeated `external_id` returns the same sweep."
         " The scope `mpc_key_group.create` allows this too.",

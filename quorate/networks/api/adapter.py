@@ -12,9 +12,11 @@ from quorate.networks.reader import AnyReader, Rows, make_reader
 from quorate.payments.drivers import list_drivers
 from tss.api import filters
 from vaults.api.base import ApiRequest
-from vaults.api.operations import ApiOperation, F, QueryParameter, Schema, choice, ref
+from vaults.api.body import RequestBody
+from vaults.api.declared import Body, Component
+from vaults.api.operations import ApiOperation, F, QueryParameter, choice
 from vaults.api.views import require_vault
-from vaults.errors import invalid, not_found
+from vaults.errors import as_api_errors, invalid, not_found
 from vaults.models import Vault
 from vaults.selectors import parse_id
 from wire.codec.client_fields import ClientFields
@@ -25,8 +27,7 @@ class ApiAdapter(ABC):
 
     # These map the names of the routes' response types and request bodies to the kind's alternatives.
     response_types: ClassVar[Mapping[str, Any]] = {}
-    bodies: ClassVar[Mapping[str, str]] = {}
-    schemas: ClassVar[Mapping[str, Schema]] = {}
+    bodies: ClassVar[Mapping[str, Component]] = {}
 
     def __init__(self, reader: AnyReader, request: ApiRequest, network: str = "") -> None:
         self.reader, self.request, self.network = reader, request, network
@@ -60,7 +61,7 @@ class ApiAdapter(ABC):
     def allocate_address(self, vault: Vault, external_id: str, label: str) -> Any: ...
 
     @abstractmethod
-    def start_rescan(self, vault: Vault, body: ClientFields) -> Any: ...
+    def start_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> Any: ...
 
     @abstractmethod
     def prepare_transfer(self, vault: Vault) -> Callable[[], tuple[Any, bool]]:
@@ -69,8 +70,12 @@ class ApiAdapter(ABC):
     @abstractmethod
     def estimate_transfer(self, vault: Vault) -> Any: ...
 
-    def read_fees(self, body: ClientFields) -> Mapping[str, Any]:
-        """Take the kind's own fields from a replacement's body, as arguments of `prepare_replacement`."""
+    def read_body(self, body: RequestBody, declared: Component) -> dict[str, Any]:
+        """Return the fields of a route's body, or of this kind's alternative. Raises ServiceError."""
+        return Body(body, self.bodies.get(declared.name, declared)).read_all()
+
+    def choose_fees(self, fields: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the kind's own fields of a replacement's body, as arguments of `prepare_replacement`."""
         return {}
 
 
@@ -97,9 +102,11 @@ def choose_by_query(request: ApiRequest, *evm_only: str) -> ApiAdapter:
     return choose_adapter(request, request.query_value("network") or None)
 
 
-def choose_by_body(request: ApiRequest, body: ClientFields) -> ApiAdapter:
-    """Take the field `network`, and return its adapter. Raises WireError."""
-    network = body.text("network", choices=list_network_ids()) if body.has("network") else None
+def choose_by_body(request: ApiRequest) -> ApiAdapter:
+    """Return the adapter for the field `network`. Raises ServiceError 2003 or 2006."""
+    body = ClientFields(request.body().fields(), "")
+    with as_api_errors():
+        network = body.text("network", choices=list_network_ids()) if body.has("network") else None
     return choose_adapter(request, network)
 
 
@@ -137,9 +144,8 @@ def on_all_networks(*, by_query: bool = False) -> Callable[[F], F]:
     def extend(method: F) -> F:
         operation: ApiOperation = method.operation  # type: ignore[attr-defined]
         name, adapters = operation.response.__name__, list_adapters()
-        bodies = [
-            ref(own) for each in adapters for key, own in each.bodies.items() if ref(key) == operation.body
-        ]
+        own = operation.body.name if isinstance(operation.body, Component) else ""
+        bodies = [each.bodies[own] for each in adapters if own in each.bodies]
         description = "Return this Bitcoin network's objects, and none of EVM chains"
         parameter = QueryParameter("network", choice(*list_network_ids()), description)
         return replace(

@@ -3,14 +3,12 @@
 from quorate.networks.api import adapter
 from quorate.networks.api.adapter import on_all_networks
 from quorate.payments import responses
-from quorate.payments.api.schemas import ADDRESS
+from quorate.payments.api.schemas import ADDRESS, NEW_ADDRESS
 from tss.api.addresses import AddressListView
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.operations import TEXT, ApiOperation, QueryParameter, ref
+from vaults.api.operations import TEXT, ApiOperation, QueryParameter
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
-from vaults.errors import as_api_errors
-from wire.codec.client_fields import ClientFields, read_external_id
 
 _TAG = "Deposits"
 
@@ -24,18 +22,15 @@ class AddressesView(AddressListView):
         "mpc_vault.update",
         "Allocate the vault's next unused address",
         _TAG,
-        body=ref("NewAddress"),
+        body=NEW_ADDRESS,
         description="A repeated `external_id` returns its address, with the label that it got first.",
         uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.AllocatedAddress:
         vault = require_vault(request, ids["vault_id"])
-        with as_api_errors():
-            kind = adapter.choose_by_body(request, body := ClientFields(request.body().fields(), ""))
-            external_id = read_external_id(body)
-            label = body.text("label", empty=True) if body.has("label") else ""
-            body.end()
-        return kind.allocate_address(vault, external_id, label)
+        kind = adapter.choose_by_body(request)
+        fields = kind.read_body(request.body(), NEW_ADDRESS)
+        return kind.allocate_address(vault, fields["external_id"], fields["label"])
 
 
 class AllocatedAddressListView(ApiView):

@@ -3,18 +3,16 @@
 from django.db.models import Q
 
 from quorate.deposits import responses
-from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS
+from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS, NEW_RESCAN
 from quorate.deposits.models import DepositState
 from quorate.networks.api import adapter
 from quorate.networks.api.adapter import on_all_networks
 from quorate.payments.api import query
 from quorate.payments.api.schemas import CHAIN_ID
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
+from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
-from vaults.errors import as_api_errors
-from wire.codec.client_fields import ClientFields
 
 _DEPOSIT_SCOPE, _BALANCE_SCOPE, _TAG = "mpc_key_group.read", "mpc_vault.read", "Deposits"
 
@@ -55,14 +53,13 @@ class RescanView(ApiView):
         "mpc_vault.update",
         "Scan past blocks for a vault's deposits",
         _TAG,
-        body=ref("NewRescan"),
+        body=NEW_RESCAN,
         description="This replaces an unfinished rescan. The vault's total balances show the progress.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Rescan:
         vault = require_vault(request, ids["vault_id"])
-        with as_api_errors():
-            kind = adapter.choose_by_body(request, body := ClientFields(request.body().fields(), ""))
-        return kind.start_rescan(vault, body)
+        kind = adapter.choose_by_body(request)
+        return kind.start_rescan(vault, kind.read_body(request.body(), NEW_RESCAN))
 
 
 class TotalsView(ApiView):

@@ -4,17 +4,23 @@ import re
 from datetime import datetime, timedelta
 from itertools import islice
 
-from quorate.deposits.api.schemas import MAX_MOVEMENTS, MOVEMENT_PARAMETERS, STATEMENT_PARAMETERS
+from quorate.deposits.api.schemas import (
+    MAX_MOVEMENTS,
+    MOVEMENT_PARAMETERS,
+    NEW_RATES,
+    RATE_DELETION,
+    STATEMENT_PARAMETERS,
+)
 from quorate.deposits.statements import rates, responses
 from quorate.networks.statement import Report, snapshot
 from quorate.payments.api.query import parse_chain_id
 from tss.api.filters import parse_time
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.operations import ApiOperation, ref
+from vaults.api.declared import Body
+from vaults.api.operations import ApiOperation
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, invalid
 from vaults.time_zones import check_time_zone, start_of_day
-from wire.codec.client_fields import ClientFields
 from wire.codec.fields import WireError
 from wire.signing.transfer_request import parse_amount
 
@@ -51,21 +57,18 @@ class RatesView(ApiView):
         rates.RATE_SCOPE,
         "Save daily rates for the organisation's statements",
         _TAG,
-        body=ref("NewRates"),
+        body=NEW_RATES,
         description="A rate replaces the earlier rate of the same day, asset and currency.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.SavedRates:
-        listed = rates.RateList()
-        with as_api_errors():
-            body = ClientFields(request.body().fields(), "")
-            for row in body.objects("rates", max_length=rates.MAX_RATES):
-                fields = {name: row.text(name) for name in ("date", "asset", "currency", "rate")}
-                row.end()
-                try:
-                    listed.add(fields, parse_amount(fields["rate"], rates.RATE_DECIMALS, "rate"))
-                except WireError as error:
-                    raise invalid(row.path(error.field), error.message) from None
-            body.end()
+        listed, body = rates.RateList(), Body(request.body(), NEW_RATES)
+        for row in body["rates"]:
+            fields = row.read_all()
+            try:
+                listed.add(fields, parse_amount(fields["rate"], rates.RATE_DECIMALS, "rate"))
+            except WireError as error:
+                raise invalid(row.reader.path(error.field), error.message) from None
+        body.read_all()
         if not listed.rates:
             raise invalid("rates", "must have at least one rate")
         return {"saved": listed.save(request.actor, request.organisation)}
@@ -76,14 +79,12 @@ class RateDeletionView(ApiView):
         rates.RATE_SCOPE,
         "Delete the daily rates of an asset in a currency",
         _TAG,
-        body=ref("RateDeletion"),
+        body=RATE_DELETION,
         description="Both days are included. Days without a rate are not counted.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.DeletedRates:
+        fields = Body(request.body(), RATE_DELETION).read_all()
         with as_api_errors():
-            body = ClientFields(request.body().fields(), "")
-            fields = {name: body.text(name) for name in ("asset", "currency", "first_day", "last_day")}
-            body.end()
             return {"deleted": rates.delete_rates(request.actor, request.organisation, fields)}
 
 

@@ -10,18 +10,26 @@ from quorate.networks.api import adapter
 from quorate.networks.api.adapter import on_all_networks
 from quorate.payments import lifecycle, responses
 from quorate.payments.api import query
-from quorate.payments.api.schemas import ADDRESS, CHAIN_ID, FROM_INDEX_PARAMETER, INDEX, LIST_PARAMETERS
+from quorate.payments.api.schemas import (
+    ADDRESS,
+    CHAIN_ID,
+    FROM_INDEX_PARAMETER,
+    INDEX,
+    LIST_PARAMETERS,
+    NEW_ESTIMATE,
+    NEW_TRANSFER,
+    REPLACEMENT,
+)
 from quorate.payments.drivers import get_driver
 from quorate.payments.models import BaseTransfer, TransferState
 from quorate.payments.restore.state import refusals_postponed
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
-from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
+from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
-from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, not_found
+from vaults.errors import ErrorCode, ServiceError, invalid, not_found
 from vaults.scopes import has_scope
-from wire.codec.client_fields import ClientFields, read_external_id
 
 _READ_SCOPE, _WRITE_SCOPE, _TAG = "mpc_key_group.read", "mpc_key_group.create", "Transfers"
 _UNTIL_FINAL = "the transfer is final"
@@ -56,7 +64,7 @@ class VaultTransferListView(PreparingApiView[Callable[[], tuple[Any, bool]]]):
         "Create a transfer",
         _TAG,
         (EXPECTED_GROUP_PARAMETER, FROM_INDEX_PARAMETER),
-        body=ref("NewTransfer"),
+        body=NEW_TRANSFER,
         description="A repeated `external_id` returns the existing transfer, however old it is.",
         waits_until=_UNTIL_FINAL,
         uses_provider=True,
@@ -76,7 +84,7 @@ class TransferEstimateView(PreparingApiView[responses.TransferEstimate]):
         "Estimate the fee of a transfer, and find out whether it would be refused",
         _TAG,
         (EXPECTED_GROUP_PARAMETER, FROM_INDEX_PARAMETER),
-        body=ref("NewTransferEstimate"),
+        body=NEW_ESTIMATE,
         description="This creates nothing. It cannot tell whether the holders or their rules will approve.",
         uses_provider=True,
     )
@@ -109,19 +117,15 @@ class _ReplacementView(PreparingApiView[Callable[[], responses.Transfer]]):
 
     def prepare(self, request: ApiRequest, **ids: str) -> Callable[[], responses.Transfer]:
         kind, transfer = _find_transfer(request, ids["transfer_id"])
-        with as_api_errors():
-            fees = kind.read_fees(body := ClientFields(request.optional_body().fields(), ""))
-            rise = body.integer("rise") if body.has("rise") else None
-            description = body.text("description", empty=True) if body.has("description") else ""
-            external_id = read_external_id(body) if body.has("external_id") else ""
-            body.end()
+        fields = kind.read_body(request.optional_body(), REPLACEMENT)
+        rise, description, external_id = fields["rise"], fields["description"], fields["external_id"]
         if external_id not in ("", transfer.external_id):
             raise invalid(
                 "external_id", f"must be that of the transfer, which has {transfer.external_id or 'none'}"
             )
         if self.cancels and not has_scope(request.credential.api_key, "mpc_key_group.delete"):
             raise ServiceError(ErrorCode.FORBIDDEN, "The API key also needs the scope mpc_key_group.delete.")
-        driver = get_driver(transfer)
+        driver, fees = get_driver(transfer), kind.choose_fees(fields)
         prepared = driver.prepare_replacement(transfer, cancels=self.cancels, rise=rise, **fees)
 
         def replace() -> responses.Transfer:
@@ -138,7 +142,7 @@ class TransferSpeedUpView(_ReplacementView):
         _WRITE_SCOPE,
         "Speed up a signed transfer with higher fees",
         _TAG,
-        body=ref("TransferReplacement"),
+        body=REPLACEMENT,
         body_required=False,
         uses_provider=True,
     )
@@ -154,7 +158,7 @@ class TransferCancelView(_ReplacementView):
         _WRITE_SCOPE,
         "Cancel a transfer",
         _TAG,
-        body=ref("TransferReplacement"),
+        body=REPLACEMENT,
         body_required=False,
         description="Once signing has begun, this requests a conflicting transaction that pays nobody, and"
         " the transfer may still be paid. The key also needs the scope `mpc_key_group.delete`.",

@@ -5,24 +5,23 @@ from contextlib import contextmanager
 from typing import Any
 
 from quorate.payments.api import query
-from quorate.payments.api.schemas import FROM_INDEX_PARAMETER
+from quorate.payments.api.schemas import FROM_INDEX_PARAMETER, NEW_BATCH
 from quorate.payments.errors import NoProvider, RowError
 from quorate.payments.evm.accounts import Sender
 from quorate.payments.evm.gas import resolve_gas_index
 from quorate.payments.evm.orders import OrderedTransfers
-from quorate.payments.evm.preparation import MAX_ROWS, TransferOrder, row_errors
+from quorate.payments.evm.preparation import TransferOrder, row_errors
 from quorate.payments.evm.provider import has_provider
 from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults import policies
 from vaults.api.base import ApiRequest
+from vaults.api.declared import Body
 from vaults.errors import ServiceError, as_api_errors, invalid
 from vaults.models import Vault
 from vaults.text_validation import check_text
-from wire.codec.client_fields import ClientFields
 from wire.signing.transfer_request import TransferRequest, parse_address
 
-_ROW_FIELDS = ("to", "asset", "amount", "external_id", "description")
 _MAX_DESCRIPTION = 1000
 
 
@@ -43,15 +42,11 @@ def parse_transfer(request: ApiRequest, vault: Vault, *, needs_id: bool = True) 
 
 
 def parse_batch(request: ApiRequest, vault: Vault) -> OrderedTransfers:
+    fields = Body(request.body(), NEW_BATCH)
+    chain_id, address = fields["chain_id"], fields["from"]
+    description, group_id = fields["description"], fields["target_group_id"]
+    rows = fields.read_all()["transfers"]
     with as_api_errors():
-        fields = ClientFields(request.body().fields(), "")
-        chain_id, address = fields.integer("chain_id", low=1), fields.text("from")
-        description, group_id = (
-            fields.text(name, empty=True) if fields.has(name) else ""
-            for name in ("description", "target_group_id")
-        )
-        rows = [_read_row(each) for each in fields.objects("transfers", max_length=MAX_ROWS)]
-        fields.end()
         sender = _find_sender(request, vault, parse_address(address, "from"))
     if not has_provider(chain_id):
         raise NoProvider(chain_id)
@@ -76,12 +71,6 @@ def naming_rows() -> Iterator[None]:
         raise ServiceError(
             error.code, f"{row}: {error.message}", f"{row}.{error.field}".rstrip(".")
         ) from None
-
-
-def _read_row(fields: ClientFields) -> dict[str, Any]:
-    row = {name: fields.take(name) for name in _ROW_FIELDS if fields.has(name)}
-    fields.end()
-    return row
 
 
 def _validate(vault: Vault, fields: dict[str, Any]) -> TransferRequest:

@@ -2,12 +2,12 @@
 
 from quorate.payments import responses
 from quorate.payments.api import bodies
-from quorate.payments.api.schemas import FROM_INDEX_PARAMETER
+from quorate.payments.api.schemas import FROM_INDEX_PARAMETER, NEW_BATCH
 from quorate.payments.evm.orders import OrderedTransfers, Plan
 from quorate.payments.evm.representation import serialize_transfer
 from quorate.payments.restore.state import refusals_postponed
 from vaults.api.base import ApiRequest, PreparingApiView
-from vaults.api.operations import ApiOperation, ref
+from vaults.api.operations import ApiOperation
 from vaults.api.views import require_vault
 
 
@@ -23,7 +23,7 @@ class TransferBatchView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
         "Create several transfers from one address, with one approval",
         "Transfers",
         (FROM_INDEX_PARAMETER,),
-        body=ref("NewTransferBatch"),
+        body=NEW_BATCH,
         description="All transfers are created, or none. A repeated batch returns the existing transfers.",
         uses_provider=True,
     )

@@ -1,4 +1,4 @@
-"""JSON schemas of the request bodies and query parameters for webhooks."""
+"""The declarations of the request bodies and query parameters for webhooks."""
 
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import DeliveryStatus, EndpointStatus
@@ -6,6 +6,8 @@ from foundation.events.subscriptions import SUBSCRIPTIONS
 from quorate.webhooks.custom_headers import MAX_HEADERS, MAX_VALUE
 from quorate.webhooks.services import MAX_DESCRIPTION, MAX_OVERLAP_HOURS
 from quorate.webhooks.ssrf import MAX_URL
+from vaults.api.body import RequestBody
+from vaults.api.declared import Component, Parsed
 from vaults.api.operations import BOOLEAN, TIME, UUID, Schema, array, body_object, choice
 
 EVENT_TYPE: Schema = choice(*EVENT_TYPES)
@@ -20,17 +22,15 @@ _HEADERS: Schema = {
     "maxProperties": MAX_HEADERS,
 }
 _OPTIONAL = {"description": _DESCRIPTION, "headers": _HEADERS}
+_CHANGES = {"subscribed_events": _EVENT_TYPES, "status": ENDPOINT_STATUS, "url": _URL, **_OPTIONAL}
+_HOURS: Schema = {"type": "integer", "minimum": 0, "maximum": MAX_OVERLAP_HOURS}
+# An empty id is refused, because the event would go to every endpoint.
+_TEST_OPTIONS = {"override_data": {"type": "object"}, "endpoint_id": Parsed(UUID, RequestBody.text)}
 
-REQUEST_BODIES: dict[str, Schema] = {
-    "NewWebhookEndpoint": body_object({"url": _URL, "subscribed_events": _EVENT_TYPES}, _OPTIONAL),
-    "WebhookEndpointChange": body_object(
-        {}, {"subscribed_events": _EVENT_TYPES, "status": ENDPOINT_STATUS, "url": _URL, **_OPTIONAL}
-    ),
-    "WebhookRotation": body_object(
-        {}, {"overlap_hours": {"type": "integer", "minimum": 0, "maximum": MAX_OVERLAP_HOURS}}
-    ),
-    "WebhookReplay": body_object({"since": TIME}, {"until": TIME, "delivered": BOOLEAN}),
-    "WebhookTest": body_object(
-        {"event_type": EVENT_TYPE}, {"override_data": {"type": "object"}, "endpoint_id": UUID}
-    ),
-}
+NEW_ENDPOINT = Component(
+    "NewWebhookEndpoint", body_object({"url": _URL, "subscribed_events": _EVENT_TYPES}, _OPTIONAL)
+)
+ENDPOINT_CHANGE = Component("WebhookEndpointChange", body_object({}, _CHANGES))
+ROTATION = Component("WebhookRotation", body_object({}, {"overlap_hours": _HOURS}))
+REPLAY = Component("WebhookReplay", body_object({"since": TIME}, {"until": TIME, "delivered": BOOLEAN}))
+TEST_EVENT = Component("WebhookTest", body_object({"event_type": EVENT_TYPE}, _TEST_OPTIONS))

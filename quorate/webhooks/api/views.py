@@ -4,11 +4,12 @@ from django.utils import timezone
 
 from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
 from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
-from foundation.events.subscriptions import SUBSCRIPTIONS
 from quorate.webhooks import representation, responses, selectors, services, signing
+from quorate.webhooks.api import schemas
 from quorate.webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, EVENT_TYPE
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.operations import ApiOperation, QueryParameter, choice, ref
+from vaults.api.declared import Body
+from vaults.api.operations import ApiOperation, QueryParameter, choice
 from vaults.api.pagination import paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.timestamps import parse_timestamp
@@ -43,19 +44,13 @@ class EndpointListView(ApiView):
         "webhook.edit",
         "Create a webhook endpoint",
         _TAG,
-        body=ref("NewWebhookEndpoint"),
+        body=schemas.NEW_ENDPOINT,
         description="The URL must start with https:// and resolve to a public address.",
     )
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
-        body = call.body()
-        endpoint = services.create_endpoint(
-            actor=call.actor,
-            organisation=call.organisation,
-            url=body.text("url"),
-            subscribed_events=body.strings("subscribed_events", max_length=len(SUBSCRIPTIONS)) or (),
-            description=body.optional_text("description"),
-            headers=body.optional_dict("headers"),
-        )
+        fields = Body(call.body(), schemas.NEW_ENDPOINT).read_all()
+        fields["subscribed_events"] = fields["subscribed_events"] or ()
+        endpoint = services.create_endpoint(actor=call.actor, organisation=call.organisation, **fields)
         return representation.endpoint(endpoint)
 
 
@@ -68,24 +63,23 @@ class EndpointDetailView(ApiView):
         "webhook.edit",
         "Update a webhook endpoint",
         _TAG,
-        body=ref("WebhookEndpointChange"),
+        body=schemas.ENDPOINT_CHANGE,
         description="`headers` replaces all headers. The value `[secret]` keeps a stored value, unless the "
         "URL's scheme, host or port changes.",
     )
     def handle_put(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
-        body = call.body()
-        fields = body.fields()
+        body = Body(call.body(), schemas.ENDPOINT_CHANGE)
         changed = services.update_endpoint(
             actor=call.actor,
             endpoint=endpoint,
-            subscribed_events=body.strings("subscribed_events", max_length=len(SUBSCRIPTIONS)),
-            status=body.optional_text("status"),
+            subscribed_events=body["subscribed_events"],
+            status=body["status"],
             # An empty string clears the description; null leaves it unchanged.
-            description=None if fields.get("description") is None else body.optional_text("description"),
+            description=body.get("description"),
             # Clients of releases that ignored this field may send it empty.
-            url=body.optional_text("url") or None,
-            headers=body.optional_dict("headers"),
+            url=body["url"] or None,
+            headers=body["headers"],
         )
         return representation.endpoint(changed)
 
@@ -114,11 +108,11 @@ class RotateSecretView(ApiView):
     """Secret rotation; the old secrets stay valid for an overlap period. Not part of Cobo's API."""
 
     @ApiOperation(
-        "webhook.edit", "Rotate an endpoint's secrets", _TAG, body=ref("WebhookRotation"), body_required=False
+        "webhook.edit", "Rotate an endpoint's secrets", _TAG, body=schemas.ROTATION, body_required=False
     )
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
-        hours = call.optional_body().optional_integer("overlap_hours")
+        hours = Body(call.optional_body(), schemas.ROTATION)["overlap_hours"]
         rotated = services.rotate_secret(
             actor=call.actor,
             endpoint=endpoint,
@@ -130,17 +124,17 @@ class RotateSecretView(ApiView):
 class ResendSinceView(ApiView):
     """Redelivery of all events that an endpoint missed in a period. Not part of Cobo's API."""
 
-    @ApiOperation("webhook.resend", "Resend the events missed in a period", _TAG, body=ref("WebhookReplay"))
+    @ApiOperation("webhook.resend", "Resend the events missed in a period", _TAG, body=schemas.REPLAY)
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.ResendResult:
         endpoint = _get_endpoint(call, ids)
-        body = call.body()
-        until = body.optional_integer("until")
+        body = Body(call.body(), schemas.REPLAY)
+        until = body["until"]
         count = services.resend_since(
             actor=call.actor,
             endpoint=endpoint,
-            since=parse_timestamp("since", body.integer("since")),
+            since=parse_timestamp("since", body["since"]),
             until=None if until is None else parse_timestamp("until", until),
-            delivered=body.boolean("delivered"),
+            delivered=body["delivered"],
         )
         return {"resent": count}
 
@@ -209,22 +203,18 @@ class EventTypeListView(ApiView):
 
 
 class TestEventView(ApiView):
-    @ApiOperation("webhook.edit", "Send a test event", _TAG, body=ref("WebhookTest"))
+    @ApiOperation("webhook.edit", "Send a test event", _TAG, body=schemas.TEST_EVENT)
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.TriggerResult:
-        body = call.body()
-        endpoint = None
-        if body.has("endpoint_id"):
-            key, rows = (
-                parse_id(body.text("endpoint_id")),
-                selectors.endpoints(organisation=call.organisation),
-            )
+        body, endpoint = Body(call.body(), schemas.TEST_EVENT), None
+        if body["endpoint_id"]:
+            key, rows = parse_id(body["endpoint_id"]), selectors.endpoints(organisation=call.organisation)
             if not (key and (endpoint := rows.filter(pk=key).first())):
                 raise invalid("endpoint_id", "is not a webhook endpoint of this organisation")
         services.send_test_event(
             actor=call.actor,
             organisation=call.organisation,
-            type=body.text("event_type"),
-            override=body.optional_dict("override_data"),
+            type=body["event_type"],
+            override=body["override_data"],
             endpoint=endpoint,
         )
         return {"triggered": True}

@@ -9,7 +9,6 @@ import pytest
 from config.middleware.response_signing import public_key
 from foundation.events.models import OutboxEvent
 from product import ROOT
-from quorate.cobo.api.schemas import REQUEST_BODIES
 from quorate.webhooks.representation import payload
 from quorate.webhooks.sample_events import sample_data
 from tests.interface.cobo_operations import PAGE, find_operation, list_operations, render_page, with_ids
@@ -22,8 +21,10 @@ from tests.quorate.deposits.recorded import deposit, record_block
 from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client
 from tests.wire.cobo_bodies import fee, typed
+from tss.api.record_schemas import derive_schema
 from vaults.scopes import WALLET_SCOPES
 from vaults.services import generate_api_key
+from wire.signing.cobo_request import CoboTransfer
 
 pytestmark = pytest.mark.paired
 
@@ -54,7 +55,7 @@ def test_every_other_operation_is_refused_by_name():
 def test_the_sdks_models_write_the_bodies_and_read_every_event(backend, pipeline):
     with running_sdk(NEWEST) as sdk:
         body = sdk.parse(TransferParams=backend.body(fee=fee(5, 1), category_names=["a"]))
-        schema = jsonschema_rs.Draft202012Validator(REQUEST_BODIES["CoboTransfer"])
+        schema = jsonschema_rs.Draft202012Validator(derive_schema(CoboTransfer))
         bodies = body, body | {"pre_check": {}}, body | {"fee_level": "Free"}, body | {"source": {}}
         assert [*map(schema.is_valid, bodies)] == [True, False, False, False]
         backend.replace(backend.broadcast(**body), "drop")

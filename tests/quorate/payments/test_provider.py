@@ -250,6 +250,7 @@ def test_a_method_counts_as_missing_only_after_repeated_denials(hosts, monkeypat
     assert ask("eth_gasPrice", 3) is None
 
 
+@pytest.mark.core
 def test_a_url_with_a_false_head_displaces_the_first_only_until_that_has_a_recent_block(hosts):
     first, second = hosts
     first.blocks[0].time -= 600
@@ -263,6 +264,7 @@ def test_a_url_with_a_false_head_displaces_the_first_only_until_that_has_a_recen
     assert not second.calls
 
 
+@pytest.mark.core
 def test_a_stalled_url_gives_no_fee_while_the_url_that_was_ahead_is_down(hosts, monkeypatch):
     first, second = hosts
     first.blocks[0].time -= 600

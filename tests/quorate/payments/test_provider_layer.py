@@ -50,6 +50,7 @@ def pay(network):
     return network.state(transfer)
 
 
+@pytest.mark.embedded
 @on_all_nodes
 def test_a_stalled_first_url_gives_no_estimate_and_swallows_no_payment(network):
     assert network.estimate_fee() == network.first.fee
