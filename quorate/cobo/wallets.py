@@ -38,7 +38,7 @@ def create_wallet(*, actor: Actor, vault: Vault, name: str, lost_id: str = "") -
         wallet, is_new = Wallet.objects.get_or_create(pk=key, defaults=values)
         if lost_id and not is_new:
             raise wrong_state(f"The wallet {lost_id} exists already.")
-    audit(actor, wallet, "vault.cobo_wallet_created")
+    record_wallet_event(actor, wallet, "vault.cobo_wallet_created")
     return wallet
 
 
@@ -51,7 +51,7 @@ def require_all(watched: "QuerySet[Any]", first: int, last: int) -> None:
         raise wrong_state(f"The vault does not watch all addresses from index {first} to {last}.")
 
 
-def audit(actor: Actor, wallet: Wallet, action: str, **numbers: int) -> None:
+def record_wallet_event(actor: Actor, wallet: Wallet, action: str, **numbers: int) -> None:
     detail = {"wallet_id": str(wallet.pk), "name": wallet.name, **numbers}
     actor.record_audit_event(action, f"vault:{wallet.vault_id}", detail, wallet.vault.organisation_id)
 

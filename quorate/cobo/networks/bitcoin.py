@@ -100,7 +100,7 @@ class BitcoinCoboAdapter(CoboAdapter):
             while spenders := set(coins.values_list("spent_by", flat=True)):
                 coins.update(pool=pool)
                 coins = account.coins.filter(~is_mixed, parent__in=spenders, is_change=True, pool="")
-            wallets.audit(actor, wallet, "vault.cobo_addresses_adopted", first=first, last=last)
+            wallets.record_wallet_event(actor, wallet, "vault.cobo_addresses_adopted", first=first, last=last)
 
     def load_balances(
         self, wallet: Wallet, address: str, named: list[str]

@@ -105,7 +105,7 @@ class EvmCoboAdapter(CoboAdapter):
             raise wrong_state(f"The address {taken} already belongs to wallet {taken.wallet_id}.")
         rows = (WalletAddress(wallet=wallet, watched=each, chain_id=chain_id) for each in watched)
         WalletAddress.objects.bulk_create(rows, batch_size=500, ignore_conflicts=True)
-        wallets.audit(actor, wallet, "vault.cobo_addresses_adopted", first=first, last=last)
+        wallets.record_wallet_event(actor, wallet, "vault.cobo_addresses_adopted", first=first, last=last)
 
     def load_balances(
         self, wallet: Wallet, address: str, named: list[str]

@@ -21,7 +21,7 @@ RECORDERS = {
     "announce": ("event", 2, "transfer."),
     "change_transfer": ("event", None, "transfer."),
     "quorate/cobo/orders.py:_audit": ("action", 2, ""),
-    "quorate/cobo/wallets.py:_audit": ("action", 2, ""),
+    "record_wallet_event": ("action", 2, ""),
     "quorate/waas/services/environments.py:_audit": ("event", 1, ""),
     "quorate/webhooks/services.py:_audit": ("event", 1, "webhook_endpoint."),
     "tss/ceremonies/evidence.py:_record_audit_event": ("act", 2, ""),

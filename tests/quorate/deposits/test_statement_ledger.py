@@ -13,6 +13,7 @@ from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, D
 from quorate.deposits.statements import cached_source, evm, upkeep
 from quorate.deposits.statements.cached_source import LATEST
 from quorate.deposits.statements.evm import EvmSource
+from quorate.networks import daily_series
 from quorate.networks.statement import Report
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Transfer, WatchedAddress
