@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from django.urls import reverse
 from django.utils.html import format_html
 
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import SUPERUSERS_ONLY, ReadOnlyAdmin, register_table
 from vaults import services
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -42,10 +42,12 @@ admin.site.unregister(User)
 admin.site.unregister(PermissionGroup)
 
 
-@admin.register(User)
-class UserAdmin(ReadOnlyAdmin):
-    list_display = ("username", "is_active", "is_staff", "is_superuser", "last_login")
-    exclude = ("password", "groups", "user_permissions")
+register_table(
+    User,
+    SUPERUSERS_ONLY,
+    ("username", "is_active", "is_staff", "is_superuser", "last_login"),
+    exclude=("password", "groups", "user_permissions"),
+)
 
 
 @admin.register(Organisation)
@@ -84,18 +86,18 @@ class ApiKeyAdmin(ReadOnlyAdmin):
         return self.has_view_permission(request)
 
 
-@admin.register(ReadToken)
-class ReadTokenAdmin(ReadOnlyAdmin):
-    organisation_path = "member__organisation"
-    list_display = ("name", "id", "member", "expires_at", "revoked_at")
-    exclude = ("secret_hash",)
+register_table(
+    ReadToken,
+    "member__organisation",
+    ("name", "id", "member", "expires_at", "revoked_at"),
+    exclude=("secret_hash",),
+)
 
 
 @admin.register(SignedRequest)
 class SignedRequestAdmin(ReadOnlyAdmin):
     list_display = ("created_at", "api_key", "status", "once_key", "keep_until")
     readonly_fields = ("created_at",)
-    show_full_result_count = False
 
 
 @admin.register(Node)
@@ -131,16 +133,8 @@ class VaultAdmin(ReadOnlyAdmin):
         return format_html('<a href="{}">Open</a>', reverse("admin:vault", args=[row.pk]))
 
 
-@admin.register(RootKey)
-class RootKeyAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "curve", "root_extended_public_key")
-
-
-@admin.register(PolicyAttachment)
-class PolicyAttachmentAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "hash")
+register_table(RootKey, "vault__organisation", ("vault", "curve", "root_extended_public_key"))
+register_table(PolicyAttachment, "vault__organisation", ("vault", "hash"))
 
 
 @admin.register(Group)
@@ -173,21 +167,11 @@ class GroupAdmin(ReadOnlyAdmin):
         return format_html('<a href="{}">{}</a>', reverse("admin:group", args=[row.vault_id, row.pk]), label)
 
 
-@admin.register(Holder)
-class HolderAdmin(ReadOnlyAdmin):
-    organisation_path = "group__vault__organisation"
-    list_display = ("name", "group", "index", "node", "signer", "status")
-
-
-@admin.register(KeyShareGroup)
-class KeyShareGroupAdmin(ReadOnlyAdmin):
-    organisation_path = "group__vault__organisation"
-    list_display = ("id", "group", "curve", "root_extended_public_key")
-
-
-@admin.register(RowCount)
-class RowCountAdmin(ReadOnlyAdmin):
-    list_display = ("scope", "count")
+register_table(Holder, "group__vault__organisation", ("name", "group", "index", "node", "signer", "status"))
+register_table(
+    KeyShareGroup, "group__vault__organisation", ("id", "group", "curve", "root_extended_public_key")
+)
+register_table(RowCount, SUPERUSERS_ONLY, ("scope", "count"))
 
 
 @admin.register(Upgrade, ReleaseUpgrade)

@@ -17,6 +17,8 @@ else:
     _Paginator = Paginator
 
 
+# This is the `organisation_path` of a table whose rows belong to no organisation.
+SUPERUSERS_ONLY = ""
 _RECENT_ROWS = 5000
 _PAGES_AHEAD = 50
 
@@ -70,7 +72,7 @@ class ReadOnlyAdmin(_ModelAdmin):
     through the lookup `organisation_path`, and sees nothing of a model without such a path.
     """
 
-    organisation_path = ""
+    organisation_path = SUPERUSERS_ONLY
     # These counts would read the whole table.
     show_full_result_count = False
     show_facets = admin.ShowFacets.NEVER
@@ -137,3 +139,12 @@ class ReadOnlyAdmin(_ModelAdmin):
     def organisation_keys(self, ids: list[Any]) -> list[Any]:
         """Convert organisation ids to the type of the column that `organisation_path` refers to."""
         return ids
+
+
+def register_table(
+    model: type[Model], organisation_path: str, columns: tuple[str, ...], **options: Any
+) -> None:
+    """Register a `ReadOnlyAdmin` that needs no methods. `options` are its further attributes."""
+    admin.site.register(
+        model, ReadOnlyAdmin, organisation_path=organisation_path, list_display=columns, **options
+    )

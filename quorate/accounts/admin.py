@@ -1,8 +1,6 @@
 """Read-only admin pages for logins. A user can belong to several organisations, so most need a superuser."""
 
-from django.contrib import admin
-
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table
 from quorate.accounts.models import (
     Invitation,
     OneTimeCodes,
@@ -12,38 +10,24 @@ from quorate.accounts.models import (
     RecoveryCode,
 )
 
-
-@admin.register(Passkey)
-class PasskeyAdmin(ReadOnlyAdmin):
-    list_display = ("user", "created_at", "used_at")
-
-
-@admin.register(OneTimeCodes)
-class OneTimeCodesAdmin(ReadOnlyAdmin):
-    plural_name = "authenticator apps"
-    list_display = ("user", "confirmed_at")
-    exclude = ("sealed",)
-
-
-@admin.register(RecoveryCode)
-class RecoveryCodeAdmin(ReadOnlyAdmin):
-    list_display = ("user", "created_at", "expires_at", "used_at")
-    exclude = ("code_hash",)
-
-
-@admin.register(Invitation)
-class InvitationAdmin(ReadOnlyAdmin):
-    organisation_path = "member__organisation"
-    list_display = ("member", "email", "delivery", "attempts")
-    exclude = ("sealed_code",)
-
-
-@admin.register(ProviderAccount)
-class ProviderAccountAdmin(ReadOnlyAdmin):
-    list_display = ("user", "issuer", "subject")
-
-
-@admin.register(ProviderSession)
-class ProviderSessionAdmin(ReadOnlyAdmin):
-    list_display = ("account", "created_at", "checked_at")
-    exclude = ("sid", "refresh_token")
+register_table(Passkey, SUPERUSERS_ONLY, ("user", "created_at", "used_at"))
+register_table(
+    OneTimeCodes,
+    SUPERUSERS_ONLY,
+    ("user", "confirmed_at"),
+    plural_name="authenticator apps",
+    exclude=("sealed",),
+)
+register_table(
+    RecoveryCode, SUPERUSERS_ONLY, ("user", "created_at", "expires_at", "used_at"), exclude=("code_hash",)
+)
+register_table(
+    Invitation, "member__organisation", ("member", "email", "delivery", "attempts"), exclude=("sealed_code",)
+)
+register_table(ProviderAccount, SUPERUSERS_ONLY, ("user", "issuer", "subject"))
+register_table(
+    ProviderSession,
+    SUPERUSERS_ONLY,
+    ("account", "created_at", "checked_at"),
+    exclude=("sid", "refresh_token"),
+)

@@ -1,70 +1,36 @@
 """Read-only admin pages for Bitcoin."""
 
-from django.contrib import admin
-
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table
 from quorate.bitcoin import models
 
-
-@admin.register(models.NetworkCursor)
-class NetworkCursorAdmin(ReadOnlyAdmin):
-    list_display = ("network", "tip_number", "final_number", "caught_up_at", "error")
-
-
-@admin.register(models.ScannedBlock)
-class ScannedBlockAdmin(ReadOnlyAdmin):
-    list_display = ("network", "number", "scanned_at")
-
-
-@admin.register(models.BitcoinAccount)
-class BitcoinAccountAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "network", "next_index", "first_block", "rescan_next")
-
-
-@admin.register(models.BitcoinAddress)
-class BitcoinAddressAdmin(ReadOnlyAdmin):
-    organisation_path = "account__vault__organisation"
-    list_display = ("account", "purpose", "branch", "index", "external_id")
-
-
-@admin.register(models.MinedTransaction)
-class MinedTransactionAdmin(ReadOnlyAdmin):
-    organisation_path = "account__vault__organisation"
-    list_display = ("transaction_hash", "account", "block_number", "spent", "fee")
-
-
-@admin.register(models.Coin)
-class CoinAdmin(ReadOnlyAdmin):
-    organisation_path = "account__vault__organisation"
-    list_display = ("outpoint", "account", "amount", "block_number")
-
-
-@admin.register(models.PsbtInput)
-class PsbtInputAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("outpoint", "vault")
-
-
-@admin.register(models.BitcoinDeposit)
-class BitcoinDepositAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("mined_at", "network", "transaction_hash", "amount", "state")
-
-
-@admin.register(models.BitcoinTransfer)
-class BitcoinTransferAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("created_at", "id", "account", "state", "external_id")
-
-
-@admin.register(models.BitcoinAttempt)
-class BitcoinAttemptAdmin(ReadOnlyAdmin):
-    organisation_path = "transfer__organisation"
-    list_display = ("created_at", "transfer", "state", "transaction_hash")
-
-
-@admin.register(models.BitcoinDayTotals)
-class BitcoinDayTotalsAdmin(ReadOnlyAdmin):
-    organisation_path = "account__vault__organisation"
-    list_display = ("account", "through")
+register_table(
+    models.NetworkCursor, SUPERUSERS_ONLY, ("network", "tip_number", "final_number", "caught_up_at", "error")
+)
+register_table(models.ScannedBlock, SUPERUSERS_ONLY, ("network", "number", "scanned_at"))
+register_table(
+    models.BitcoinAccount,
+    "vault__organisation",
+    ("vault", "network", "next_index", "first_block", "rescan_next"),
+)
+register_table(
+    models.BitcoinAddress,
+    "account__vault__organisation",
+    ("account", "purpose", "branch", "index", "external_id"),
+)
+register_table(
+    models.MinedTransaction,
+    "account__vault__organisation",
+    ("transaction_hash", "account", "block_number", "spent", "fee"),
+)
+register_table(models.Coin, "account__vault__organisation", ("outpoint", "account", "amount", "block_number"))
+register_table(models.PsbtInput, "vault__organisation", ("outpoint", "vault"))
+register_table(
+    models.BitcoinDeposit, "organisation", ("mined_at", "network", "transaction_hash", "amount", "state")
+)
+register_table(
+    models.BitcoinTransfer, "organisation", ("created_at", "id", "account", "state", "external_id")
+)
+register_table(
+    models.BitcoinAttempt, "transfer__organisation", ("created_at", "transfer", "state", "transaction_hash")
+)
+register_table(models.BitcoinDayTotals, "account__vault__organisation", ("account", "through"))

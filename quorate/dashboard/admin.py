@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from foundation.audit import display_names, sequencer
 from foundation.audit.models import AuditRow
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import SUPERUSERS_ONLY, ReadOnlyAdmin, register_table
 from quorate.dashboard.audit.audit_events import AuditEvent, describe_events
 from quorate.dashboard.models import (
     FreezeLetter,
@@ -24,11 +24,7 @@ from quorate.dashboard.models import (
 from quorate.dashboard.requests.admin_table import TssRequestAdmin
 from tss.models import TssRequest
 
-
-@admin.register(KeyPlan)
-class KeyPlanAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "requester", "threshold", "network", "problem")
+register_table(KeyPlan, "vault__organisation", ("vault", "requester", "threshold", "network", "problem"))
 
 
 @admin.register(Letter)
@@ -41,25 +37,12 @@ class LetterAdmin(ReadOnlyAdmin):
         return LetterKind(row.kind).label
 
 
-@admin.register(FreezeLetter)
-class FreezeLetterAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "node", "member", "created_at", "sent_at", "attempts")
-
-
-@admin.register(PolicyDraft)
-class PolicyDraftAdmin(ReadOnlyAdmin):
-    list_display = ("vault", "member", "request")
-
-
-@admin.register(SearchTerm)
-class SearchTermAdmin(ReadOnlyAdmin):
-    list_display = ("request", "term")
-
-
-@admin.register(SearchProgress)
-class SearchProgressAdmin(ReadOnlyAdmin):
-    list_display = ("audit_sequence", "oldest_request_id", "backfilled")
+register_table(
+    FreezeLetter, "vault__organisation", ("vault", "node", "member", "created_at", "sent_at", "attempts")
+)
+register_table(PolicyDraft, SUPERUSERS_ONLY, ("vault", "member", "request"))
+register_table(SearchTerm, SUPERUSERS_ONLY, ("request", "term"))
+register_table(SearchProgress, SUPERUSERS_ONLY, ("audit_sequence", "oldest_request_id", "backfilled"))
 
 
 admin.site.register(TssRequest, TssRequestAdmin)

@@ -1,8 +1,6 @@
 """Read-only admin pages for deposits, the ledger and the progress of the scan."""
 
-from django.contrib import admin
-
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table
 from quorate.deposits.models import (
     AddressBalance,
     Adjustment,
@@ -16,61 +14,33 @@ from quorate.deposits.models import (
     VaultScan,
 )
 
-
-@admin.register(ChainCursor)
-class ChainCursorAdmin(ReadOnlyAdmin):
-    list_display = ("chain_id", "final_number", "head_number", "caught_up_at", "error")
-
-
-@admin.register(VaultScan)
-class VaultScanAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "chain_id", "checked_at", "rescan_next")
-
-
-@admin.register(TraceGap)
-class TraceGapAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("chain_id", "vault", "first", "last", "retry_at")
-
-
-@admin.register(Deposit)
-class DepositAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("mined_at", "address", "chain_id", "asset", "amount", "decimals", "state")
-
-
-@admin.register(Outflow)
-class OutflowAdmin(ReadOnlyAdmin):
-    organisation_path = "address__vault__organisation"
-    list_display = ("address", "chain_id", "block_number", "asset", "amount", "decimals")
-
-
-@admin.register(BalanceReading)
-class BalanceReadingAdmin(ReadOnlyAdmin):
-    organisation_path = "address__vault__organisation"
-    list_display = ("address", "chain_id", "block_number", "token", "balance")
-
-
-@admin.register(Adjustment)
-class AdjustmentAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("created_at", "address", "chain_id", "asset", "amount", "decimals", "note")
-
-
-@admin.register(AddressBalance)
-class AddressBalanceAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("address", "chain_id", "asset", "balance", "unexplained", "decimals")
-
-
-@admin.register(DayTotals)
-class DayTotalsAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "chain_id", "through")
-
-
-@admin.register(Rate)
-class RateAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("day", "asset", "rate", "currency")
+register_table(
+    ChainCursor, SUPERUSERS_ONLY, ("chain_id", "final_number", "head_number", "caught_up_at", "error")
+)
+register_table(VaultScan, "vault__organisation", ("vault", "chain_id", "checked_at", "rescan_next"))
+register_table(TraceGap, "vault__organisation", ("chain_id", "vault", "first", "last", "retry_at"))
+register_table(
+    Deposit, "organisation", ("mined_at", "address", "chain_id", "asset", "amount", "decimals", "state")
+)
+register_table(
+    Outflow,
+    "address__vault__organisation",
+    ("address", "chain_id", "block_number", "asset", "amount", "decimals"),
+)
+register_table(
+    BalanceReading,
+    "address__vault__organisation",
+    ("address", "chain_id", "block_number", "token", "balance"),
+)
+register_table(
+    Adjustment,
+    "vault__organisation",
+    ("created_at", "address", "chain_id", "asset", "amount", "decimals", "note"),
+)
+register_table(
+    AddressBalance,
+    "vault__organisation",
+    ("address", "chain_id", "asset", "balance", "unexplained", "decimals"),
+)
+register_table(DayTotals, "vault__organisation", ("vault", "chain_id", "through"))
+register_table(Rate, "organisation", ("day", "asset", "rate", "currency"))

@@ -1,8 +1,6 @@
 """Read-only admin pages for addresses, accounts, transfers and sweeps."""
 
-from django.contrib import admin
-
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table
 from quorate.payments.models import (
     Account,
     AddressCounter,
@@ -19,89 +17,45 @@ from quorate.payments.models import (
     WatchedAddress,
 )
 
-
-@admin.register(Account)
-class AccountAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("address", "chain_id", "vault", "blocked_nonce", "provider_error", "look_at")
-
-
-@admin.register(Transfer)
-class TransferAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("created_at", "id", "account", "nonce", "state", "transaction_hash", "external_id")
-
-
-@admin.register(Attempt)
-class AttemptAdmin(ReadOnlyAdmin):
-    organisation_path = "transfer__organisation"
-    list_display = (
-        "created_at",
-        "transfer",
-        "request",
-        "state",
-        "transaction_hash",
-        "broadcast_at",
-        "refusal",
-    )
-
-
-@admin.register(AddressCounter)
-class AddressCounterAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "next_index")
-
-
-@admin.register(WatchedAddress)
-class WatchedAddressAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    plural_name = "watched addresses"
-    list_display = ("address", "vault", "index", "external_id", "label")
-
-
-@admin.register(BalanceSnapshot)
-class BalanceSnapshotAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "chain_id", "block_number", "read_at", "error")
-
-
-@admin.register(ChainFinality)
-class ChainFinalityAdmin(ReadOnlyAdmin):
-    plural_name = "finality of chains"
-    list_display = ("chain_id", "has_finalized_block", "refusals")
-
-
-@admin.register(Sweep)
-class SweepAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("created_at", "vault", "chain_id", "asset", "external_id", "state_reason")
-    exclude = ("signed_call",)
-
-
-@admin.register(SweepSender)
-class SweepSenderAdmin(ReadOnlyAdmin):
-    organisation_path = "sweep__vault__organisation"
-    list_display = ("address", "sweep", "transfer", "skip_reason")
-
-
-@admin.register(CommitCounter)
-class CommitCounterAdmin(ReadOnlyAdmin):
-    list_display = ("count", "counted_at", "restored_at")
-
-
-@admin.register(VaultRestore)
-class VaultRestoreAdmin(ReadOnlyAdmin):
-    organisation_path = "vault__organisation"
-    list_display = ("vault", "cause", "entered_at", "ended_at", "waits_for")
-
-
-@admin.register(NodeAnswer)
-class NodeAnswerAdmin(ReadOnlyAdmin):
-    organisation_path = "node__organisation"
-    list_display = ("node", "question", "complete_since")
-
-
-@admin.register(ReportedRequest)
-class ReportedRequestAdmin(ReadOnlyAdmin):
-    organisation_path = "request__organisation"
-    list_display = ("request",)
+register_table(
+    Account,
+    "vault__organisation",
+    ("address", "chain_id", "vault", "blocked_nonce", "provider_error", "look_at"),
+)
+register_table(
+    Transfer,
+    "organisation",
+    ("created_at", "id", "account", "nonce", "state", "transaction_hash", "external_id"),
+)
+register_table(
+    Attempt,
+    "transfer__organisation",
+    ("created_at", "transfer", "request", "state", "transaction_hash", "broadcast_at", "refusal"),
+)
+register_table(AddressCounter, "vault__organisation", ("vault", "next_index"))
+register_table(
+    WatchedAddress,
+    "vault__organisation",
+    ("address", "vault", "index", "external_id", "label"),
+    plural_name="watched addresses",
+)
+register_table(
+    BalanceSnapshot, "vault__organisation", ("vault", "chain_id", "block_number", "read_at", "error")
+)
+register_table(
+    ChainFinality,
+    SUPERUSERS_ONLY,
+    ("chain_id", "has_finalized_block", "refusals"),
+    plural_name="finality of chains",
+)
+register_table(
+    Sweep,
+    "vault__organisation",
+    ("created_at", "vault", "chain_id", "asset", "external_id", "state_reason"),
+    exclude=("signed_call",),
+)
+register_table(SweepSender, "sweep__vault__organisation", ("address", "sweep", "transfer", "skip_reason"))
+register_table(CommitCounter, SUPERUSERS_ONLY, ("count", "counted_at", "restored_at"))
+register_table(VaultRestore, "vault__organisation", ("vault", "cause", "entered_at", "ended_at", "waits_for"))
+register_table(NodeAnswer, "node__organisation", ("node", "question", "complete_since"))
+register_table(ReportedRequest, "request__organisation", ("request",))

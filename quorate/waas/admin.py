@@ -2,7 +2,7 @@
 
 from django.contrib import admin
 
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import ReadOnlyAdmin, register_table
 from quorate.waas.models import (
     Backup,
     Ceremony,
@@ -14,17 +14,8 @@ from quorate.waas.models import (
     WalletUser,
 )
 
-
-@admin.register(Environment)
-class EnvironmentAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("name", "id", "signer", "custodial", "created_at")
-
-
-@admin.register(IssuerKey)
-class IssuerKeyAdmin(ReadOnlyAdmin):
-    organisation_path = "environment__organisation"
-    list_display = ("issuer", "environment", "algorithm", "created_at")
+register_table(Environment, "organisation", ("name", "id", "signer", "custodial", "created_at"))
+register_table(IssuerKey, "environment__organisation", ("issuer", "environment", "algorithm", "created_at"))
 
 
 @admin.register(Wallet)
@@ -33,25 +24,15 @@ class WalletAdmin(ReadOnlyAdmin):
     list_display = ("id", "user", "chain", "address", "exported_at", "created_at")
     list_filter = ("chain",)
     search_fields = ("address", "user__subject")
-    show_full_result_count = False
 
 
-@admin.register(ShareSet)
-class WalletShareSetAdmin(ReadOnlyAdmin):
-    organisation_path = "wallet__user__environment__organisation"
-    list_display = (
-        "id",
-        "wallet",
-        "type",
-        "state",
-        "threshold",
-        "client_shares",
-        "server_shares",
-        "created_at",
-    )
-    list_filter = ("state", "type")
-    exclude = ("activation_token", "certificate")
-    show_full_result_count = False
+register_table(
+    ShareSet,
+    "wallet__user__environment__organisation",
+    ("id", "wallet", "type", "state", "threshold", "client_shares", "server_shares", "created_at"),
+    list_filter=("state", "type"),
+    exclude=("activation_token", "certificate"),
+)
 
 
 @admin.register(Ceremony)
@@ -61,23 +42,15 @@ class WalletCeremonyAdmin(ReadOnlyAdmin):
     list_filter = ("operation", "state")
     # The id of a room grants access to the room, and the order and the hello repeat that id.
     exclude = ("token", "message", "room_id", "order", "hello")
-    show_full_result_count = False
 
 
-@admin.register(WalletUser)
-class WalletUserAdmin(ReadOnlyAdmin):
-    organisation_path = "environment__organisation"
-    list_display = ("subject", "environment", "created_at")
-
-
-@admin.register(StoredShare)
-class StoredShareAdmin(ReadOnlyAdmin):
-    organisation_path = "wallet__user__environment__organisation"
-    list_display = ("id", "wallet", "password_encrypted", "created_at")
-    exclude = ("content",)
-
-
-@admin.register(Backup)
-class BackupAdmin(ReadOnlyAdmin):
-    organisation_path = "share_set__wallet__user__environment__organisation"
-    list_display = ("share_set", "location", "created_at")
+register_table(WalletUser, "environment__organisation", ("subject", "environment", "created_at"))
+register_table(
+    StoredShare,
+    "wallet__user__environment__organisation",
+    ("id", "wallet", "password_encrypted", "created_at"),
+    exclude=("content",),
+)
+register_table(
+    Backup, "share_set__wallet__user__environment__organisation", ("share_set", "location", "created_at")
+)

@@ -4,7 +4,7 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import SUPERUSERS_ONLY, ReadOnlyAdmin, register_table
 from foundation.events.models import (
     Attempt,
     Delivery,
@@ -25,13 +25,9 @@ class OutboxEventAdmin(ReadOnlyAdmin):
     list_filter = ("type",)
     readonly_fields = ("event_id", "created_at")
     ordering = ("-sequence",)
-    show_full_result_count = False
 
 
-@admin.register(EventTemplate)
-class EventTemplateAdmin(ReadOnlyAdmin):
-    list_display = ("key", "day")
-    show_full_result_count = False
+register_table(EventTemplate, SUPERUSERS_ONLY, ("key", "day"))
 
 
 @admin.register(WebhookEndpoint)
@@ -51,7 +47,6 @@ class DeliveryAdmin(ReadOnlyAdmin):
     list_display = ("created_at", "type", "endpoint", "status", "tries", "next_attempt_at")
     list_filter = ("status",)
     ordering = ("-created_at", "-id")
-    show_full_result_count = False
     actions = ("resend",)
 
     @admin.action(description="Resend selected events", permissions=["resend"])
@@ -67,14 +62,10 @@ class DeliveryAdmin(ReadOnlyAdmin):
         return self.has_view_permission(request)
 
 
-@admin.register(Attempt)
-class AttemptAdmin(ReadOnlyAdmin):
-    organisation_path = "delivery__endpoint__organisation_id"
-    list_display = ("created_at", "delivery", "success", "response_status_code", "failure_reason")
-    ordering = ("-created_at", "-id")
-    show_full_result_count = False
-
-
-@admin.register(NodePresence)
-class NodePresenceAdmin(ReadOnlyAdmin):
-    list_display = ("tss_node_id", "online", "changed_at")
+register_table(
+    Attempt,
+    "delivery__endpoint__organisation_id",
+    ("created_at", "delivery", "success", "response_status_code", "failure_reason"),
+    ordering=("-created_at", "-id"),
+)
+register_table(NodePresence, SUPERUSERS_ONLY, ("tss_node_id", "online", "changed_at"))
