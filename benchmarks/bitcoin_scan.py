@@ -154,7 +154,8 @@ def _follow() -> float:
 
     NetworkCursor.objects.update_or_create(pk=NETWORK, defaults={"look_at": timezone.now()})
     started = time.perf_counter()
-    while worker.follow_network(NETWORK):
+    # Releases before 0.7.0 have no job runner.
+    while (getattr(worker, "follow_network", None) or worker.JOB.run_next)(NETWORK):
         pass
     seconds = time.perf_counter() - started
     if error := NetworkCursor.objects.get().error:

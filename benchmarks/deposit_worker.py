@@ -71,10 +71,13 @@ def follow(seconds: float) -> list[tuple[int, float]]:
     """Follow the chain. Return the first new block and the end of each series of passes that had no pause."""
 
     worker = _load("deposits", "worker")
+    # Releases before 0.7.0 have no job runner.
+    job = getattr(worker, "JOB", None)
+    due, run = (job.select_due, job.run_next) if job else (worker.due_cursors, worker.follow_chain)
     ends, series = time.monotonic() + seconds, []
     while time.monotonic() < ends:
-        for cursor in worker.due_cursors():
-            while worker.follow_chain(cursor.chain_id) and time.monotonic() < ends:
+        for cursor in due():
+            while run(cursor.chain_id) and time.monotonic() < ends:
                 pass
             series.append((cursor.tip[0] + 1, time.time()))
         time.sleep(-time.monotonic() % _BEAT_S)

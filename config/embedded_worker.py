@@ -66,13 +66,10 @@ class EmbeddedWorker:
 
     def start(self) -> None:
         """Release stale leases, start both threads and enqueue the first sweep."""
-        from foundation.runtime import task_queue
-        from quorate.webhooks import delivery_worker
-        from tss import job_queue
+        from foundation.runtime import jobs, task_queue
 
         # Any lease that is still held belongs to a thread of the previous process.
-        job_queue.release_all_leases()
-        delivery_worker.release_all_leases()
+        jobs.release_all_leases()
         self._thread.start()
         self._beat.start()
         task_queue.enqueue("tss.tasks.sweep")

@@ -82,6 +82,14 @@ def read_choice(name: str, allowed: Collection[str], default: str) -> str:
     return value
 
 
+def read_choices(name: str, allowed: Collection[str]) -> tuple[str, ...]:
+    """Return the items in the variable `name`. Each must be one of `allowed`."""
+    items = tuple(dict.fromkeys(read_list(name)))
+    if not set(items) <= set(allowed):
+        raise InvalidSetting(f"{name} must be a comma-separated list with some of {', '.join(allowed)}.")
+    return items
+
+
 def read_positive_int(name: str, default: int) -> int:
     """Return the variable `name` as a positive integer."""
     value = read_text(name, str(default))

@@ -42,6 +42,10 @@ class AppSettings:
     ROUND_TIMEOUT_S: int = 60
     # Another worker takes over a job whose lease has not been renewed for this long.
     JOB_LEASE_S: int = 15
+    # One step of a job loses its lease after this long, and another thread or worker begins it again.
+    JOB_STEP_S: int = 15 * 60
+    # The queues that have their own workers: "requests", "chains" or "deliveries".
+    SEPARATE_QUEUES: Collection[str] = ()
     # How long a TSS request may wait for approvals, as the default for new vaults. It must be well over a
     # day, because nodes wait for a day before they approve a Recovery (R17).
     REQUEST_LIFETIME_MS: int = 3 * 24 * 3600 * 1000

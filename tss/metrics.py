@@ -54,13 +54,13 @@ def collect() -> Iterator[Metric]:
 def _collect_heartbeats() -> Metric:
     gauge = GaugeMetricFamily(
         "quorate_alive",
-        "1 if Redis has a recent heartbeat from the component (worker, beat or sweep), otherwise 0.",
+        "1 if there is a recent heartbeat from the part (worker, worker_QUEUE, beat or sweep), otherwise 0.",
         labels=["part"],
     )
     try:
         alive = heartbeats.check_alive()
     except RedisError:
-        alive = dict.fromkeys(heartbeats.MAX_AGE_S, False)
+        alive = dict.fromkeys(heartbeats.list_components(), False)
     for part, is_alive in alive.items():
         gauge.add_metric([part], is_alive)
     return gauge

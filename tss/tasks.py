@@ -6,10 +6,11 @@ from celery import shared_task
 from django.db import transaction
 from django.utils import timezone
 
-from foundation.runtime import heartbeats, task_queue
-from tss import compaction, job_queue, retention, services
+from foundation.runtime import db_clock, heartbeats, polling, task_queue
+from tss import compaction, job_queue, retention
 from tss.ceremonies import driver
 from tss.reports.pending_erasures import list_pending_erasures
+from tss.requests import expiry
 from tss.services import scheduled_refresh
 from tss.sync import lost_wakeups, policy_updates
 from vaults.services import lock_vault
@@ -32,18 +33,27 @@ def discard_old_job(job_id: int) -> None:
 @shared_task(name="tss.tasks.sweep")
 def advance_requests() -> None:
     """Enqueue due jobs, expire overdue requests, create scheduled Refresh requests, and write a heartbeat."""
-    for kind, reference in job_queue.list_due_jobs():
-        job_queue.enqueue_job(kind, reference)
-    services.expire_overdue()
-    scheduled_refresh.request_due_refreshes()
+    # Reading the clock lets this process notice when it is changed.
+    db_clock.now()
+    polling.poll(
+        {
+            job_queue.enqueue_due_jobs: [job.select_due() for job in driver.JOBS.values()],
+            expiry.expire_overdue: [expiry.select_overdue()],
+            scheduled_refresh.request_due_refreshes: [scheduled_refresh.select_due_groups()],
+        }
+    )
     heartbeats.record(heartbeats.SWEEP)
 
 
 @shared_task(name="tss.tasks.repeat_wakeups")
 def repeat_wakeups() -> None:
     """Wake the nodes that may have missed a new request or a start order."""
-    lost_wakeups.wake_absent_participants()
-    lost_wakeups.wake_undecided_voters()
+    polling.poll(
+        {
+            lost_wakeups.wake_absent_participants: [lost_wakeups.select_new_ceremonies()],
+            lost_wakeups.wake_undecided_voters: [lost_wakeups.select_new_requests()],
+        }
+    )
 
 
 @shared_task(name="tss.tasks.repeat_statements")

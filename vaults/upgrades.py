@@ -7,8 +7,10 @@ Each gate names the release that introduced its feature, so a later upgrade does
 """
 
 from collections import Counter
+from typing import Any
 
 from django.db import connection, transaction
+from django.db.models import Exists, Q, QuerySet
 from django.utils import timezone
 
 from foundation.db import CompiledQuery
@@ -60,6 +62,10 @@ _UNFINISHED = CompiledQuery(
         .union(ReleaseUpgrade.objects.filter(finished_at=None).values_list("version", flat=True), all=True)
     )
 )
+# From this release on, `rpc.tasks.sweep` finds the work of these tasks, so beat sends them only until then.
+SUPERSEDED_TASKS = dict.fromkeys(
+    ("payments.tasks.advance_sweeps", "cobo.tasks.advance_orders", "bitcoin.tasks.follow"), "0.7.0"
+)
 REMINDER = (
     f"The upgrade to {VERSION} is not finished, so some features and security fixes are off. When all"
     " processes run the new version, run `quorate manage upgrade finish`."
@@ -82,6 +88,12 @@ def is_finished(version: str) -> bool:
     """
     relevant = {each for each in _TABLES if parse_version(each) <= parse_version(version)}
     return not relevant or relevant.isdisjoint(_UNFINISHED())
+
+
+def match_if_finished(version: str) -> Q:
+    """Return `is_finished(version)` as a condition of another query."""
+    relevant = (each for each in _TABLES if parse_version(each) <= parse_version(version))
+    return Q(*(~Exists(_TABLES[each].objects.filter(version=each, finished_at=None)) for each in relevant))
 
 
 def require_finished(version: str, feature: str) -> None:

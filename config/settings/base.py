@@ -143,6 +143,7 @@ CELERY_BROKER_CONNECTION_MAX_RETRIES = None
 # Reconnect too if Redis refuses a command, as it does when it is demoted, full or short of replicas.
 CELERY_BROKER_CHANNEL_ERROR_RETRY = True
 CELERY_TASK_DEFAULT_QUEUE = "coordinator"
+CELERY_TASK_ROUTES = ("config.task_routes.route",)
 # These modules write the workers' heartbeats and keep a worker alive when it loses the broker.
 CELERY_IMPORTS = ("foundation.runtime.celery_heartbeats", "foundation.runtime.celery_broker_loss")
 # This scheduler writes beat's heartbeat. It needs no state file, because the schedule is defined below.

@@ -39,6 +39,7 @@ from config.environment import (
     read_chain_ids,
     read_chain_numbers,
     read_choice,
+    read_choices,
     read_confirmations,
     read_list,
     read_networks,
@@ -172,6 +173,7 @@ QUORATE = (QUORATE | _limits | _tokens) | {
     # Holders run their nodes on their own machines, with the quorate-signer package.
     "SIGNER_COMMAND": "quorate-signer",
     "REDIS_URL": REDIS_URL,
+    "SEPARATE_QUEUES": read_choices("SEPARATE_QUEUES", ("requests", "chains", "deliveries")),
     "WEBHOOK_NETWORKS": read_networks("WEBHOOK_NETWORKS"),
     "WEBHOOK_PORTS": read_ports("WEBHOOK_PORTS") or QUORATE["WEBHOOK_PORTS"],
     "BITCOIN_NODES": read_bitcoin_nodes("BITCOIN_NODES"),

@@ -1,1 +1,1 @@
-"""Process infrastructure of the coordinator: long polls, wake-ups, the task queue, leases and rate limits."""
+"""Process infrastructure of the coordinator: long polls, wake-ups, the job runner and rate limits."""

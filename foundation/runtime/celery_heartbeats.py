@@ -1,6 +1,6 @@
 """Celery hooks that write the heartbeats of workers and beat, for /readyz. CELERY_IMPORTS loads them.
 
-A worker writes its heartbeat when it takes a task from the queue, so a worker that hangs writes none. Beat
+A worker writes a queue's heartbeat when it takes a task from it, so a worker that hangs writes none. Beat
 writes its heartbeat when it has enqueued a task.
 """
 
@@ -18,15 +18,15 @@ _HEARTBEAT_TASK = "runtime.pulse.take"
 class HeartbeatScheduler(celery_scheduler.ClockSafeScheduler):
     """The beat scheduler. It writes a heartbeat for each due task, and skips tasks if the queue is full."""
 
-    def apply_async(self, *args: Any, **options: Any) -> Any:
-        sent = None if task_queue.is_full() else super().apply_async(*args, **options)
+    def apply_async(self, entry: Any, *args: Any, **options: Any) -> Any:
+        sent = None if task_queue.is_full(entry.task) else super().apply_async(entry, *args, **options)
         heartbeats.record(heartbeats.BEAT)
         return sent
 
 
 @task_prerun.connect
-def _record_worker_heartbeat(**_: Any) -> None:
-    heartbeats.record(heartbeats.WORKER)
+def _record_worker_heartbeat(task: Any, **_: Any) -> None:
+    heartbeats.record(heartbeats.name_worker((task.request.delivery_info or {}).get("routing_key")))
 
 
 @shared_task(name=_HEARTBEAT_TASK)
@@ -40,9 +40,11 @@ class WorkerHeartbeatStep(bootsteps.StartStopStep):
     requires = (Connection,)
 
     def start(self, consumer: Any) -> None:
-        self._timer = consumer.timer.call_repeatedly(
-            heartbeats.INTERVAL_S, task_queue.enqueue_unless_full, (_HEARTBEAT_TASK,)
-        )
+        def enqueue_to_own_queues() -> None:
+            for queue in list(consumer.app.amqp.queues.consume_from):
+                task_queue.enqueue_unless_full(_HEARTBEAT_TASK, queue)
+
+        self._timer = consumer.timer.call_repeatedly(heartbeats.INTERVAL_S, enqueue_to_own_queues)
 
     def stop(self, consumer: Any) -> None:
         self._timer.cancel()

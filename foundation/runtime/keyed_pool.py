@@ -1,8 +1,7 @@
-"""A thread pool for work that waits on the network, with at most one thread for each key.
+"""The job runner's thread pool, which has at most one thread for each key.
 
-A Celery task only passes a key to such a pool, so a slow peer delays neither the worker's other tasks nor the
-work for other keys. The queue is lost if the process dies. That is harmless, because the database records
-what is due and a sweeper dispatches it again.
+A Celery task only passes a key to the pool, so a slow peer delays neither the worker's other tasks nor the
+work for other keys. The queue is lost if the process dies, but the next poll finds the due rows again.
 """
 
 import logging
@@ -16,8 +15,6 @@ from foundation.runtime.thread_pool import release_connection
 logger = logging.getLogger(__name__)
 
 K = TypeVar("K")
-# Threads are created on demand, so this only limits the number of keys that can stall at once.
-_MAX_THREADS = 64
 
 
 class KeyedPool(Generic[K]):
@@ -27,13 +24,12 @@ class KeyedPool(Generic[K]):
     releases its database connection after each run.
     """
 
-    def __init__(
-        self, name: str, run: Callable[[K], bool], size: Callable[[], int] = lambda: _MAX_THREADS
-    ) -> None:
+    def __init__(self, name: str, run: Callable[[K], bool], size: Callable[[], int]) -> None:
         self._name, self._run, self._size = name, run, size
         self._lock = threading.Lock()
         # This maps each queued or running key to whether it was dispatched again in the meantime.
         self._dispatched: dict[K, bool] = {}
+        self._runs: dict[K, object] = {}
         self._threads: ThreadPoolExecutor | None = None
 
     def dispatch(self, key: K) -> None:
@@ -44,23 +40,31 @@ class KeyedPool(Generic[K]):
             else:
                 self._submit(key)
 
+    def abandon(self, key: K) -> None:
+        """Stop waiting for the key's active run, so that the next dispatch starts another."""
+        with self._lock:
+            self._dispatched.pop(key, None)
+            self._runs.pop(key, None)
+
     def _submit(self, key: K) -> None:
         """Submit a run, and create the threads on first use. The caller must hold the lock."""
         if self._threads is None:
             self._threads = ThreadPoolExecutor(self._size(), thread_name_prefix=self._name)
-        self._dispatched[key] = False
-        self._threads.submit(self._run_once, key)
+        self._dispatched[key], self._runs[key] = False, object()
+        self._threads.submit(self._run_once, key, self._runs[key])
 
-    def _run_once(self, key: K) -> None:
+    def _run_once(self, key: K, run: object) -> None:
         more = False
         try:
-            more = self._run(key)
+            # A process that is shutting down takes no more work. The next process finds the rows.
+            more = threading.main_thread().is_alive() and self._run(key)
         except Exception:
-            logger.exception("the %s pool failed to process %s", self._name, key)
+            logger.exception("job %s failed for %s", self._name, key)
         release_connection()
         with self._lock:
-            # A process that is shutting down takes no more work. The next process finds the rows.
+            if self._runs.get(key) is not run:
+                return
             if (more or self._dispatched[key]) and threading.main_thread().is_alive():
                 self._submit(key)
             else:
-                self._dispatched.pop(key, None)
+                del self._dispatched[key], self._runs[key]

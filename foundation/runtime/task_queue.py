@@ -6,6 +6,7 @@ lost.
 
 import logging
 import time
+from enum import StrEnum
 
 from celery import current_app
 from django.db import transaction
@@ -25,22 +26,30 @@ _SLOW_FAILURE_S = 1.0
 _breaker = CircuitBreaker(timeout_s=5.0)
 
 
-def is_full() -> bool:
-    """Return whether the queue is so long that periodic tasks should be skipped, so Redis does not fill up.
+class Queue(StrEnum):
+    """The queues that can have their own workers. Those that SEPARATE_QUEUES omits are the default queue."""
+
+    REQUESTS = "requests"
+    CHAINS = "chains"
+    DELIVERIES = "deliveries"
+
+
+def is_full(task: str) -> bool:
+    """Return whether a periodic task should be skipped, so that its long queue does not fill Redis.
 
     The sender checks the length instead of setting an expiry, which would depend on the clock of the worker's
     machine.
     """
-    return _count_queued_tasks() >= _MAX_QUEUED_TASKS
+    return _count_queued_tasks(task) >= _MAX_QUEUED_TASKS
 
 
-def enqueue(task: str, *args: int | str) -> None:
+def enqueue(task: str, *args: int | str, queue: str | None = None) -> None:
     """Enqueue `task` now. If the broker is down, leave the work to the sweeper and raise no exception."""
     if not _breaker.allows_call():
         return
     started_at, report = time.monotonic(), _breaker.succeeded
     try:
-        current_app.send_task(task, args=args, retry=False)
+        current_app.send_task(task, args=args, queue=queue, retry=False)
     except (OperationalError, RedisError, OSError) as error:
         logger.warning("the broker is unreachable, so task %s is left to the sweeper: %s", task, error)
         if time.monotonic() - started_at >= _SLOW_FAILURE_S:
@@ -49,9 +58,9 @@ def enqueue(task: str, *args: int | str) -> None:
         report()
 
 
-def enqueue_unless_full(task: str) -> None:
+def enqueue_unless_full(task: str, queue: str) -> None:
     """Enqueue a periodic task, unless the queue is full or the broker is down."""
-    _enqueue_below(_MAX_QUEUED_TASKS, task)
+    _enqueue_below(_MAX_QUEUED_TASKS, task, queue)
 
 
 def enqueue_next_batch(task: str) -> None:
@@ -69,15 +78,16 @@ def enqueue_on_commit(task: str, *args: int | str) -> None:
     transaction.on_commit(lambda: enqueue(task, *args), robust=True)
 
 
-def _enqueue_below(limit: int, task: str) -> None:
+def _enqueue_below(limit: int, task: str, queue: str | None = None) -> None:
     try:
-        if _count_queued_tasks() >= limit:
+        if _count_queued_tasks(task, queue) >= limit:
             return
     except (OperationalError, RedisError, OSError):
         return
-    enqueue(task)
+    enqueue(task, queue=queue)
 
 
-def _count_queued_tasks() -> int:
+def _count_queued_tasks(task: str, queue: str | None = None) -> int:
+    name = queue or current_app.amqp.router.route({}, task)["queue"].name
     with current_app.producer_or_acquire() as producer:
-        return int(producer.channel.queue_declare(queue=current_app.conf.task_default_queue).message_count)
+        return int(producer.channel.queue_declare(queue=name).message_count)

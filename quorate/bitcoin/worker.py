@@ -1,14 +1,15 @@
-"""The worker that follows one network. Each network has its own thread in a worker process."""
+"""The job that follows a network: it scans blocks, and tracks transfers."""
 
 from datetime import timedelta
 
 from django.db.models import Q, QuerySet
 
-from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
-from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.leases import Lease, LeaseLost, unleased
+from foundation.runtime.jobs import NOW, Job
+from foundation.runtime.leases import Lease
+from foundation.runtime.task_queue import Queue
 from quorate.bitcoin import addresses, statement
+from quorate.bitcoin.accounts import SINCE
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor
 from quorate.bitcoin.provider import REGTEST, configured_networks
 from quorate.bitcoin.scanning import rescans, scanner
@@ -17,37 +18,28 @@ from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.models import OPEN_STATES
 from quorate.payments.restore import state
 from tss.errors import StaleRowError
+from vaults import upgrades
 
 # On regtest, a person has just mined the block and waits for it.
-_PAUSE_S, _REGTEST_PAUSE_S = 15, 1
+_PAUSE, _REGTEST_PAUSE = timedelta(seconds=15), timedelta(seconds=1)
 
 
-def due_cursors() -> "QuerySet[NetworkCursor]":
-    return NetworkCursor.objects.filter(
-        unleased(), pk__in=configured_networks(), look_at__lte=db_clock.now_for_write()
-    )
+def _select_cursors() -> "QuerySet[NetworkCursor]":
+    return NetworkCursor.objects.filter(upgrades.match_if_finished(SINCE), pk__in=configured_networks())
 
 
-def follow_network(network: str) -> bool:
-    """Make one pass over the network if it is due, and return whether it was."""
-    # A wake-up during the pass overwrites this time, and thereby causes another pass.
-    marker = db_clock.now() + timedelta(seconds=app_settings.JOB_LEASE_S)
-    lease = Lease.claim(due_cursors().filter(pk=network), seconds=app_settings.JOB_LEASE_S, look_at=marker)
-    if lease is None:
-        return False
-    try:
-        pause_s = 0 if _run_steps(lease) else _REGTEST_PAUSE_S if network == REGTEST else _PAUSE_S
-        lease.fenced_row().filter(look_at=marker).update(
-            look_at=db_clock.now_for_write() + timedelta(seconds=pause_s)
-        )
-    except LeaseLost:
-        return False
-    finally:
-        lease.release()
-    return True
+def _create_cursors() -> None:
+    known = NetworkCursor.objects.filter(pk__in=configured_networks()).values_list("pk", flat=True)
+    if (missing := set(configured_networks()) - set(known)) and upgrades.is_finished(SINCE):
+        rows = [NetworkCursor(pk=network, look_at=db_clock.now()) for network in missing]
+        NetworkCursor.objects.bulk_create(rows, ignore_conflicts=True)
 
 
-pool = KeyedPool("bitcoin", follow_network)
+def _follow(lease: Lease[NetworkCursor]) -> timedelta:
+    return NOW if _run_steps(lease) else _REGTEST_PAUSE if lease.row.network == REGTEST else _PAUSE
+
+
+JOB = Job("bitcoin", Queue.CHAINS, _select_cursors, _follow, prepare=_create_cursors)
 
 
 def _run_steps(lease: Lease[NetworkCursor]) -> bool:

@@ -8,5 +8,4 @@ from quorate.cobo import orders, worker
 @shared_task(name=orders.ADVANCE)
 def advance_orders() -> None:
     """Advance the due orders of Cobo's transaction API, on each organisation's own thread."""
-    for organisation_id in worker.due_orders().order_by().values_list("organisation", flat=True).distinct():
-        worker.pool.dispatch(organisation_id)
+    worker.JOB.dispatch_due()

@@ -1,17 +1,18 @@
-"""The worker that takes orders through their callback, and publishes the results of messages."""
+"""The job that takes orders through their callback, and publishes the results of messages."""
 
+import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import timedelta
-from uuid import UUID
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 from django.utils import timezone
 
 from foundation.runtime import db_clock
-from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.leases import Lease, LeaseLost, unleased
+from foundation.runtime.jobs import Job
+from foundation.runtime.leases import Lease, LeaseLost
+from foundation.runtime.task_queue import Queue
 from quorate.cobo import callbacks, orders, statuses
 from quorate.cobo.drafts import Draft
 from quorate.cobo.errors import cobo_errors
@@ -22,7 +23,6 @@ from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.lifecycle import ACTOR
 from quorate.payments.restore.state import require_not_restored
 from quorate.payments.restore_guard import copy_identity
-from quorate.webhooks.delivery_worker import lease_seconds
 from tss.models import OPEN_STATES, State
 from vaults.actors import Actor
 from vaults.api.authentication import check_not_disabled
@@ -35,28 +35,20 @@ from wire.signing.signed_request import SignedHttpRequest
 PATIENCE, _PAUSE = timedelta(minutes=7), timedelta(seconds=10)
 
 
-def due_orders() -> "QuerySet[Order]":
-    due = Order.objects.filter(unleased(), look_at__lte=db_clock.now_for_write())
-    return due.exclude(entry__request__state__in=OPEN_STATES).order_by("look_at")
+def _select_orders() -> "QuerySet[Order]":
+    return Order.objects.exclude(
+        Exists(Entry.objects.filter(pk=OuterRef("entry"), request__state__in=OPEN_STATES))
+    )
 
 
-def advance_next_order(organisation_id: UUID) -> bool:
-    """Take the next step of the organisation's next due order, and return whether there was such an order."""
-    key = due_orders().filter(organisation=organisation_id).values_list("pk", flat=True).first()
-    if key is None:
-        return False
-    # The claim has no join, which would move its conditions into a subquery that is not checked again.
-    row = Order.objects.filter(pk=key, look_at__lte=db_clock.now_for_write())
-    if lease := Lease.claim(row, seconds=lease_seconds(), look_at=db_clock.now_for_write() + _PAUSE):
-        try:
-            with suppress(LeaseLost):
-                _advance(lease)
-        finally:
-            lease.release()
-    return True
+def _take_step(lease: Lease[Order]) -> timedelta:
+    """Advance the order. The pause applies unless the step has set `look_at` itself."""
+    began = time.monotonic()
+    _advance(lease)
+    return _PAUSE - timedelta(seconds=time.monotonic() - began)
 
 
-pool = KeyedPool("cobo", advance_next_order)
+JOB = Job("cobo_orders", Queue.CHAINS, _select_orders, _take_step, lane="organisation")
 
 
 def _advance(lease: Lease[Order]) -> None:

@@ -6,23 +6,23 @@ request and links to its page. Opening a page never approves anything. The e-mai
 `alert_emails` use the same queue.
 """
 
-import logging
 import secrets
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
 from django.core.mail import EmailMessage
-from django.db.models import Exists, F, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from foundation.runtime.leases import Lease, unleased
+from foundation.runtime import db_clock
+from foundation.runtime.leases import Lease
 from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
 from quorate.emails import alert_emails, offline_emails
+from quorate.emails.sending import email_job, retry_delay
 from quorate.status.node_setup import may_get_code, node_page_url
-from quorate.webhooks import smtp_errors
-from tss.models import Refusal, State, Voter
+from tss.models import OPEN_STATES, Ceremony, CeremonyState, Freeze, Refusal, State, TssRequest, Voter
 from tss.reports.advice import advise, get_code, load_current_refusals
 from tss.reports.advice_table import DECIDE_ON_NODE
 from tss.reports.labels import request_title
@@ -37,11 +37,16 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.node_api.node_api_limits import WRONG_CODE
 
-logger = logging.getLogger(__name__)
-
 _BATCH = 200
-_LEASE_S = 120
-_FIRST_RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 30, 3600
+
+
+def select_subjects() -> list["QuerySet[Any]"]:
+    """Select everything that an e-mail can be about. Without such a row, no e-mail is due."""
+    return [
+        TssRequest.objects.filter(state__in=OPEN_STATES),
+        Ceremony.objects.filter(state=CeremonyState.STALLED),
+        Freeze.objects.filter(lifted_at=None),
+    ]
 
 
 def queue_due_emails() -> int:
@@ -75,7 +80,7 @@ def queue_due_emails() -> int:
 def _queue_alerts() -> int:
     emails = list(alert_emails.list_due_for_freezes())
     for email in emails:
-        email.message_id = _new_message_id()
+        email.message_id, email.due_at = _new_message_id(), db_clock.now_for_write()
     count = len(FreezeLetter.objects.bulk_create(emails, ignore_conflicts=True))
     for kind in (LetterKind.NOTICE, LetterKind.OBJECTED):
         # A worker of 0.5.0 would take these kinds for a call to vote.
@@ -111,58 +116,35 @@ def _list_owners(voters: "QuerySet[Voter]") -> set[tuple[str, UUID]]:
 
 
 def _queue_emails(kind: LetterKind, recipients: set[tuple[str, UUID]]) -> int:
+    now = db_clock.now_for_write()
     emails = [
-        Letter(request_id=request, member_id=member, kind=kind, message_id=_new_message_id())
+        Letter(request_id=request, member_id=member, kind=kind, message_id=_new_message_id(), due_at=now)
         for request, member in sorted(recipients, key=str)
     ]
     return len(Letter.objects.bulk_create(emails, ignore_conflicts=True))
 
 
-def due_email_ids(model: type[Letter | FreezeLetter] = Letter) -> list[int]:
-    """Return the ids of the e-mails that should be sent now, oldest first."""
-    rows = model.objects.filter(unleased(), sent_at=None, due_at__lte=timezone.now()).order_by("due_at")
-    return list(rows.values_list("pk", flat=True)[:_BATCH])
+def _send(lease: Lease[Any]) -> timedelta | None:
+    """Send one queued e-mail, unless it is no longer needed.
 
-
-def send_freeze_email(email_id: int) -> bool:
-    return send_email(email_id, FreezeLetter)
-
-
-def send_email(email_id: int, model: type[Letter | FreezeLetter] = Letter) -> bool:
-    """Send one queued e-mail, and return whether it was sent.
-
-    Nothing is sent if another worker holds the lease or the e-mail is no longer needed. If a worker
-    dies while sending, the e-mail is sent again with the same Message-ID after the lease expires.
+    If a worker dies while sending, the e-mail is sent again with the same Message-ID after the lease expires.
     """
-    lease = _claim(email_id, model)
-    if lease is None:
-        return False
     email, leased_row = lease.row, lease.fenced_row()
     message = _build_message(email)
     if message is None:
         # If it is needed again, the sweep queues a new e-mail.
         leased_row.delete()
-        return False
+        return None
     try:
         message.send()
     except OSError as error:  # The errors of smtplib are also OSErrors.
-        delay = min(_MAX_RETRY_DELAY_S, _FIRST_RETRY_DELAY_S * 2 ** (email.attempts - 1))
-        leased_row.update(leased_until=None, due_at=timezone.now() + timedelta(seconds=delay))
-        logger.warning(
-            "E-mail %s was not sent and will be retried in %s s: %s",
-            email.pk,
-            delay,
-            smtp_errors.describe_error(error),
-        )
-        return False
-    leased_row.update(sent_at=timezone.now(), leased_until=None)
-    return True
+        return retry_delay(f"E-mail {email.pk}", email.attempts, error)
+    leased_row.update(sent_at=timezone.now())
+    return None
 
 
-def _claim(email_id: int, model: type[Letter | FreezeLetter] = Letter) -> Lease[Any] | None:
-    """Lease an e-mail that is due and count the attempt. Return None if it cannot be leased."""
-    rows = model.objects.filter(pk=email_id, sent_at=None, due_at__lte=timezone.now())
-    return Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
+JOB = email_job("request_emails", Letter.objects.filter(sent_at=None), _send)
+FREEZE_JOB = email_job("freeze_emails", FreezeLetter.objects.filter(sent_at=None), _send)
 
 
 def _vote_is_open(email: Letter) -> bool:

@@ -12,14 +12,13 @@ from datetime import timedelta
 
 from django.conf import settings
 from django.core.mail import EmailMessage, get_connection
-from django.db.models import F, QuerySet
-from django.utils import timezone
 from nacl.exceptions import CryptoError
 
 from foundation.app_settings import app_settings
-from foundation.runtime.leases import Lease, unleased
+from foundation.runtime.leases import Lease
 from quorate.accounts.models import Delivery, Invitation
 from quorate.accounts.services import invitations, recovery
+from quorate.emails.sending import email_job, retry_delay
 from quorate.webhooks import smtp_errors
 from vaults.untrusted_text import reveal
 
@@ -27,9 +26,6 @@ logger = logging.getLogger(__name__)
 
 SEND_TASK = "dashboard.tasks.send_invitation"
 _SMTP_BACKEND = "django.core.mail.backends.smtp.EmailBackend"
-_BATCH = 200
-_LEASE_S = 120
-_FIRST_RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 30, 3600
 # Whoever supplies the node's program can take the key share, so no e-mail says where to download it.
 _HOLDER_STEPS = (
     "You will hold a share of a key on your own computer, in the app Quorate Signer. Get the app from\n"
@@ -48,62 +44,36 @@ def is_smtp_configured() -> bool:
     return app_settings.LETTERS and settings.EMAIL_BACKEND == _SMTP_BACKEND
 
 
-def due_invitation_ids() -> list[int]:
-    """Return the ids of the invitations whose e-mail should be sent now, oldest first."""
-    return list(_select_due().filter(unleased()).order_by("due_at").values_list("pk", flat=True)[:_BATCH])
-
-
-def send_invitation(invitation_id: int) -> bool:
-    """Send one invitation's e-mail if it is due and no other worker has it. Return whether it was sent."""
-    rows = _select_due().filter(pk=invitation_id)
-    lease = Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
-    if lease is None:
-        return False
+def _send(lease: Lease[Invitation]) -> timedelta | None:
     invitation, leased_row = lease.row, lease.fenced_row()
     try:
         code = invitations.unseal_code(invitation) if invitation.is_usable else ""
     except CryptoError:
         code = ""
     if not code:
-        leased_row.update(delivery=Delivery.FAILED, sealed_code=b"", leased_until=None)
-        return False
+        leased_row.update(delivery=Delivery.FAILED, sealed_code=b"")
+        return None
     connection = get_connection()
     try:
         connection.open()
         # The mark erases the code. It fails if the invitation was revoked or replaced in the meantime.
-        if not leased_row.exclude(sealed_code=b"").update(delivery=Delivery.SENDING, sealed_code=b""):
-            return False
-        connection.send_messages([_build_message(invitation, code)])
+        if leased_row.exclude(sealed_code=b"").update(delivery=Delivery.SENDING, sealed_code=b""):
+            connection.send_messages([_build_message(invitation, code)])
+            leased_row.update(delivery=Delivery.SENT)
     except OSError as error:  # The errors of smtplib are also OSErrors.
-        _record_failure(lease, error)
-        return False
-    else:
-        leased_row.update(delivery=Delivery.SENT, leased_until=None)
-        return True
+        if not _is_permanent(error):
+            leased_row.update(delivery=Delivery.QUEUED, sealed_code=invitation.sealed_code)
+            return retry_delay(f"Invitation {invitation.pk}", invitation.attempts, error)
+        leased_row.update(delivery=Delivery.FAILED, sealed_code=b"")
+        reason = smtp_errors.describe_error(error)
+        logger.warning("The mail server refused invitation %s: %s", invitation.pk, reason)
     finally:
         with suppress(OSError):
             connection.close()
+    return None
 
 
-def _select_due() -> "QuerySet[Invitation]":
-    return Invitation.objects.filter(delivery=Delivery.QUEUED, due_at__lte=timezone.now())
-
-
-def _record_failure(lease: Lease[Invitation], error: OSError) -> None:
-    """Queue the same e-mail again with exponential backoff, unless the mail server refused it permanently."""
-    invitation, reason = lease.row, smtp_errors.describe_error(error)
-    if _is_permanent(error):
-        lease.fenced_row().update(delivery=Delivery.FAILED, sealed_code=b"", leased_until=None)
-        logger.warning("The mail server refused invitation %s: %s", invitation.pk, reason)
-        return
-    delay = min(_MAX_RETRY_DELAY_S, _FIRST_RETRY_DELAY_S * 2 ** (invitation.attempts - 1))
-    lease.fenced_row().update(
-        delivery=Delivery.QUEUED,
-        sealed_code=invitation.sealed_code,
-        due_at=timezone.now() + timedelta(seconds=delay),
-        leased_until=None,
-    )
-    logger.warning("Invitation %s was not sent and will be retried in %s s: %s", invitation.pk, delay, reason)
+JOB = email_job("invitations", Invitation.objects.filter(delivery=Delivery.QUEUED), _send)
 
 
 def _is_permanent(error: OSError) -> bool:

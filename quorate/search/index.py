@@ -7,8 +7,10 @@ index are added from the newest to the oldest. Every step is safe to repeat, eve
 
 from collections import defaultdict
 from datetime import datetime
+from typing import Any
 
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import BigIntegerField, Exists, OuterRef, Q, QuerySet, Subquery, Value
+from django.db.models.functions import Coalesce
 
 from foundation.audit import selectors as audit
 from foundation.audit.models import AuditRow, PendingEvent
@@ -16,7 +18,7 @@ from foundation.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
 from quorate.payments.models import Attempt
 from quorate.search.terms import request_terms
-from quorate.search.untracked_requests import mark_next_requests
+from quorate.search.untracked_requests import mark_next_requests, select_unmarked
 from tss.models import TssRequest
 from vaults.models import Vault
 
@@ -25,6 +27,19 @@ _INDEXED_EVENTS = ("tss_request.created", "tss_request.succeeded")
 # These sizes keep one step short, because the same workers start ceremonies.
 _EVENTS_PER_STEP, _OLD_REQUESTS_PER_STEP = 500, 100
 _REQUESTS_PER_SEARCH = 200
+
+
+def select_backlog() -> list["QuerySet[Any]"]:
+    """Select rows of which there is one whenever `index_next_requests` has work."""
+    position = Coalesce(
+        Subquery(SearchProgress.objects.values("audit_sequence")), -1, output_field=BigIntegerField()
+    )
+    return [
+        PendingEvent.objects.all(),
+        AuditRow.objects.filter(sequence__gt=position),
+        SearchProgress.objects.filter(backfilled=False),
+        select_unmarked(Coalesce(Subquery(SearchProgress.objects.values("marked_request_id")), Value(""))),
+    ]
 
 
 def index_next_requests() -> bool:

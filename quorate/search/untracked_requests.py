@@ -7,7 +7,7 @@ not read the requests of all transfers.
 from datetime import timedelta
 from uuid import UUID
 
-from django.db.models import OuterRef, Q
+from django.db.models import OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from quorate.dashboard.models import SearchProgress, SearchTerm
@@ -26,11 +26,14 @@ def has_transfer(**lookups: object) -> Q:
     return Q(*found, _connector=Q.OR)
 
 
+def select_unmarked(after: object) -> "QuerySet[TssRequest]":
+    return TssRequest.objects.filter(pk__gt=after, pk__lt=f"{timezone.now() - _COMMIT_MARGIN:%Y%m%d%H%M%S}")
+
+
 def mark_next_requests(progress: SearchProgress) -> bool:
     """Give the term to the next requests without a transfer, and return whether more are waiting."""
-    end = f"{timezone.now() - _COMMIT_MARGIN:%Y%m%d%H%M%S}"
-    rows = TssRequest.objects.filter(pk__gt=progress.marked_request_id).order_by("pk")
-    ids = list(rows.filter(pk__lt=end).values_list("pk", flat=True)[:_REQUESTS_PER_STEP])
+    rows = select_unmarked(progress.marked_request_id).order_by("pk")
+    ids = list(rows.values_list("pk", flat=True)[:_REQUESTS_PER_STEP])
     if not ids:
         return False
     found = rows.filter(~has_transfer(), pk__lte=ids[-1], type=RequestType.SIGN)

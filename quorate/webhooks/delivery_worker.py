@@ -1,4 +1,4 @@
-"""The delivery worker, which sends one endpoint's due webhooks, oldest first, and records the results.
+"""The job that sends one endpoint's due webhooks, oldest first, and records the results.
 
 A fenced lease on the endpoint's row (`foundation.runtime.leases`) allows only one worker per endpoint. If a
 worker dies between sending and recording, the next worker sends the same events again with the same
@@ -7,28 +7,27 @@ network.
 """
 
 import json
-import logging
 import threading
 import time
 import uuid
 from dataclasses import dataclass, field
 
 from django.db import connection
-from django.db.models import QuerySet
+from django.db.models import OuterRef, QuerySet, Subquery
 from django.utils import timezone
 from nacl.exceptions import CryptoError
 
 from foundation.app_settings import app_settings
 from foundation.events.models import Delivery, EndpointStatus, WebhookEndpoint
 from foundation.runtime import db_clock
-from foundation.runtime.leases import Lease, LeaseLost
+from foundation.runtime.jobs import Job
+from foundation.runtime.leases import Lease
+from foundation.runtime.task_queue import Queue
 from quorate.webhooks import custom_headers, representation
 from quorate.webhooks.delivery_results import AttemptResult, record_attempts
 from quorate.webhooks.http_client import WebhookClient, WebhookResponse, add_underscores
 from quorate.webhooks.signing import WebhookSigner, build_signer
 from quorate.webhooks.ssrf import ForbiddenUrlError, parse_target
-
-logger = logging.getLogger(__name__)
 
 USER_AGENT = "Quorate-Webhooks/1"
 # After this many seconds the endpoint yields its thread to the other endpoints that are waiting.
@@ -44,44 +43,17 @@ _MAX_LOGGED_CHARACTERS = 2048
 _UNREADABLE_HEADERS = "not sent: SECRET_KEY has changed, so enter the values of the endpoint's headers again"
 
 
-def deliver_to_endpoint(endpoint_id: uuid.UUID) -> bool:
-    """Send an endpoint's due deliveries for one time slice, and return whether more are due.
-
-    Also return False if another worker holds the lease, because that worker checks again after releasing it.
-    """
-    try:
-        active = WebhookEndpoint.objects.filter(pk=endpoint_id, status=EndpointStatus.ACTIVE)
-        lease = Lease.claim(active, seconds=lease_seconds())
-        if lease is None:
-            return False
-        try:
-            _deliver_batches(lease)
-        except LeaseLost as error:
-            logger.warning("lease lost to another worker: %s", error)
-            return False
-        finally:
-            lease.release()
-        # Check again, because a worker that was notified while we held the lease has given up.
-        return due_deliveries(endpoint_id).exists()
-    finally:
-        connection.close()
+def _select_endpoints() -> "QuerySet[WebhookEndpoint]":
+    """Select the active endpoints, with the time `due_at` of their next delivery."""
+    times = Delivery.objects.filter(endpoint=OuterRef("pk"), next_attempt_at__isnull=False)
+    first = times.order_by("next_attempt_at").values("next_attempt_at")[:1]
+    return WebhookEndpoint.objects.filter(status=EndpointStatus.ACTIVE).annotate(due_at=Subquery(first))
 
 
 def due_deliveries(endpoint_id: uuid.UUID) -> "QuerySet[Delivery]":
     """Return the endpoint's deliveries that are due now, oldest event first."""
     rows = Delivery.objects.filter(endpoint=endpoint_id, next_attempt_at__lte=db_clock.now_for_write())
     return rows.select_related("event").order_by("event_id")
-
-
-def release_all_leases() -> None:
-    """Release the leases of all endpoints. Call this only when no worker can be running."""
-    WebhookEndpoint.objects.filter(leased_until__isnull=False).update(leased_until=None)
-
-
-def lease_seconds() -> float:
-    """Return the lease duration in seconds: one delivery attempt plus the normal lease of a job."""
-    seconds: float = app_settings.WEBHOOK_TIMEOUT_S + app_settings.JOB_LEASE_S
-    return seconds
 
 
 def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
@@ -101,6 +73,16 @@ def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
         if attempts[-1].response.milliseconds > _SLOW_MS:
             return
         endpoint.refresh_from_db()
+
+
+JOB = Job(
+    "webhooks",
+    Queue.DELIVERIES,
+    _select_endpoints,
+    _deliver_batches,
+    due_at="due_at",
+    threads=lambda: app_settings.WEBHOOK_COURIERS,
+)
 
 
 def _send_batch(endpoint: WebhookEndpoint, batch: list[Delivery]) -> list[AttemptResult]:

@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 from django.db import IntegrityError, transaction
+from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -12,15 +13,18 @@ from foundation.runtime import db_clock
 from vaults.models import Node, NodeKind, Organisation
 
 
+def select_changes() -> tuple["QuerySet[Node]", "QuerySet[Node]"]:
+    """Select the nodes that have come online, and those that have gone offline, since the last event."""
+    is_online = Q(last_seen_at__gte=db_clock.now_for_write() - timedelta(seconds=app_settings.NODE_ONLINE_S))
+    was_online = Q(pk__in=NodePresence.objects.filter(online=True).values("tss_node_id"))
+    return Node.objects.filter(is_online, ~was_online), Node.objects.filter(was_online, ~is_online)
+
+
 def announce_changes() -> None:
     """Emit an online or offline event for every node whose status differs from the last announced status."""
-    cutoff = db_clock.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
-    online_nodes = Node.objects.filter(last_seen_at__gte=cutoff)
-    announced_online = NodePresence.objects.filter(online=True).values("tss_node_id")
-    for node in online_nodes.exclude(pk__in=announced_online):
-        _announce(node, online=True)
-    for node in Node.objects.filter(pk__in=announced_online).exclude(last_seen_at__gte=cutoff):
-        _announce(node, online=False)
+    for nodes, online in zip(select_changes(), (True, False), strict=True):
+        for node in nodes:
+            _announce(node, online=online)
 
 
 def _announce(node: Node, *, online: bool) -> None:

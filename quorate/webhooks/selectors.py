@@ -1,17 +1,14 @@
 """Queries for webhook endpoints, deliveries and attempts, scoped to their organisation."""
 
-import uuid
 from collections.abc import Collection
 from functools import reduce
 from operator import or_
 from typing import Any
 
-from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
+from django.db.models import OuterRef, Q, QuerySet, Subquery
 
-from foundation.events.models import Attempt, Delivery, EndpointStatus, WebhookEndpoint
+from foundation.events.models import Attempt, Delivery, WebhookEndpoint
 from foundation.events.subscriptions import MATCHING
-from foundation.runtime import db_clock
-from foundation.runtime.leases import unleased
 from vaults.errors import not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id
@@ -78,10 +75,3 @@ def last_failure_reasons(rows: Collection[Delivery]) -> dict[int, str | None]:
 def capped_count(rows: "QuerySet[Any]") -> int:
     """Count the rows up to MAX_TOTAL, so that the cost of a total does not grow with the list."""
     return min(MAX_TOTAL, rows.order_by()[: MAX_TOTAL + 1].count())
-
-
-def due_endpoints(limit: int = 500) -> list[uuid.UUID]:
-    """Return the ids of the active endpoints that have due deliveries and are not leased by a worker."""
-    due = Delivery.objects.filter(endpoint=OuterRef("pk"), next_attempt_at__lte=db_clock.now_for_write())
-    rows = WebhookEndpoint.objects.filter(unleased(), Exists(due), status=EndpointStatus.ACTIVE)
-    return list(rows.values_list("pk", flat=True)[:limit])

@@ -12,6 +12,8 @@ from django.utils import timezone
 from kombu.exceptions import OperationalError
 
 from config.celery import app
+from foundation.runtime import jobs
+from foundation.runtime.leases import DueTimeLease
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request, run_job
 from tss import job_queue, tasks
@@ -25,8 +27,8 @@ START, DRIVE = JobKind
 SECOND = timedelta(seconds=1)
 
 
-def acquire_lease(kind: JobKind, reference: str) -> job_queue.JobLease:
-    turn = job_queue.claim_job(kind, reference)
+def acquire_lease(kind: JobKind, reference: str) -> DueTimeLease:
+    turn = driver.JOBS[kind].claim(reference)
     assert turn is not None
     return turn
 
@@ -52,18 +54,18 @@ def enqueued_jobs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str]]:
 def test_a_leased_job_cannot_be_claimed_again(coordinator: SimulatedCoordinator) -> None:
     request, other = coordinator.approved(), coordinator.approved(coordinator.new_group())
     acquire_lease(START, request.id)
-    assert job_queue.claim_job(START, request.id) is None
+    assert driver.JOBS[START].claim(request.id) is None
     assert (job_queue.list_due_jobs(), job_queue.count_open_jobs()) == ([(START, other.id)], 2)
 
 
 def test_a_job_that_is_not_due_is_neither_listed_nor_claimed(coordinator: SimulatedCoordinator) -> None:
     ceremony, request = coordinator.started(), coordinator.request(coordinator.new_group())
-    assert job_queue.claim_job(START, request.id) is None
+    assert driver.JOBS[START].claim(request.id) is None
     assert (job_queue.list_due_jobs(), job_queue.oldest_due_s(), job_queue.count_open_jobs()) == ([], None, 1)
     # A bell that comes too early.
     assert run_job(DRIVE, ceremony.pk)
     assert (reload_request(ceremony.request).state, job_queue.list_due_jobs()) == ("Running", [])
-    assert job_queue.claim_job(DRIVE, ceremony.pk) is None
+    assert driver.JOBS[DRIVE].claim(ceremony.pk) is None
 
 
 @pytest.mark.core
@@ -90,9 +92,8 @@ def test_an_expired_lease_is_taken_over_and_its_old_worker_cannot_change_the_job
     expire_leases()
     assert job_queue.list_due_jobs() == [(START, request.id)]
     successor = acquire_lease(START, request.id)
-    slept.finish(request.expires_at)
-    slept.postpone()
-    assert reload_request(request).look_at == successor.until
+    slept.release(request.expires_at)
+    assert reload_request(request).look_at == successor.token["look_at"]
 
 
 def test_job_is_due_again_if_the_last_message_arrives_during_its_lease(
@@ -102,7 +103,7 @@ def test_job_is_due_again_if_the_last_message_arrives_during_its_lease(
     Ceremony.objects.update(look_at=ceremony.started_at)
     turn = acquire_lease(DRIVE, ceremony.pk)
     coordinator.run(ceremony)
-    turn.finish(ceremony.deadline)
+    turn.release(ceremony.deadline)
     assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk)]
 
 
@@ -172,7 +173,7 @@ def test_failed_step_is_tried_again_later(
             run_job(START, request.id)
     assert not run_job(START, request.id)
     # Sooner than a turn lasts.
-    TssRequest.objects.update(look_at=F("look_at") - job_queue._RETRY_DELAY)
+    TssRequest.objects.update(look_at=F("look_at") - jobs.FIRST_BACKOFF)
     assert run_job(START, request.id)
     assert reload_request(request).state == "Running"
 

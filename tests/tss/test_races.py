@@ -14,6 +14,7 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from foundation.audit import services as audit
+from foundation.runtime import jobs
 from tests.tss.consistency import assert_records_agree
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
 from tests.tss.sign_requests import sign_params
@@ -78,7 +79,7 @@ def consistent_state(request: TssRequest, *allowed: str) -> str:
     state = reload_request(request).state
     assert state in allowed
     assert Ceremony.objects.filter(request=request, state=CeremonyState.OPEN).count() == (state == "Running")
-    job_queue.release_all_leases()
+    jobs.release_all_leases()
     assert ((JobKind.START_CEREMONY, request.id) in job_queue.list_due_jobs()) == (state == "Approved")
     assert_records_agree(request, chain=False)
     return state

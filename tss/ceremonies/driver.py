@@ -1,12 +1,18 @@
-"""The worker's entry point, which runs the step that is due for a request or a ceremony."""
+"""The jobs that start approved requests, and that supervise ceremonies."""
 
 from collections.abc import Callable
 from datetime import datetime
+from functools import partial
+from typing import Any
 
 from foundation.audit import log_context
+from foundation.runtime.jobs import Job
+from foundation.runtime.leases import Lease
+from foundation.runtime.task_queue import Queue
 from tss import job_queue
 from tss.ceremonies import startup, supervisor
 from tss.job_queue import JobKind
+from tss.models import CeremonyState
 
 # Each step is short and idempotent. It returns the time of the next check, or None when it is done.
 _STEPS: dict[JobKind, Callable[[str], datetime | None]] = {
@@ -17,15 +23,28 @@ _STEPS: dict[JobKind, Callable[[str], datetime | None]] = {
 _LOG_FIELDS = {JobKind.START_CEREMONY: "tss_request_id", JobKind.DRIVE_CEREMONY: "ceremony_id"}
 
 
+def _take_step(kind: JobKind, lease: Lease[Any]) -> datetime | None:
+    """Run the step. If it comes before it is due, it only returns the time of the next check."""
+    with log_context.bind_ids(**{_LOG_FIELDS[kind]: lease.row.pk}):
+        look_at = _STEPS[kind](lease.row.pk)
+    if look_at is None and kind is JobKind.DRIVE_CEREMONY:
+        lease.fenced_row().filter(state=CeremonyState.STALLED).update(look_at=None)
+    return look_at
+
+
+JOBS: dict[JobKind, Job[Any]] = {
+    kind: Job(
+        kind.value,
+        Queue.REQUESTS,
+        partial(job_queue.select_open, kind),
+        partial(_take_step, kind),
+        due_at="since",
+        counter="looks" if kind is JobKind.DRIVE_CEREMONY else "",
+    )
+    for kind in JobKind
+}
+
+
 def run_due_step(kind: JobKind, reference: str) -> bool:
-    """Lease the job and run its step. Return False if the job is already leased or was postponed."""
-    lease = job_queue.claim_job(kind, reference)
-    if lease is None:
-        return False
-    with log_context.bind_ids(**{_LOG_FIELDS[kind]: reference}):
-        try:
-            lease.finish(_STEPS[kind](reference))
-        except Exception:
-            lease.postpone()
-            raise
-    return True
+    """Run the step in this thread, as it waits for no peer. Return False if it is leased or postponed."""
+    return JOBS[JobKind(kind)].run_next(reference)

@@ -3,6 +3,7 @@
 import logging
 
 from django.db import transaction
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from tss.errors import StaleRowError
@@ -50,10 +51,13 @@ def expire_if_overdue(fresh: TssRequest) -> bool:
     return True
 
 
+def select_overdue() -> "QuerySet[TssRequest]":
+    return TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
+
+
 def expire_overdue(limit: int = 200) -> None:
     """Expire up to `limit` overdue requests that have not started."""
-    overdue = TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
-    ids = overdue.values_list("pk", flat=True)
+    ids = select_overdue().values_list("pk", flat=True)
     _expire_each(oldest := list(ids.order_by("expires_at")[:limit]))
     # Requests that cannot expire yet must not hold up the others. A random order reads all overdue rows.
     if len(oldest) == limit and (waiting := ids.filter(pk__in=oldest).count()):

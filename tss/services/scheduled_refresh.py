@@ -7,6 +7,7 @@ import logging
 from datetime import timedelta
 
 from django.db import transaction
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from tss.builders import RequestParams
@@ -22,12 +23,17 @@ _IMPORT_REFRESH_INTERVAL = timedelta(days=1)
 logger = logging.getLogger(__name__)
 
 
+def select_due_groups() -> "QuerySet[Group]":
+    return Group.objects.filter(
+        next_refresh_at__lte=timezone.now(), status=GroupStatus.VALID, retired_at=None
+    )
+
+
 def request_due_refreshes(limit: int = 100) -> None:
     """Create a Refresh request for every group that is due. One failure does not stop the others."""
-    due = Group.objects.filter(
-        next_refresh_at__lte=timezone.now(), status=GroupStatus.VALID, retired_at__isnull=True
-    )
-    for group in due.select_related("vault__organisation").order_by("next_refresh_at")[:limit]:
+    for group in (
+        select_due_groups().select_related("vault__organisation").order_by("next_refresh_at")[:limit]
+    ):
         try:
             _request_refresh(group)
         except Exception:  # A database error for one group must not stop the sweeper.

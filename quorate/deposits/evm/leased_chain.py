@@ -1,9 +1,9 @@
-"""A chain that this worker has leased: parallel requests that keep the lease, and writes that need it."""
+"""A chain that this worker has leased: its parallel requests, and the writes that need the lease."""
 
 import logging
 import time
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import timedelta
 from functools import cache, cached_property
@@ -43,7 +43,7 @@ class LeasedChain:
     """The cursor and the provider of one chain, for one pass. Its methods raise `LeaseLost`."""
 
     def __init__(self, lease: Lease[ChainCursor]) -> None:
-        self._lease, self._renewed = lease, time.monotonic()
+        self._lease = lease
         self.cursor, self.chain_id = lease.row, lease.row.chain_id
         self.pacer = _get_pacer(self.chain_id, app_settings.DEPOSIT_SCAN_RATES.get(self.chain_id, 0))
         self.provider = RpcProvider(self.chain_id, "deposits", self.pacer)
@@ -80,9 +80,9 @@ class LeasedChain:
             self.update_cursor(uncompared_from=first)
 
     def run(self, requests: Callable[[], R]) -> R:
-        """Return the result of a function that makes requests, and keep the lease meanwhile."""
-        (result,) = self.map(lambda each: each(), [requests])
-        return result
+        """Return the result of a function that makes requests, and hold no connection meanwhile."""
+        release_connection()
+        return requests()
 
     def map(self, request: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
         """Yield the results of parallel requests in order, up to the first error. That is then raised."""
@@ -90,9 +90,6 @@ class LeasedChain:
         release_connection()
         try:
             for future in [threads.submit(request, item) for item in items]:
-                while wait([future], self._lease.seconds / 4).not_done:
-                    self.keep_lease()
-                self.keep_lease()
                 yield future.result()
         finally:
             threads.shutdown(cancel_futures=True)
@@ -109,12 +106,6 @@ class LeasedChain:
             if not results:
                 raise
         return results
-
-    def keep_lease(self) -> None:
-        if time.monotonic() - self._renewed > self._lease.seconds / 4:
-            self._lease.renew()
-            self._renewed = time.monotonic()
-            release_connection()
 
     @contextmanager
     def writing(self) -> Iterator[None]:

@@ -271,7 +271,6 @@ class Scanner:
         return low
 
     def _header(self, number: int) -> Block:
-        self._chain.keep_lease()
         block = self._head if number == self._head.number else self._provider.block(number)
         if block is None:
             raise self._outage(f"it does not have block {number}")

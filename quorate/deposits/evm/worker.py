@@ -1,15 +1,15 @@
-"""The worker that follows a chain for deposits. Each chain has its own thread in a worker process."""
+"""The job that follows a chain for deposits."""
 
 from collections.abc import Callable
-from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from django.db.models import Exists, Min, OuterRef, QuerySet
 
 from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
-from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.leases import Lease, LeaseLost, unleased
+from foundation.runtime.jobs import Job
+from foundation.runtime.leases import Lease
+from foundation.runtime.task_queue import Queue
 from quorate.deposits.evm import balance_check, retries, usage
 from quorate.deposits.evm.leased_chain import LeasedChain
 from quorate.deposits.evm.reading.traces import may_trace
@@ -23,6 +23,7 @@ from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm import addresses
 from quorate.payments.models import WatchedAddress
 from quorate.payments.restore.state import notice_evidence
+from vaults import upgrades
 from vaults.models import Curve, RootKey
 
 _PAUSE, _MAX_PAUSE = timedelta(seconds=1), timedelta(seconds=10)
@@ -31,6 +32,8 @@ _MAX_LATE_START = timedelta(days=1)
 
 def create_cursors() -> None:
     """Give each followed chain a cursor. This needs no provider, so an outage cannot delay the start."""
+    if not followed_chains():
+        return
     known = dict(ChainCursor.objects.values_list("chain_id", "is_selective"))
     if missing := set(followed_chains()) - known.keys():
         start = now = db_clock.now()
@@ -46,25 +49,17 @@ def create_cursors() -> None:
         ChainCursor.objects.bulk_create(rows, ignore_conflicts=True)
 
 
-def due_cursors() -> "QuerySet[ChainCursor]":
-    now = db_clock.now_for_write()
-    return ChainCursor.objects.filter(unleased(), chain_id__in=followed_chains(), look_at__lte=now)
+def _select_cursors() -> "QuerySet[ChainCursor]":
+    # The event stream of 0.3.0 would skip the scan's events. The scan catches up afterwards.
+    return ChainCursor.objects.filter(upgrades.match_if_finished("0.4.0"), chain_id__in=followed_chains())
 
 
-def follow_chain(chain_id: int) -> bool:
-    """Make one pass over the chain if it is due, and return whether the next pass is due at once."""
-    lease = Lease.claim(due_cursors().filter(chain_id=chain_id), seconds=app_settings.JOB_LEASE_S)
-    if lease is not None:
-        try:
-            notice_evidence()
-            with suppress(LeaseLost):
-                return _Pass(LeasedChain(lease)).run()
-        finally:
-            lease.release()
-    return False
+def _follow(lease: Lease[ChainCursor]) -> datetime:
+    notice_evidence()
+    return _Pass(LeasedChain(lease)).run()
 
 
-pool = KeyedPool("deposits", follow_chain)
+JOB = Job("evm_deposits", Queue.CHAINS, _select_cursors, _follow, prepare=create_cursors)
 
 
 class _Pass:
@@ -74,7 +69,8 @@ class _Pass:
         self._chain = chain
         self._errors: list[ProviderUnavailable] = []
 
-    def run(self) -> bool:
+    def run(self) -> datetime:
+        """Make the pass, and return the time of the next."""
         chain, began = self._chain, db_clock.now()
         has_more = self._try(self._run_steps)
         has_more |= upkeep.run_step(chain)
@@ -87,12 +83,11 @@ class _Pass:
         ):
             look_at = max(look_at, began + timedelta(seconds=app_settings.DEPOSIT_SCAN_INTERVAL_S))
         chain.update_cursor(
-            look_at=look_at,
             failures=failures,
             error=self._errors[0].message if self._errors else "",
             **usage.add_requests(chain.cursor, chain.pacer.take_counts(), now),
         )
-        return has_more
+        return look_at
 
     def _try(self, step: Callable[[], bool | None]) -> bool:
         try:
@@ -144,4 +139,3 @@ class _Pass:
             VaultScan.objects.filter(vault=vault_id).update(
                 check_at=now, check_index=0, checked_at=None, compared={}
             )
-            self._chain.keep_lease()

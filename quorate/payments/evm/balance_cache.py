@@ -11,10 +11,10 @@ from typing import Any, TypedDict
 from django.db.models import Q, QuerySet
 from django.utils import timezone
 
-from foundation.app_settings import app_settings
 from foundation.runtime import db_clock, task_queue
-from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.leases import Lease, LeaseLost, unleased
+from foundation.runtime.jobs import Job
+from foundation.runtime.leases import Lease, unleased
+from foundation.runtime.task_queue import Queue
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm import accounts
 from quorate.payments.evm.balances import list_balance_assets, try_read_balance
@@ -62,8 +62,8 @@ def request_refresh(vault: Vault, snapshots: Sequence[BalanceSnapshot], max_age:
         task_queue.enqueue(REFRESH, str(vault.pk))
 
 
-def schedule_refresh(vault_id: str) -> list[int]:
-    """Create the vault's missing snapshots and make its old ones due. Return the chains that are due."""
+def schedule_refresh(vault_id: str) -> None:
+    """Create the vault's missing snapshots, and make its old ones due."""
     now = db_clock.now()
     BalanceSnapshot.objects.bulk_create(
         [
@@ -74,7 +74,6 @@ def schedule_refresh(vault_id: str) -> list[int]:
     )
     old = Q(checked_at=None) | Q(checked_at__lte=now - MIN_AGE)
     BalanceSnapshot.objects.filter(unleased(), old, vault_id=vault_id).update(look_at=now)
-    return list(due_snapshots().filter(vault_id=vault_id).values_list("chain_id", flat=True))
 
 
 def invalidate(account: Account) -> None:
@@ -83,64 +82,39 @@ def invalidate(account: Account) -> None:
     snapshot.update(look_at=db_clock.now_for_write())
 
 
-def due_snapshots() -> "QuerySet[BalanceSnapshot]":
-    """Select the snapshots that need a refresh and have no worker, the longest overdue first."""
-    return select_snapshots().filter(unleased(), look_at__lte=db_clock.now_for_write()).order_by("look_at")
-
-
-def refresh_next_snapshot(chain_id: int) -> bool:
-    """Refresh the chain's next due snapshot, and return whether there was one."""
-    lease_s = app_settings.JOB_LEASE_S
-    # An invalidation during the refresh overwrites this time, and thereby causes another refresh.
-    marker = db_clock.now() + timedelta(seconds=lease_s)
-    lease = Lease.claim(due_snapshots().filter(chain_id=chain_id), seconds=lease_s, look_at=marker)
-    if lease is None:
-        return False
+def _refresh(lease: Lease[BalanceSnapshot]) -> timedelta:
+    """Read the balances. A failure records only its error, so the old amounts stay."""
     try:
-        changes = _try_to_read(lease)
-        lease.fenced_row().update(checked_at=db_clock.now_for_write(), **changes)
-        next_time = db_clock.now_for_write() + _BACKGROUND_INTERVAL
-        lease.fenced_row().filter(look_at=marker).update(look_at=next_time)
-    except LeaseLost:
-        pass  # Another worker has taken over.
-    finally:
-        lease.release()
-    return True
-
-
-pool = KeyedPool("balances", refresh_next_snapshot)
-
-
-def _try_to_read(lease: Lease[BalanceSnapshot]) -> dict[str, Any]:
-    """Return the snapshot's new columns. After a failure these are only the error, so old amounts stay."""
-    try:
-        return _read(lease)
+        changes = _read(lease.row)
     except ProviderUnavailable as error:
-        return {"error": error.message}
+        changes = {"error": error.message}
+    lease.fenced_row().update(checked_at=db_clock.now_for_write(), **changes)
+    return _BACKGROUND_INTERVAL
 
 
-def _read(lease: Lease[BalanceSnapshot]) -> dict[str, Any]:
+JOB = Job("evm_balances", Queue.CHAINS, select_snapshots, _refresh, lane="chain_id")
+
+
+def _read(snapshot: BalanceSnapshot) -> dict[str, Any]:
     """Read, at one block, the balances of the vault's first addresses and of its cached accounts."""
-    vault, chain_id = lease.row.vault, lease.row.chain_id
+    vault, chain_id = snapshot.vault, snapshot.chain_id
     assets = list_balance_assets(policies.current_policy(vault).book, chain_id)
     used = [each.address for each in select_cached_accounts(vault).filter(chain_id=chain_id).order_by("pk")]
     first = [sender.address for sender in accounts.list_senders(vault, accounts.FIRST_SENDER_COUNT)]
     provider = RpcProvider(chain_id)
     block = provider.latest_block().number
-    holdings, mined_counts = [], {}
+    holdings, mined_counts = list[Holding](), {}
     for address in dict.fromkeys((*first, *used)):
-        for asset in assets:
-            # With a slow provider, all these requests together take longer than one lease.
-            lease.renew()
-            holdings.append(
-                Holding(
-                    address=address,
-                    contract=asset.contract,
-                    symbol=asset.symbol,
-                    decimals=asset.decimals,
-                    balance=_read_holding(provider, address, asset.contract, block),
-                )
+        holdings += [
+            Holding(
+                address=address,
+                contract=asset.contract,
+                symbol=asset.symbol,
+                decimals=asset.decimals,
+                balance=_read_holding(provider, address, asset.contract, block),
             )
+            for asset in assets
+        ]
         if address in used:
             mined_counts[address] = provider.transaction_count(address, block)
     return {

@@ -7,7 +7,7 @@ behind its mark, so that later commits cannot hide a restore.
 from datetime import timedelta
 
 from django.db import transaction
-from django.db.models import F
+from django.db.models import F, Q, QuerySet
 from django.utils import timezone
 
 from quorate.payments import restore_guard
@@ -45,10 +45,8 @@ def count_on_commit() -> None:
     transaction.on_commit(lambda: _count(), robust=True)
 
 
-def count_if_due() -> None:
-    counter = load_counter()
-    if not counter.count or timezone.now() - counter.counted_at > _INTERVAL:
-        count_on_commit()
+def select_due_counter() -> "QuerySet[CommitCounter]":
+    return CommitCounter.objects.filter(Q(count=0) | Q(counted_at__lt=timezone.now() - _INTERVAL))
 
 
 def _count() -> None:

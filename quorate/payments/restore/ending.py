@@ -7,7 +7,9 @@ from django.db import transaction
 from django.dispatch import Signal
 from django.utils import timezone
 
-from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.jobs import Job
+from foundation.runtime.leases import Lease
+from foundation.runtime.task_queue import Queue
 from quorate.payments import restore_guard
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import (
@@ -33,19 +35,9 @@ MAX_REASON = 500
 _PAUSE = timedelta(seconds=30)
 
 
-def has_due_restore() -> bool:
-    return state.select_open().filter(look_at__lte=timezone.now()).exists()
-
-
-def advance_next_restore(_key: object = None) -> bool:
-    """End the next due vault's state or record what it waits for. Return whether there was such a vault."""
-    due = state.select_open().filter(look_at__lte=timezone.now()).order_by("look_at")
-    restore = due.select_related("vault").first()
-    if restore is None:
-        return False
-    row = state.select_open().filter(pk=restore.pk)
-    if not row.filter(look_at=restore.look_at).update(look_at=timezone.now() + _PAUSE):
-        return True
+def _advance(lease: Lease[VaultRestore]) -> timedelta:
+    """End the vault's state, or record what it waits for."""
+    restore = VaultRestore.objects.select_related("vault").get(pk=lease.row.pk)
     quorums = progress.list_quorums(restore)
     # A service signer is asked too, because its reports bring transfers back.
     silent = Node.objects.filter(pk__in=[node_id for each in quorums for node_id in each.unanswered])
@@ -56,11 +48,11 @@ def advance_next_restore(_key: object = None) -> bool:
             _end(state.ACTOR, restore, RestoreFinding.UNSIGNED)
     except ServiceError as error:
         waits_for = error.message
-    row.update(waits_for=waits_for)
-    return True
+    state.select_open().filter(pk=restore.pk).update(waits_for=waits_for)
+    return _PAUSE
 
 
-pool = KeyedPool("restores", advance_next_restore)
+JOB = Job("restores", Queue.CHAINS, state.select_open, _advance, threads=lambda: 4)
 
 
 def end_by_hand(*, actor: Actor, restore: VaultRestore, reason: str) -> None:

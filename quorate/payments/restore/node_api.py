@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 from django.db import transaction
 from django.db.models import Q
-from django.utils import timezone
 
+from foundation.runtime import db_clock
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, NodeAnswer, ReportedRequest, RestoreFinding
 from quorate.payments.restore import rebuild, state
@@ -113,4 +113,4 @@ def _record_answer(node: Node, question: int, complete_since: int) -> None:
             waiting = waiting.filter(
                 entered_at__gte=datetime.fromtimestamp((earlier.question + 1) / 1000, UTC)
             )
-        transaction.on_commit(lambda: waiting.update(look_at=timezone.now()), robust=True)
+        transaction.on_commit(lambda: waiting.update(look_at=db_clock.now_for_write()), robust=True)

@@ -12,6 +12,7 @@ from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from foundation.events import renumbering
+from foundation.runtime import db_clock
 from quorate.payments import restore_guard
 from quorate.payments.drivers import list_drivers
 from quorate.payments.errors import VaultRestored
@@ -110,8 +111,7 @@ def enter(actor: Actor, cause: RestoreCause, vaults: "QuerySet[Vault]", complete
     """Put these vaults into the state, and return their number. Earlier answers of nodes no longer count."""
     _lock_counter()
     renumbering.skip_lost_numbers()
-    now = timezone.now()
-    values = {"entered_at": now, "look_at": now}
+    values = {"entered_at": timezone.now(), "look_at": db_clock.now()}
     # A move is the weakest cause, and the only one that the operator can dismiss.
     select_open().filter(vault__in=vaults, cause=RestoreCause.MOVED).update(cause=cause)
     for vault in (rows := list(vaults.order_by("pk"))):

@@ -106,7 +106,7 @@ def test_callers_do_not_each_wait_for_a_silent_broker(monkeypatch, clock):
 @pytest.mark.core
 def test_a_silent_mail_server_occupies_no_thread_of_the_worker(monkeypatch):
     replied, sent = threading.Event(), threading.Event()
-    monkeypatch.setattr(approver_emails, "send_email", lambda _: replied.wait(PATIENCE) and sent.set())
+    monkeypatch.setattr(approver_emails.JOB._pool, "_run", lambda _: replied.wait(PATIENCE) and sent.set())
     tasks.send_email(1)
     replied.set()
     assert sent.wait(PATIENCE)

@@ -109,7 +109,7 @@ class Exchange:
             self.mine(blocks)
         worker.create_cursors()
         ChainCursor.objects.update(look_at=db_clock.now_for_write())
-        while worker.follow_chain(1):
+        while worker.JOB.run_next(1):
             pass
         return ChainCursor.objects.get().error
 

@@ -17,7 +17,7 @@ from django.utils import timezone
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import task_queue
-from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.jobs import Job
 from quorate.bitcoin.models import BitcoinAttempt, NetworkCursor
 from quorate.bitcoin.tasks import follow_networks
 from quorate.cobo.models import Order
@@ -31,6 +31,7 @@ from quorate.payments.tasks import advance_sweeps, poll_due_chains
 from quorate.webhooks.representation import event_fields
 from signers.store.tables.requests import ASK
 from tests.provider_notes import forget_providers
+from tests.due_jobs import run_lane
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -184,7 +185,7 @@ def running_installation(folder, chain, scan_mode, has_service_signer):
         chain.connect(patch, scan_mode)
         for name in ("NODE_ONLINE_S", "ROUND_TIMEOUT_S", "JOB_LEASE_S"):
             patch.setitem(settings.QUORATE, name, _TIMEOUT_S)
-        patch.setattr(KeyedPool, "dispatch", _run_at_once)
+        patch.setattr(Job, "dispatch", run_lane)
         patch.setattr(task_queue, "enqueue", lambda *_: None)
         patch.setattr("quorate.payments.attempts.RETRY_DELAY", timedelta(0))
         for pause in (
@@ -198,10 +199,6 @@ def running_installation(folder, chain, scan_mode, has_service_signer):
                 yield Installation(coordinator, chain, url, patch, has_service_signer)
         finally:
             _forget_process_state()
-
-
-def _run_at_once(pool, key):
-    assert not all(pool._run(key) for _ in range(200)), f"The {pool._name} worker never pauses."
 
 
 def _forget_process_state():

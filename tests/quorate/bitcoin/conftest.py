@@ -59,7 +59,7 @@ def connect_network(patch, node, confirmations=CONFIRMATIONS, own_addresses=12):
 
 def follow_network():
     NetworkCursor.objects.update_or_create(pk=NETWORK, defaults={"look_at": timezone.now()})
-    assert not all(worker.follow_network(NETWORK) for _ in range(100)), "The worker never pauses."
+    assert not all(worker.JOB.run_next(NETWORK) for _ in range(100)), "The worker never pauses."
 
 
 class Bitcoin:
@@ -69,7 +69,7 @@ class Bitcoin:
         self.pipeline, self.node, self._sign = pipeline, node, sign or pipeline.sign
         self.api, self.path, self.vault = pipeline.api, pipeline.path, pipeline.coordinator.vault
         connect_network(patch, node)
-        patch.setattr(worker.pool, "dispatch", lambda network: None)
+        patch.setattr(worker.JOB, "dispatch", lambda network: None)
         addresses.start_allocation(self.vault.pk)
         self.follow()
 

@@ -53,7 +53,7 @@ def test_a_malformed_setting_is_refused_without_its_password(monkeypatch, read, 
 def test_bitcoin_waits_until_the_upgrade_is_finished(monkeypatch):
     upgrades.reopen(SYSTEM, "0.5.0")
     connect_network(monkeypatch, SimulatedNode())
-    monkeypatch.setattr(worker.pool, "dispatch", (started := []).append)
+    monkeypatch.setattr(worker.JOB, "dispatch", (started := []).append)
     with pytest.raises(ServiceError, match="upgrade"):
         accounts.get_account(Vault(), NETWORK)
     tasks.follow_networks()

@@ -162,7 +162,7 @@ def test_a_rescan_shows_progress_and_offers_no_coin_that_a_later_block_has_spent
     assert "another hash" in bitcoin.total("rescan")["error"]
     node.overrides = {}
     rescan(bitcoin, 1)
-    worker.follow_network(NETWORK)
+    worker.JOB.run_next(NETWORK)
     assert bitcoin.total("balance", "rescan") == (
         "0.4",
         {"network": NETWORK, "next_block": 11, "last_block": 27, "error": None},

@@ -103,5 +103,5 @@ class Backend:
 
     def work(self):
         Order.objects.exclude(look_at=None).update(look_at=db_clock.now_for_write())
-        while worker.advance_next_order(self.vault.organisation_id):
+        while worker.JOB.run_next(self.vault.organisation_id):
             pass

@@ -8,8 +8,10 @@ from django.contrib.auth.models import User
 from django.test import Client as Browser
 
 from foundation.audit import throttle
-from foundation.runtime import task_queue
+from foundation.runtime.jobs import Job
 from quorate.dashboard import tasks
+from quorate.webhooks.tasks import poll_due_deliveries
+from tests.due_jobs import run_lane
 from tests.services.smtp import provide_smtp
 from tests.tss.conftest import coordinator_for, keyed, recovery_group, unproved
 from tests.tss.request_helpers import assign_nodes, create_member
@@ -84,9 +86,6 @@ def smtp(settings):
 
 @pytest.fixture
 def sweep(monkeypatch):
-    """Return a function that runs the periodic task, and each task that it enqueues."""
-    monkeypatch.setattr(
-        task_queue, "enqueue", lambda name, *args: tasks.send_invitation.app.tasks[name](*args)
-    )
-    monkeypatch.setattr(tasks.mail_pool, "dispatch", lambda email: email[0](email[1]))
-    return tasks.queue_due_emails
+    """Return a function that runs the periodic tasks for e-mails, and each step that they find."""
+    monkeypatch.setattr(Job, "dispatch", run_lane)
+    return lambda: (tasks.queue_due_emails(), poll_due_deliveries())

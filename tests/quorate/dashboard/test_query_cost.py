@@ -14,6 +14,7 @@ from quorate.emails import approver_emails
 from quorate.payments.evm.accounts import find_sender, sender_of
 from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
 from quorate.payments.evm.services import create_sign_request, create_transfers
+from tests.due_jobs import list_due
 from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans
 from tests.quorate.dashboard.browsing import OF_A_REQUEST, OF_A_VAULT, PLAIN, TABS, read_page
 from tests.quorate.dashboard.conftest import recently_logged_in
@@ -50,7 +51,7 @@ def test_pages_and_emails_scan_no_table_with_many_finished_requests(
     vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ann"), email="ann@example.com")
     for _ in range(2):
         assert not query_cost(approver_emails.queue_due_emails)[1]
-    assert len(approver_emails.due_email_ids()) == 1
+    assert len(list_due(approver_emails.JOB)) == 1
 
 
 @pytest.mark.story

@@ -25,7 +25,7 @@ class LargeVault:
         self._deposit, self._sweep = deposit(address), pipeline.create(**{"from": address})
         self._balance, self._customers = AddressBalance.objects.get(), 0
         balance_cache.schedule_refresh(str(vault.pk))
-        balance_cache.refresh_next_snapshot(1)
+        balance_cache.JOB.run_next(1)
         index_next_requests()
 
     def grow_to(self, customers):

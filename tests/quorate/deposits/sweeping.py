@@ -14,7 +14,7 @@ from tss.models import State, TssRequest
 def advance():
     """Let a worker take one step of each running sweep."""
     for _ in range(Sweep.objects.exclude(look_at=None).update(look_at=db_clock.now_for_write())):
-        assert worker.advance_next_sweep(1)
+        assert worker.JOB.run_next(1)
 
 
 def create_finished_sweep(vault_id):

@@ -7,11 +7,12 @@ from django.conf import settings
 from django.utils import timezone
 
 from foundation.events.models import OutboxEvent
-from quorate.deposits import metrics, tasks
+from quorate.deposits import metrics
 from quorate.deposits.evm import worker
 from quorate.deposits.evm.matching import deposit_id
 from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
+from quorate.payments import tasks
 from quorate.payments.evm import accounts, addresses
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, deposit, imitate, record_block
 from tests.quorate.payments.conftest import BOOK, RECIPIENT
@@ -122,25 +123,25 @@ def test_a_rescan_needs_a_followed_chain_and_a_bounded_range(pipeline, vault, mo
 @pytest.mark.core
 def test_no_chain_is_scanned_and_no_address_allocated_during_an_upgrade_from_0_3_0(pipeline, monkeypatch):
     dispatched = []
-    monkeypatch.setattr(worker.pool, "dispatch", dispatched.append)
+    monkeypatch.setattr(worker.JOB, "dispatch", dispatched.append)
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_DEPOSITS", (5,))
     Vault.objects.update(history_tip="")  # No vault has a proved history during that upgrade.
     upgrades.reopen(SYSTEM, "0.3.0")
-    tasks.scan_due_chains()
+    tasks.poll_due_chains()
     assert (dispatched, ChainCursor.objects.count()) == ([], 1)
     assert (
         "upgrade"
         in pipeline.api.post(f"{pipeline.path}/addresses", {"external_id": "a"}).json["error_message"]
     )
     upgrades.finish(SYSTEM)
-    tasks.scan_due_chains()
+    tasks.poll_due_chains()
     assert dispatched == [1]
 
 
 def test_deposits_keep_running_during_a_later_upgrade(pipeline, during_upgrade, monkeypatch):
     dispatched = []
-    monkeypatch.setattr(worker.pool, "dispatch", dispatched.append)
-    tasks.scan_due_chains()
+    monkeypatch.setattr(worker.JOB, "dispatch", dispatched.append)
+    tasks.poll_due_chains()
     assert sorted(dispatched) == [1, 5]
     assert "address" in pipeline.api.post(f"{pipeline.path}/addresses", {"external_id": "a"}).json
 

@@ -108,7 +108,7 @@ def test_the_overview_counts_each_address_once_and_reads_no_allocated_one(pipeli
     deposit(address, 70 * 10**6)
     pipeline.create(asset="USDC", amount="30", **{"from": address})
     balance_cache.schedule_refresh(str(vault.pk))
-    balance_cache.refresh_next_snapshot(1)
+    balance_cache.JOB.run_next(1)
     line = vault_balances.load_balances(vault, "", timedelta(days=1)).lines[1]
     assert (line.balance, line.queued, line.addresses[-1]) == ("5,070", "30", ("Other addresses", "70"))
     assert "5,070 USDC" in vault_balances.load_totals([vault])[vault.pk].amounts

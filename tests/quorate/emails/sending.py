@@ -1,13 +1,12 @@
 """The worker's delivery of e-mails, run in the test's process."""
 
-from quorate.dashboard.models import FreezeLetter
+from foundation.runtime import polling
 from quorate.emails import approver_emails
+from tests.due_jobs import run_due
 
 
 def send_due_emails() -> None:
     """Run the worker's periodic e-mail task, and send the e-mails immediately."""
-    approver_emails.queue_due_emails()
-    for email_id in approver_emails.due_email_ids():
-        approver_emails.send_email(email_id)
-    for email_id in approver_emails.due_email_ids(FreezeLetter):
-        approver_emails.send_freeze_email(email_id)
+    polling.poll({approver_emails.queue_due_emails: approver_emails.select_subjects()})
+    run_due(approver_emails.JOB)
+    run_due(approver_emails.FREEZE_JOB)

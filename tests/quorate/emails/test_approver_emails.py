@@ -12,11 +12,11 @@ from django.db import connection
 from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
-from foundation.runtime import task_queue
 from quorate.dashboard import tasks
 from quorate.dashboard.models import Letter, LetterKind
 from quorate.emails import approver_emails
 from tests.quorate.emails.sending import send_due_emails
+from tests.due_jobs import list_due
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import State, TssRequest
@@ -73,8 +73,8 @@ def test_no_email_is_sent_after_the_approver_has_voted_or_the_request_has_ended(
     second = coordinator.request(coordinator.new_group())
     assert approver_emails.queue_due_emails() == 1
     cancel_request(actor=coordinator.actor, request=second)
-    for email_id in approver_emails.due_email_ids():
-        assert approver_emails.send_email(email_id) is False
+    for email_id in list_due(approver_emails.JOB):
+        assert approver_emails.JOB.run_next(email_id)
     assert mail.outbox == []
     assert not Letter.objects.exists()
 
@@ -113,11 +113,16 @@ def test_an_email_is_retried_later_if_the_mail_server_fails(
     assert len(mail.outbox) == 1
 
 
+def _let_leases_end() -> None:
+    ago = timezone.now() - timedelta(seconds=1)
+    Letter.objects.update(leased_until=ago, due_at=ago)
+
+
 def test_a_worker_that_dies_after_sending_repeats_the_same_message(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     approver_emails.queue_due_emails()
-    [email_id] = approver_emails.due_email_ids()
+    [email_id] = list_due(approver_emails.JOB)
     real = mail.EmailMessage.send
 
     def send_and_die(self: Any) -> None:
@@ -127,11 +132,11 @@ def test_a_worker_that_dies_after_sending_repeats_the_same_message(
     with monkeypatch.context() as patch:
         patch.setattr(mail.EmailMessage, "send", send_and_die)
         with pytest.raises(KeyboardInterrupt):
-            approver_emails.send_email(email_id)
-    assert approver_emails.due_email_ids() == []  # its lease still stands
-    assert approver_emails.send_email(email_id) is False
-    Letter.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
-    assert approver_emails.send_email(email_id) is True
+            approver_emails.JOB.run_next(email_id)
+    assert list_due(approver_emails.JOB) == []  # its lease still stands
+    assert approver_emails.JOB.run_next(email_id) is False
+    _let_leases_end()
+    assert approver_emails.JOB.run_next(email_id) is True
     first, second = mail.outbox
     assert first.extra_headers["Message-ID"] == second.extra_headers["Message-ID"]
     send_due_emails()
@@ -143,11 +148,11 @@ def test_a_lease_ends_by_the_database_clock(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     approver_emails.queue_due_emails()
-    [email_id] = approver_emails.due_email_ids()
-    assert approver_emails._claim(email_id) is not None
+    [email_id] = list_due(approver_emails.JOB)
+    assert approver_emails.JOB.claim(email_id) is not None
     later = timezone.now() + timedelta(hours=1)
     monkeypatch.setattr(timezone, "now", lambda: later)
-    assert (approver_emails.due_email_ids(), approver_emails.send_email(email_id)) == ([], False)
+    assert (list_due(approver_emails.JOB), approver_emails.JOB.run_next(email_id)) == ([], False)
 
 
 @pytest.mark.core
@@ -155,17 +160,17 @@ def test_a_worker_that_slept_past_its_lease_changes_nothing(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     approver_emails.queue_due_emails()
-    [email_id] = approver_emails.due_email_ids()
+    [email_id] = list_due(approver_emails.JOB)
     real = mail.EmailMessage.send
 
     def overtaken(self: Any) -> None:
         monkeypatch.setattr(mail.EmailMessage, "send", real)
-        Letter.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
-        assert approver_emails.send_email(email_id) is True
+        _let_leases_end()
+        assert approver_emails.JOB.run_next(email_id) is True
         raise ssl.SSLCertVerificationError(1, "certificate verify failed: self-signed certificate")
 
     monkeypatch.setattr(mail.EmailMessage, "send", overtaken)
-    assert approver_emails.send_email(email_id) is False
+    approver_emails.JOB.run_next(email_id)
     email = Letter.objects.get()
     assert (email.attempts, email.leased_until) == (2, None)
     assert email.sent_at is not None
@@ -174,8 +179,7 @@ def test_a_worker_that_slept_past_its_lease_changes_nothing(
 def test_the_task_queues_every_email_unless_emails_are_off(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch, settings: Any
 ) -> None:
-    queued: list[tuple[Any, ...]] = []
-    monkeypatch.setattr(task_queue, "enqueue", lambda *task: queued.append(task))
+    monkeypatch.setattr(approver_emails.JOB, "dispatch", (queued := []).append)
     settings.QUORATE = settings.QUORATE | {"LETTERS": False}
     tasks.queue_due_emails()
     assert not Letter.objects.exists()
@@ -183,8 +187,8 @@ def test_the_task_queues_every_email_unless_emails_are_off(
     tasks.queue_due_emails()
     email = Letter.objects.get()
     assert email.kind == LetterKind.WAITING
-    assert queued == [(tasks.SEND_EMAIL_TASK, email.pk)]
-    monkeypatch.setattr(tasks.mail_pool, "dispatch", lambda email: email[0](email[1]))
+    assert queued == [email.pk]
+    monkeypatch.setattr(approver_emails.JOB, "dispatch", approver_emails.JOB.run_next)
     tasks.send_email(email.pk)
     assert len(mail.outbox) == 1
 

@@ -98,8 +98,8 @@ class Pipeline:
         if later:
             Attempt.objects.update(send_at=None)
         Account.objects.exclude(look_at=None).update(look_at=db_clock.now_for_write())
-        while due := worker.due_accounts().first():
-            worker.track_next_account(due.chain_id)
+        while due := worker.JOB.select_due().first():
+            worker.JOB.run_next(due.chain_id)
 
     def broadcast(self, **changes: Any) -> Transfer:
         """Create a transfer, and take it as far as the mempool."""

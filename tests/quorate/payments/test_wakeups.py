@@ -17,7 +17,7 @@ def test_a_wake_up_during_a_pass_causes_another_pass_without_a_task(pipeline, mo
     tasks = []
     monkeypatch.setattr(wakeups.task_queue, "enqueue_on_commit", lambda *task: tasks.append(task))
     monkeypatch.setattr(worker, "_track", wakeups.wake_account)
-    assert worker.track_next_account(1)
-    assert (worker.due_accounts().count(), tasks) == (1, [])
+    assert worker.JOB.run_next(1)
+    assert (worker.JOB.select_due().count(), tasks) == (1, [])
     wakeups.wake_account(Account.objects.get())
     assert tasks == [(wakeups.TRACK, 1)]

@@ -49,7 +49,7 @@ def emit(tenant: Tenant, number: int = 0, type: str = VAULT_CREATED) -> OutboxEv
 
 def deliver(endpoint: WebhookEndpoint) -> None:
     """Deliver to the endpoint until nothing is due."""
-    while delivery_worker.deliver_to_endpoint(endpoint.pk):
+    while delivery_worker.JOB.run_next(endpoint.pk):
         pass
 
 

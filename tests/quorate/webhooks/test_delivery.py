@@ -220,7 +220,7 @@ def test_retries_follow_the_backoff_schedule_and_then_the_delivery_fails(
     for tries, delay in enumerate(retries.DELAYS_S, start=1):
         make_due()
         before = timezone.now()
-        delivery_worker.deliver_to_endpoint(endpoint.pk)
+        delivery_worker.JOB.run_next(endpoint.pk)
         delivery = Delivery.objects.get()
         assert (delivery.status, delivery.tries) == ("Retrying", tries)
         assert delivery.next_attempt_at is not None
@@ -258,7 +258,7 @@ def test_a_429_response_with_retry_after_delays_the_next_attempt(
     receiver.answer = lambda request: ReceiverReply(429, {"Retry-After": "120"})
     emit(tenant)
     before = timezone.now()
-    delivery_worker.deliver_to_endpoint(endpoint.pk)
+    delivery_worker.JOB.run_next(endpoint.pk)
     due = Delivery.objects.get().next_attempt_at
     assert due is not None
     assert due >= before + timedelta(seconds=120)
@@ -348,12 +348,12 @@ def test_a_lease_excludes_a_second_worker_and_a_worker_that_lost_it_writes_nothi
     emit(tenant)
 
     def taken_over(request: ReceivedWebhook) -> ReceiverReply:
-        assert delivery_worker.deliver_to_endpoint(endpoint.pk) is False
+        assert delivery_worker.JOB.run_next(endpoint.pk) is False
         WebhookEndpoint.objects.update(fence=100)
         return ReceiverReply()
 
     receiver.answer = taken_over
-    assert delivery_worker.deliver_to_endpoint(endpoint.pk) is False
+    delivery_worker.JOB.run_next(endpoint.pk)
     assert len(receiver.received) == 1
     assert delivery_states(endpoint) == [("Retrying", 0)]
     assert not Attempt.objects.exists()
@@ -363,14 +363,13 @@ def test_a_lease_excludes_a_second_worker_and_a_worker_that_lost_it_writes_nothi
 def test_the_sweeper_enqueues_a_delivery_whose_task_was_lost(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    rung: list[tuple[str, ...]] = []
-    monkeypatch.setattr(task_queue, "enqueue", lambda *words: rung.append(words))
-    tasks.enqueue_due_deliveries()
+    monkeypatch.setattr(task_queue, "enqueue", lambda *_: None)
+    monkeypatch.setattr(delivery_worker.JOB, "dispatch", (rung := []).append)
+    tasks.poll_due_deliveries()
     assert rung == []
     emit(tenant)
-    rung.clear()
-    tasks.enqueue_due_deliveries()
-    assert rung == [("webhooks.tasks.deliver", str(endpoint.pk))]
+    tasks.poll_due_deliveries()
+    assert rung == [endpoint.pk]
 
 
 @pytest.mark.core

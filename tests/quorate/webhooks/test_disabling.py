@@ -79,7 +79,7 @@ def test_an_endpoint_is_disabled_after_failing_for_the_configured_period(
     for age, status in ((patience - timedelta(minutes=1), "ACTIVE"), (patience, "INACTIVE")):
         WebhookEndpoint.objects.update(failing_since=timezone.now() - age)
         Delivery.objects.update(next_attempt_at=timezone.now())
-        delivery_worker.deliver_to_endpoint(endpoint.pk)
+        delivery_worker.JOB.run_next(endpoint.pk)
         endpoint.refresh_from_db()
         assert endpoint.status == f"STATUS_{status}"
     assert_owners_notified(mailoutbox, endpoint, "all deliveries have failed since")

@@ -16,7 +16,7 @@ import trustme
 from django.conf import settings as django_settings
 
 from foundation.events.models import Attempt, Delivery
-from quorate.webhooks import delivery_pool, http_client, signing, ssrf
+from quorate.webhooks import delivery_worker, http_client, signing, ssrf
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
 from tests.quorate.webhooks.receiver import RawSocketServer, Receiver, ReceiverReply
 from tests.vaults.conftest import Tenant
@@ -139,7 +139,7 @@ def test_slow_endpoints_do_not_delay_the_others(
     """Twenty endpoints answer nothing until the fast one has got all of its events."""
     settings.QUORATE = django_settings.QUORATE | {"WEBHOOK_TIMEOUT_S": 60}
     threads = JoinableThreads(settings.QUORATE["WEBHOOK_COURIERS"])
-    monkeypatch.setattr(delivery_pool.pool, "_threads", threads)
+    monkeypatch.setattr(delivery_worker.JOB._pool, "_threads", threads)
     released = threading.Event()
     with contextlib.ExitStack() as stack:
         slow = [Receiver() for _ in range(20)]
@@ -158,7 +158,7 @@ def test_slow_endpoints_do_not_delay_the_others(
         for number in range(_EVENTS):
             emit(tenant, number)
         for endpoint in endpoints:
-            delivery_pool.pool.dispatch(endpoint.pk)
+            delivery_worker.JOB.dispatch(endpoint.pk)
         fast.wait(_EVENTS)
         held = [len(receiver.wait(1)) for receiver in slow]
         assert held == [1] * 20

@@ -143,7 +143,7 @@ def test_no_event_is_lost_or_invented_by_kills(
             if killer.kills < kills and Delivery.objects.exclude(status="Success").count() < 60:
                 kept.add(commit_and_roll_back(tenant, len(kept)))
             # As beat does, but more often: most of a second would be waited for a lease to end.
-            tasks.enqueue_due_deliveries()
+            task_queue.enqueue(tasks.poll_due_deliveries.name)
             threading.Event().wait(0.1)
     finally:
         workers.stop()

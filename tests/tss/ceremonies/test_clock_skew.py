@@ -11,6 +11,7 @@ from pytest_django import Settings
 from foundation.runtime import db_clock
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
 from tss import job_queue
+from tss.ceremonies import driver
 from tss.job_queue import JobKind
 from tss.models import Ceremony, State
 from tss.requests.lifecycle import transition
@@ -60,12 +61,12 @@ def test_leases_and_deadlines_ignore_a_wrong_local_clock(
         transition(request=request, to=State.APPROVED, actor=coordinator.actor)
     job = JobKind.START_CEREMONY, request.id
     assert job_queue.list_due_jobs() == [job]
-    assert job_queue.claim_job(*job) is not None
-    assert job_queue.claim_job(*job) is None
+    assert driver.JOBS[job[0]].claim(job[1]) is not None
+    assert driver.JOBS[job[0]].claim(job[1]) is None
     ceremony = coordinator.started()
     coordinator.signers[0].begin(ceremony)
     with monkeypatch.context() as patch:
         patch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) + error)
-        assert job_queue.claim_job(*job) is None
+        assert driver.JOBS[job[0]].claim(job[1]) is None
         drive_ceremony(ceremony)
     assert reload_request(ceremony.request).state == "Running"

@@ -14,6 +14,8 @@ from django.db import OperationalError, connection
 from django.db.models import F
 from django.utils import timezone
 
+from foundation.runtime import jobs
+from foundation.runtime.leases import DueTimeLease
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import from_main
 from tests.tss.simulation import SimulatedCoordinator, closing_connection, drive_ceremony, reload_request
@@ -147,7 +149,7 @@ def test_worker_whose_lease_expired_does_not_repeat_the_transition(
     def slept(*arguments: Any) -> Any:
         if sleeping:
             sleeping.clear()
-            job_queue.release_all_leases()
+            jobs.release_all_leases()
             run_on_other_connection(lambda: driver.run_due_step(*job))
             assert reload_request(ceremony.request).state == "Succeeded"
         return of_messages(*arguments)
@@ -173,12 +175,12 @@ def killed(*_: Any, **__: Any) -> None:
     [
         (JobKind.START_CEREMONY, startup, "retry_on_conflict"),
         (JobKind.START_CEREMONY, startup, "transition"),
-        (JobKind.START_CEREMONY, job_queue.JobLease, "finish"),
+        (JobKind.START_CEREMONY, DueTimeLease, "release"),
         (JobKind.DRIVE_CEREMONY, supervisor, "_finish_dealing"),
         (JobKind.DRIVE_CEREMONY, supervisor, "_end_ceremony"),
         (JobKind.DRIVE_CEREMONY, publish, "publish_share_set"),
         (JobKind.DRIVE_CEREMONY, publish, "recheck_requests"),
-        (JobKind.DRIVE_CEREMONY, job_queue.JobLease, "finish"),
+        (JobKind.DRIVE_CEREMONY, DueTimeLease, "release"),
     ],
 )
 def test_step_of_a_killed_worker_is_completed_once_by_the_next_worker(
@@ -196,7 +198,7 @@ def test_step_of_a_killed_worker_is_completed_once_by_the_next_worker(
             driver.run_due_step(*job)
     # While the turn lasts nobody takes the job over.
     assert not driver.run_due_step(*job)
-    job_queue.release_all_leases()
+    jobs.release_all_leases()
     tasks.run_due_step(*job)
     if kind == JobKind.START_CEREMONY:
         ceremony = request.ceremonies.get()
@@ -233,7 +235,7 @@ def test_step_is_rolled_back_and_retried_if_its_connection_drops(
     assert (reload_request(request).state, reload_request(request).version) == (before.state, before.version)
     # On a new connection the worker has given the job back, to be tried again.
     for model in (TssRequest, Ceremony):
-        model.objects.update(look_at=F("look_at") - job_queue._RETRY_DELAY)
+        model.objects.update(look_at=F("look_at") - jobs.FIRST_BACKOFF)
     tasks.run_due_step(*job)
     assert reload_request(request).state == ("Running" if kind == JobKind.START_CEREMONY else "Succeeded")
     assert_records_agree(request)
@@ -260,7 +262,7 @@ def test_step_is_not_repeated_if_its_connection_drops_after_the_commit(
             driver.run_due_step(*job)
     state = "Running" if kind == JobKind.START_CEREMONY else "Succeeded"
     assert reload_request(request).state == state
-    job_queue.release_all_leases()
+    jobs.release_all_leases()
     tasks.run_due_step(*job)
     assert transitions(request, state) == 1
     assert job_queue.count_open_jobs() == (state == "Running")

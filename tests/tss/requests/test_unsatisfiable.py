@@ -6,7 +6,8 @@ from django.db import transaction
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import replace_holder
 from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
-from tss import job_queue, services
+from tss import services
+from tss.ceremonies import driver
 from tss.job_queue import JobKind
 from tss.models import Ceremony, TssRequest
 from tss.requests.preconditions import find_unsatisfiable_reason
@@ -29,7 +30,7 @@ def assert_ended(request: TssRequest, words: str) -> None:
     stored = reload_request(request)
     assert stored.state == "Unsatisfiable", stored.state
     assert words in stored.state_reason
-    assert job_queue.claim_job(JobKind.START_CEREMONY, request.id) is None
+    assert driver.JOBS[JobKind.START_CEREMONY].claim(request.id) is None
     assert not Ceremony.objects.filter(request=request).exists()
     assert_records_agree(request)
 

@@ -90,12 +90,10 @@ class Batch:
         return self._retry(lambda: planning.prepare_emptying(self.lease.row, row))
 
     def _retry(self, prepare: Callable[[], PreparedTransfers]) -> PreparedTransfers:
-        self.lease.renew()
         for pause in RETRY_PAUSES_S:
             with suppress(ProviderUnavailable):
                 return prepare()
             time.sleep(pause)
-            self.lease.renew()
         return prepare()
 
     def _prepare_top_ups(self, missing: dict[SweepSender, int]) -> PreparedTransfers | None:

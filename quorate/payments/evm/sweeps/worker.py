@@ -1,15 +1,15 @@
-"""The worker that advances the sweeps of one chain, on another thread than that which tracks transfers."""
+"""The job that advances sweeps, on another thread than that which tracks transfers."""
 
-from contextlib import suppress
 from datetime import timedelta
 
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 from django.utils import timezone
 
-from foundation.runtime import db_clock, pubsub
-from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.leases import Lease, LeaseLost, unleased
+from foundation.runtime import pubsub
+from foundation.runtime.jobs import Job
+from foundation.runtime.leases import Lease
+from foundation.runtime.task_queue import Queue
 from quorate.payments.errors import NoProvider, ProviderUnavailable
 from quorate.payments.evm.preparation import MAX_ROWS
 from quorate.payments.evm.provider import has_provider
@@ -21,36 +21,24 @@ from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import TssRequest
 
 _PAUSE, _PAUSE_AFTER_FAILURE = timedelta(seconds=1), timedelta(seconds=30)
-# The lease cannot be renewed while the provider simulates up to 64 top-ups.
-_LEASE_S = 60
 _MAX_IDLE_HOURS = 24
 
 
-def due_sweeps() -> "QuerySet[Sweep]":
-    return Sweep.objects.filter(unleased(), look_at__lte=db_clock.now_for_write()).order_by("look_at")
-
-
-def advance_next_sweep(chain_id: int) -> bool:
-    """Take the next step of the chain's next due sweep, and return whether there was such a sweep."""
-    due, retry_at = due_sweeps().filter(chain_id=chain_id), db_clock.now_for_write() + _PAUSE_AFTER_FAILURE
-    lease = Lease.claim(due, seconds=_LEASE_S, look_at=retry_at)
-    if lease is None:
-        return False
+def _take_step(lease: Lease[Sweep]) -> timedelta | None:
     try:
-        with suppress(LeaseLost):
-            reason = _advance(lease)
-            look_at = db_clock.now_for_write() + _PAUSE if reason else None
-            lease.fenced_row().update(look_at=look_at, state_reason=reason)
-            if not reason:
-                pubsub.notify([lease.row.wakeup_key])
+        reason = _advance(lease)
     except (NoProvider, ProviderUnavailable) as error:
         lease.fenced_row().update(state_reason=error.message[:500])
-    finally:
-        lease.release()
-    return True
+        return _PAUSE_AFTER_FAILURE
+    if reason:
+        lease.fenced_row().update(state_reason=reason)
+        return _PAUSE
+    lease.fenced_row().update(look_at=None, state_reason="")
+    pubsub.notify([lease.row.wakeup_key])
+    return None
 
 
-pool = KeyedPool("sweeps", advance_next_sweep)
+JOB = Job("evm_sweeps", Queue.CHAINS, Sweep.objects.all, _take_step, lane="chain_id")
 
 
 def _advance(lease: Lease[Sweep]) -> str:

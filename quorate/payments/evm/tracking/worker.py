@@ -1,4 +1,4 @@
-"""The worker that tracks the due accounts of one chain. Each chain has its own thread in a worker process.
+"""The job that tracks the transfers of an account.
 
 A lease on the account only avoids duplicate work. If two workers overlap, the transfers' compare-and-swap
 lets only one of them record each change.
@@ -8,12 +8,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 
-from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
-from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.leases import Lease, unleased
+from foundation.runtime.jobs import NOW, Job
+from foundation.runtime.task_queue import Queue
 from quorate.payments import attempts
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.evm import queue
@@ -25,36 +24,14 @@ from quorate.payments.models import Account, AttemptState, TransferState
 from quorate.payments.restore import state
 from tss.errors import StaleRowError
 
-_NOW = timedelta(0)
 # These are the pauses between passes: while a transaction is expected in the next blocks, while it only waits
 # for finality or for people, and while the coordinator merely watches transactions that it does not send.
 _SHORT, _MEDIUM, _LONG = timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=5)
 _RECENT = timedelta(minutes=2)
 
-
-def due_accounts() -> "QuerySet[Account]":
-    """Select the accounts that need a pass and have no worker, the longest overdue first."""
-    return Account.objects.filter(unleased(), look_at__lte=db_clock.now_for_write()).order_by("look_at")
-
-
-def track_next_account(chain_id: int) -> bool:
-    """Make one pass over the chain's next due account, and return whether there was one."""
-    due, lease_s = due_accounts().filter(chain_id=chain_id), app_settings.JOB_LEASE_S
-    # A wake-up during the pass overwrites this time, and thereby causes another pass.
-    marker = db_clock.now() + timedelta(seconds=lease_s)
-    lease = Lease.claim(due, seconds=lease_s, look_at=marker)
-    if lease is None:
-        return False
-    try:
-        pause = _track(lease.row)
-        look_at = None if pause is None else db_clock.now_for_write() + pause
-        lease.fenced_row().filter(look_at=marker).update(look_at=look_at)
-    finally:
-        lease.release()
-    return True
-
-
-pool = KeyedPool("payments", track_next_account)
+JOB = Job(
+    "evm_transfers", Queue.CHAINS, Account.objects.all, lambda lease: _track(lease.row), lane="chain_id"
+)
 
 
 def _track(account: Account) -> timedelta | None:
@@ -74,14 +51,14 @@ def _track(account: Account) -> timedelta | None:
     except VaultRestored:
         return _SHORT
     except StaleRowError:
-        return _NOW
+        return NOW
     row = Account.objects.filter(pk=account.pk)
     if errors:
         row.update(failures=account.failures + 1, provider_error=errors[0].message)
     elif account.failures:
         row.update(failures=0, provider_error="")
     if has_more:
-        return _NOW
+        return NOW
     # The backoff ends at the usual pause, because the steps that do not fail must go on.
     return min(_SHORT * (1 << min(account.failures, 8)) / 2, _MEDIUM) if errors else _choose_pause(account)
 

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from quorate.emails import invitation_emails
 from tests.chains.evm_builders import usdc_transfer
+from tests.due_jobs import list_due
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.live_server import commit, serve
 from tests.quorate.dashboard.onboarding.setup_steps import link_passkey, report
@@ -55,7 +56,7 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
         admin.page.get_by_role("button", name="Invite").click()
         expect(admin.page.get_by_text("Sending invitation")).to_be_visible(timeout=_PATIENCE_MS)
         admin.keep_all("onboarding-members")
-        assert commit(lambda: invitation_emails.send_invitation(*invitation_emails.due_invitation_ids()))
+        assert commit(lambda: invitation_emails.JOB.run_next(*list_due(invitation_emails.JOB)))
         admin.page.get_by_role("link", name="Manage invitation").click()
         admin.keep_all("onboarding-invitation")
 

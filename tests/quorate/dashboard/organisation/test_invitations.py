@@ -17,6 +17,7 @@ from quorate.accounts.services import invitations
 from quorate.accounts.services.recovery import create_recovery_code
 from quorate.dashboard.organisation import member_fields
 from quorate.emails import invitation_emails
+from tests.due_jobs import list_due
 from tests.quorate.dashboard.browsing import database_snapshot
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.services.smtp import find_link, provide_smtp
@@ -91,7 +92,7 @@ def test_without_smtp_the_link_is_shown_and_lasts_a_week(coordinator, ada):
     code = shown_code(invite(ada, coordinator))
     row = RecoveryCode.objects.get()
     assert round((row.expires_at - row.created_at) / timedelta(days=1)) == 7
-    assert invitation_emails.due_invitation_ids() == []
+    assert list_due(invitation_emails.JOB) == []
     assert b"no mail server" in manage(ada, "email").content
 
     RecoveryCode.objects.update(expires_at=timezone.now())
@@ -117,7 +118,7 @@ def test_an_outage_and_a_temporary_refusal_only_delay_the_email(coordinator, ada
     invite(ada, coordinator)
     sweep()
     assert "E-mail delayed" in members_page(ada, coordinator)
-    assert invitation_emails.due_invitation_ids() == []
+    assert list_due(invitation_emails.JOB) == []
 
     smtp.configure(settings)
     for smtp.refusal in ("450 try later", ""):
@@ -134,7 +135,7 @@ def test_a_permanent_refusal_is_shown_and_not_retried(coordinator, ada, smtp, sw
     invite(ada, coordinator)
     sweep()
     let_time_pass()
-    assert invitation_emails.due_invitation_ids() == []
+    assert list_due(invitation_emails.JOB) == []
     assert "E-mail failed" in members_page(ada, coordinator)
 
 
@@ -152,7 +153,7 @@ def test_a_crashed_worker_causes_no_second_email(coordinator, ada, smtp, sweep, 
     with monkeypatch.context() as patch:
         patch.setattr(EmailBackend, step, die_afterwards)
         with pytest.raises(SystemExit):
-            invitation_emails.send_invitation(Invitation.objects.get().pk)
+            invitation_emails.JOB.run_next(Invitation.objects.get().pk)
     let_time_pass()
     sweep()
     assert len(smtp.messages) == 1

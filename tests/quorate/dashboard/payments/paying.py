@@ -69,7 +69,7 @@ def work(pipeline, monkeypatch):
     queued = []
 
     def dispatch(chain_id):
-        while balance_cache.refresh_next_snapshot(chain_id):
+        while balance_cache.JOB.run_next(chain_id):
             pass
 
     def work():
@@ -80,9 +80,9 @@ def work(pipeline, monkeypatch):
         tasks.poll_due_chains()
 
     monkeypatch.setattr(balance_cache.task_queue, "enqueue", lambda *message: queued.append(message))
-    monkeypatch.setattr(balance_cache.pool, "dispatch", dispatch)
-    monkeypatch.setattr(tasks.worker.pool, "dispatch", lambda chain_id: None)
-    monkeypatch.setattr("quorate.deposits.evm.worker.pool.dispatch", lambda chain_id: None)
+    monkeypatch.setattr(balance_cache.JOB, "dispatch", dispatch)
+    monkeypatch.setattr(tasks.worker.JOB, "dispatch", lambda chain_id: None)
+    monkeypatch.setattr("quorate.deposits.evm.worker.JOB.dispatch", lambda chain_id: None)
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: "https://me:secret@one.example/v3/secret?secret"}
     )

@@ -220,7 +220,7 @@ def test_a_dead_token_is_named_and_hides_no_other_balance(pipeline, error):
     assert [(each["asset"], each["balance"]) for each in shown["assets"]] == [("ETH", "100")]
     assert shown["error"].startswith("The balance of USDC could not be read.")
     balance_cache.schedule_refresh(vault.pk)
-    assert balance_cache.refresh_next_snapshot(1)
+    assert balance_cache.JOB.run_next(1)
     holdings = balance_cache.select_snapshots().get(chain_id=1).holdings
     assert [each["balance"] for each in holdings[:2]] == [str(100 * 10**18), None]
 

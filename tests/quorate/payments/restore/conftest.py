@@ -8,11 +8,13 @@ from django.utils import timezone
 
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
+from foundation.runtime import polling
 from quorate.payments import restore_guard
 from quorate.payments.models import Transfer
 from quorate.payments.restore import detection, ending, state
 from quorate.webhooks.representation import event_fields
 from tests import fixture_cache
+from tests.due_jobs import run_due
 from tests.quorate.payments.conftest import RECIPIENT, connect_pipeline
 from tests.quorate.payments.fake_chain import ETHER
 from tests.tss.real_nodes import CoordinatorWithRealNodes
@@ -55,7 +57,7 @@ class Site:
         return self.pipeline.api.post(f"/transfers/{transfer.pk}/cancel")
 
     def back_up(self):
-        detection.count_if_due()
+        polling.poll({detection.count_on_commit: [detection.select_due_counter()]})
         self._dump = fixture_cache.dump_rows()
 
     def restore(self, *, command=True, keeps_mark=True):
@@ -78,8 +80,7 @@ class Site:
 
     def _advance(self):
         state.select_open().update(look_at=timezone.now())
-        while ending.advance_next_restore():
-            pass
+        run_due(ending.JOB)
 
     def end_by_hand(self):
         call_command("restored", "end", "--vault", self.vault.pk, "--reason", "The laptops are lost.")

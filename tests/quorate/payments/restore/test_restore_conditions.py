@@ -12,6 +12,7 @@ from quorate.payments.evm.receipts import Receipt
 from quorate.payments.evm.tracking.evidence import Verdict, judge
 from quorate.payments.models import ReportedRequest, RestoreCause, RestoreFinding, Transfer, VaultRestore
 from quorate.payments.restore import ending, held, progress, rebuild, state
+from tests.due_jobs import run_due
 from tests.tss.simulation import SYSTEM
 from tss.errors import StaleRowError
 from vaults.errors import ServiceError
@@ -29,7 +30,7 @@ def test_a_restore_wakes_all_nodes_and_a_worker_goes_on_after_each_due_vault(pip
     monkeypatch.setattr(ending, "_PAUSE", timedelta(days=1))
     state.enter_all(SYSTEM, RestoreCause.LOST_COMMITS)
     assert set(wake.call_args.args[0]) == {each.pk for each in Node.objects.all()}
-    assert [ending.advance_next_restore() for _ in range(2)] == [True, False]
+    assert [run_due(ending.JOB) for _ in range(2)] == [1, 0]
 
 
 @pytest.mark.parametrize(

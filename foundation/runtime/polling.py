@@ -1,0 +1,36 @@
+"""One query that tells a periodic task which of its parts have work. Most of the time, none has."""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, TypeAlias
+
+from django.core.exceptions import EmptyResultSet
+from django.db import connection
+from django.db.models import QuerySet
+
+Work: TypeAlias = Mapping[Callable[[], object], Sequence["QuerySet[Any]"]]
+
+
+def poll(work: Work) -> None:
+    """Call each function for which one of its querysets has a row. A failure does not stop the others."""
+    functions, tests, parameters = [], [], list[Any]()
+    for function, querysets in work.items():
+        for rows in querysets:
+            with suppress(EmptyResultSet):
+                sql, values = rows.query.exists().get_compiler(connection=connection).as_sql()
+                functions.append(function)
+                tests.append(f"EXISTS ({sql})")
+                parameters += values
+    if not tests:
+        return
+    with connection.cursor() as cursor:
+        cursor.execute(f"SELECT {', '.join(tests)}", parameters)
+        due = [function for function, found in zip(functions, cursor.fetchone(), strict=True) if found]
+    errors = []
+    for function in dict.fromkeys(due):
+        try:
+            function()
+        except Exception as error:  # noqa: BLE001 - it is raised below
+            errors.append(error)
+    if errors:
+        raise errors[0] if len(errors) == 1 else ExceptionGroup("several periodic jobs failed", errors)
