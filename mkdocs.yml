@@ -61,6 +61,7 @@ nav:
       - operators/requirements.md
       - operators/small-teams.md
       - operators/capacity.md
+      - operators/workers.md
       - operators/install.md
       - operators/packages.md
       - operators/containers.md

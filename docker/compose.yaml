@@ -22,6 +22,7 @@ x-coordinator: &coordinator
     DATABASE_URL_FILE: /run/secrets/database_url
     REDIS_URL_FILE: /run/secrets/redis_url
     METRICS_TOKEN_FILE: /run/secrets/metrics_token
+    SEPARATE_QUEUES: ${QUORATE_SEPARATE_QUEUES:-}
   secrets: [secret_key, response_signing_key, database_url, redis_url, metrics_token]
   networks: [inside]
   depends_on:
@@ -104,12 +105,17 @@ services:
       retries: 3
       start_period: 30s
 
-  worker:
+  worker: &worker
     <<: *coordinator
     command: ["quorate", "worker"]
     # The worker connects to webhook endpoints, the SMTP server and RPC providers. It publishes no port.
     networks: [inside, outside]
     stop_grace_period: 35s
+
+  # Each of these needs its name in both QUORATE_SEPARATE_QUEUES and COMPOSE_PROFILES (docs/operators/workers.md).
+  worker-requests: {<<: *worker, profiles: [requests], command: ["quorate", "worker", "--queues", "requests"]}
+  worker-chains: {<<: *worker, profiles: [chains], command: ["quorate", "worker", "--queues", "chains"]}
+  worker-deliveries: {<<: *worker, profiles: [deliveries], command: ["quorate", "worker", "--queues", "deliveries"]}
 
   sweeper:
     <<: *coordinator

@@ -93,14 +93,31 @@ def web(file: Path | None, host: str, port: int, workers: int, rest: tuple[str, 
 
 @main.command(context_settings=_PASS_ON)
 @_environment
+@click.option(
+    "--queues",
+    "-Q",
+    default="coordinator",
+    show_default=True,
+    help="The queues to serve, separated by commas: coordinator, and those in SEPARATE_QUEUES.",
+)
 @_rest
-def worker(file: Path | None, rest: tuple[str, ...]) -> None:
-    """Run ceremonies, and send webhooks and e-mails.
+def worker(file: Path | None, queues: str, rest: tuple[str, ...]) -> None:
+    """Run ceremonies, follow chains, and send webhooks and e-mails.
 
     Other options are passed to `celery worker`.
     """
     _load_coordinator_settings(file)
-    _run_celery("worker", "--queues", "coordinator", "--loglevel", "INFO", *rest)
+    from foundation.app_settings import app_settings
+    from foundation.runtime.task_queue import Queue
+
+    for queue in Queue:
+        if queue in queues.split(",") and queue not in app_settings.SEPARATE_QUEUES:
+            raise click.UsageError(
+                f"The queue {queue} gets no tasks. Add it to SEPARATE_QUEUES for all processes."
+            )
+    # Celery expects the workers of one machine to have different names.
+    name = () if queues == "coordinator" else ("--hostname", f"{queues.replace(',', '-')}@%h")
+    _run_celery("worker", "--queues", queues, *name, "--loglevel", "INFO", *rest)
 
 
 @main.command(context_settings=_PASS_ON)

@@ -11,15 +11,19 @@ import os
 import django
 
 from config.celery import app
+from config.task_routes import find_queue
 from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
+from foundation.runtime.jobs import list_kinds
 from product import ROOT
+from vaults.upgrades import SUPERSEDED_TASKS
 
 COMMAND = "python -m tests.interface.reference_tables --update"
 JOBS = """\
 # Celery jobs and periodic tasks
 
 In production, `quorate beat` schedules the periodic tasks, and `quorate worker` runs all tasks from the queue
-`coordinator`. With the embedded settings, both are threads of the web process.
+`coordinator`. With the embedded settings, both are threads of the web process. A task or a job with a queue
+in the tables below moves there if that queue has [its own workers](../operators/workers.md).
 
 A task only wakes a worker, and the database records which work is due. Every task may therefore run twice or
 be lost. See [monitoring](../operators/monitoring.md) to find out whether the worker and beat are running.
@@ -27,16 +31,24 @@ be lost. See [monitoring](../operators/monitoring.md) to find out whether the wo
 The task names appear in logs, and are [public](public-interface.md). The functions are internal. A name that
 ends in `.sweep` means a search for due work, and not a [sweep of deposits](../api/sweeps.md).
 
+## Kinds of jobs
+
+The names appear in logs and metrics.
+
+| kind | queue | rows |
+|---|---|---|
+{kinds}
+
 ## Periodic tasks
 
-| task name | every | job |
-|---|---|---|
+| task name | every | queue | job |
+|---|---|---|---|
 {periodic}
 
 ## Tasks that run on demand
 
-| task name | job |
-|---|---|
+| task name | queue | job |
+|---|---|---|
 {on_demand}
 """
 EVENTS = """\
@@ -72,11 +84,19 @@ def render_jobs():
             continue
         summary = " ".join(inspect.getdoc(task.run).partition("\n\n")[0].split())
         job = f"{summary} See `{task.run.__name__}` in `{task.__module__.replace('.', '/')}.py`."
+        if name in SUPERSEDED_TASKS:
+            job += " Beat sends it only during a rolling upgrade."
+        job = f"{f'`{queue}`' if (queue := find_queue(name)) else ''} | {job}"
         if name in intervals:
             periodic.append(f"| `{name}` | {intervals[name]:g} s | {job} |")
         else:
             on_demand.append(f"| `{name}` | {job} |")
-    return JOBS.format(periodic="\n".join(periodic), on_demand="\n".join(on_demand))
+    kinds = [
+        f"| `{each.name}` | `{each.queue}` | `{each.rows().model._meta.db_table}` |" for each in list_kinds()
+    ]
+    return JOBS.format(
+        kinds="\n".join(sorted(kinds)), periodic="\n".join(periodic), on_demand="\n".join(on_demand)
+    )
 
 
 def render_events():

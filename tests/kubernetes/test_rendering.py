@@ -38,6 +38,8 @@ def test_the_linter_accepts_the_chart(helm, chart, values):
     [
         ({"host": "https://quorate.example.com"}, "/host"),
         ({"web": {"replica": 3}}, "'replica' not allowed"),
+        ({"worker": {"queues": {"webhooks": {"replicas": 1}}}}, "webhooks"),
+        ({"settings": {"SEPARATE_QUEUES": "chains"}}, "from worker.queues"),
         ({"trustedProxies": []}, "/trustedProxies"),
         ({"trustedProxies": ["*"]}, "/trustedProxies"),
         ({"trustedProxies": ["0.0.0.0/0"]}, "/trustedProxies"),
@@ -130,3 +132,16 @@ def test_the_values_in_the_guide_are_accepted(helm):
 def test_the_policy_is_passed_on_as_text(helm):
     [files] = of_kind(helm.render(SIGNER, SIGNER_EVERYTHING), "ConfigMap").values()
     assert files["data"]["policy.toml"] == SIGNER_EVERYTHING["policy"]
+
+
+def test_a_separate_queue_gets_its_own_workers_and_every_process_knows_it(helm):
+    objects = helm.render(
+        COORDINATOR, COORDINATOR_MINIMUM | {"worker": {"queues": {"chains": {"replicas": 3}}}}
+    )
+    deployments = {name: each["spec"] for name, each in of_kind(objects, "Deployment").items()}
+    containers = {name: each["template"]["spec"]["containers"][0] for name, each in deployments.items()}
+    assert containers["test-quorate-chains"]["command"] == ["quorate", "worker", "--queues", "chains"]
+    assert containers["test-quorate-worker"]["command"] == ["quorate", "worker"]
+    assert deployments["test-quorate-chains"]["replicas"] == 3
+    assert "test-quorate-chains" in of_kind(objects, "PodDisruptionBudget")
+    assert all({"name": "SEPARATE_QUEUES", "value": "chains"} in each["env"] for each in containers.values())

@@ -63,6 +63,8 @@ web:
 
 worker:
   replicas: 2
+  # The queues that get their own Deployment, as in chains: {replicas: 2}. They are requests, chains and deliveries.
+  queues: {}
   resources:
     requests: {cpu: 250m, memory: 256Mi}
     limits: {memory: 1Gi}

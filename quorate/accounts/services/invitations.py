@@ -13,6 +13,7 @@ from django.db import transaction
 from django.utils import timezone
 from nacl.secret import SecretBox
 
+from foundation.runtime import db_clock
 from foundation.runtime.encryption import secret_box
 from quorate.accounts.models import Delivery, Invitation, RecoveryCode
 from quorate.accounts.services import recovery
@@ -67,6 +68,7 @@ def invite(*, actor: Actor, member: Member, by_email: bool, may_add_node: bool) 
             delivery=Delivery.QUEUED if by_email else Delivery.LINK,
             sealed_code=_code_box().encrypt(code.encode()) if by_email else b"",
             message_id=f"{secrets.token_hex(16)}@quorate",
+            due_at=db_clock.now(),
         )
         detail = {"by_email": by_email, "may_add_node": may_add_node}
         actor.record_audit_event("member.invited", f"member:{member.pk}", detail, member.organisation_id)

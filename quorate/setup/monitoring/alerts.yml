@@ -46,6 +46,19 @@ groups:
         annotations:
           summary: No worker is running, so ceremonies do not start and webhooks are not delivered.
           runbook_url: docs/operators/alerts.md#quoratenoworker
+      - alert: QuorateQueueWithoutWorker
+        expr: quorate_alive{part=~"worker_.+"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The heartbeat {{ $labels.part }} is missing, so the jobs of that queue wait.
+          runbook_url: docs/operators/alerts.md#quoratequeuewithoutworker
+      - alert: QuorateJobFailing
+        expr: increase(quorate_job_failures_total[15m]) > 3 or increase(quorate_job_failures_total{reason="overdue"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Steps of the job {{ $labels.kind }} are failing ({{ $labels.reason }}). Read the workers' logs.
+          runbook_url: docs/operators/alerts.md#quoratejobfailing
       - alert: QuorateNoBeat
         expr: quorate_alive{part="beat"} == 0
         for: 1m

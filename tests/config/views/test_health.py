@@ -17,7 +17,7 @@ from config.views.service_endpoints import metrics
 from foundation.audit import services as audit
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import Delivery, OutboxEvent, WebhookEndpoint
-from foundation.runtime import heartbeats
+from foundation.runtime import heartbeats, jobs
 from tests.services import provide_redis
 from tests.services.server import free_port
 from tests.tss.simulation import SimulatedCoordinator
@@ -240,7 +240,7 @@ def test_metrics_are_read_in_a_bounded_number_of_queries(
     coordinator.succeeded()
     settings.QUORATE = settings.QUORATE | {"READINESS_S": 3600}
     get_readiness()
-    with django_assert_max_num_queries(52):
+    with django_assert_max_num_queries(52 + 1 + len(jobs.list_kinds())):
         scrape_metrics()
 
 

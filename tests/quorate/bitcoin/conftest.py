@@ -1,6 +1,7 @@
 """A vault with an API client on a Bitcoin node, which may be simulated or real."""
 
 import itertools
+from datetime import timedelta
 from decimal import Decimal
 
 import httpx2
@@ -44,7 +45,7 @@ def connect_network(patch, node, confirmations=CONFIRMATIONS, own_addresses=12):
     """Configure the network. Its worker runs only when the test says so."""
     patch.setitem(settings.QUORATE, "BITCOIN_NODES", {NETWORK: node.url})
     patch.setitem(settings.QUORATE, "BITCOIN_CONFIRMATIONS", {NETWORK: confirmations})
-    patch.setattr(worker, "_REGTEST_PAUSE_S", 3600)
+    patch.setattr(worker, "_REGTEST_PAUSE", timedelta(hours=1))
     patch.setattr(
         addresses, "OWN_ADDRESSES", dict.fromkeys(addresses.OWN_ADDRESSES, 1) | {P2WPKH: own_addresses}
     )

@@ -4,6 +4,26 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
+      - {series: 'quorate_alive{part="worker_chains"}', values: "1 1 0x10"}
+      - {series: 'quorate_job_failures_total{kind="bitcoin",reason="overdue"}', values: "0x3 1x8"}
+      - {series: 'quorate_job_failures_total{kind="bitcoin",reason="error"}', values: "0x3 1x8"}
+    alert_rule_test:
+      - alertname: QuorateQueueWithoutWorker
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {part: worker_chains, severity: critical}
+            exp_annotations:
+              summary: "The heartbeat worker_chains is missing, so the jobs of that queue wait."
+              runbook_url: docs/operators/alerts.md#quoratequeuewithoutworker
+      - alertname: QuorateJobFailing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {kind: bitcoin, reason: overdue, severity: warning}
+            exp_annotations:
+              summary: "Steps of the job bitcoin are failing (overdue). Read the workers' logs."
+              runbook_url: docs/operators/alerts.md#quoratejobfailing
+  - interval: 1m
+    input_series:
       - {series: 'quorate_alive{part="worker"}', values: "1 1 0x10"}
       - {series: 'quorate_alive{part="beat"}', values: "1x12"}
       - {series: 'quorate_alive{part="sweep"}', values: "1x3 0x9"}

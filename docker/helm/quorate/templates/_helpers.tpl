@@ -97,7 +97,7 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 resources:
-  {{- toYaml (get $values .component).resources | nindent 2 }}
+  {{- toYaml (get $values .component | default $values.worker).resources | nindent 2 }}
 env:
   - name: DJANGO_SETTINGS_MODULE
     value: config.settings.production
@@ -105,6 +105,10 @@ env:
     value: {{ prepend $values.extraHosts $values.host | join "," | quote }}
   - name: FORWARDED_ALLOW_IPS
     value: {{ join "," $values.trustedProxies | quote }}
+  {{- with $values.worker.queues }}
+  - name: SEPARATE_QUEUES
+    value: {{ keys . | sortAlpha | join "," | quote }}
+  {{- end }}
   {{- range $setting, $_ := $values.secrets }}
   - name: {{ $setting }}_FILE
     value: /run/secrets/quorate/{{ $setting }}
@@ -133,7 +137,7 @@ volumeMounts:
 
 {{/* A Deployment up to its pod's containers. A new pod is available before an old one stops. */}}
 {{- define "quorate.deployment" -}}
-{{- $own := get .root.Values .component -}}
+{{- $own := get .root.Values .component | default (get (.root.Values.worker.queues | default dict) .component) -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,5 +1,5 @@
-{{- range $component := list "web" "worker" }}
-{{- $budget := (get $.Values $component).disruptionBudget }}
+{{- range $component := concat (list "web" "worker") ($.Values.worker.queues | default dict | keys | sortAlpha) }}
+{{- $budget := (get $.Values $component | default $.Values.worker).disruptionBudget }}
 {{- $context := dict "root" $ "component" $component }}
 {{- if $budget.enabled }}
 ---

@@ -1,5 +1,5 @@
 {{- /* The checks of the values that values.schema.json cannot express with a clear message. No object is rendered. */}}
-{{- $own := dict "ALLOWED_HOSTS" "host and extraHosts" "FORWARDED_ALLOW_IPS" "trustedProxies" "DJANGO_SETTINGS_MODULE" "its template" }}
+{{- $own := dict "ALLOWED_HOSTS" "host and extraHosts" "FORWARDED_ALLOW_IPS" "trustedProxies" "SEPARATE_QUEUES" "worker.queues" "DJANGO_SETTINGS_MODULE" "its template" }}
 {{- if .Values.caBundle.configMap }}
 {{- $own = merge $own (dict "SSL_CERT_FILE" "caBundle" "REQUESTS_CA_BUNDLE" "caBundle") }}
 {{- end }}

@@ -1,0 +1,1 @@
+"""The tests that run against every kind of job."""
