@@ -7,10 +7,9 @@ Each gate names the release that introduced its feature, so a later upgrade does
 """
 
 from collections import Counter
-from typing import Any
 
 from django.db import connection, transaction
-from django.db.models import Exists, Q, QuerySet
+from django.db.models import Exists, Q
 from django.utils import timezone
 
 from foundation.db import CompiledQuery

@@ -30,8 +30,8 @@ from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, Vau
 from quorate.payments.tasks import advance_sweeps, poll_due_chains
 from quorate.webhooks.representation import event_fields
 from signers.store.tables.requests import ASK
-from tests.provider_notes import forget_providers
 from tests.due_jobs import run_lane
+from tests.provider_notes import forget_providers
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes

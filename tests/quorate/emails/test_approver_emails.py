@@ -15,8 +15,8 @@ from foundation.audit.sequencer import current_rows
 from quorate.dashboard import tasks
 from quorate.dashboard.models import Letter, LetterKind
 from quorate.emails import approver_emails
-from tests.quorate.emails.sending import send_due_emails
 from tests.due_jobs import list_due
+from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import State, TssRequest
