@@ -13,9 +13,7 @@ import django
 from config.celery import app
 from config.task_routes import find_queue
 from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
-from foundation.runtime.jobs import list_kinds
 from product import ROOT
-from vaults.upgrades import SUPERSEDED_TASKS
 
 COMMAND = "python -m tests.interface.reference_tables --update"
 JOBS = """\
@@ -76,6 +74,9 @@ EVENTS = """\
 
 
 def render_jobs():
+    from foundation.runtime.jobs import list_kinds
+    from vaults.upgrades import SUPERSEDED_TASKS
+
     app.loader.import_default_modules()
     intervals = {entry["task"]: entry["schedule"] for entry in app.conf.beat_schedule.values()}
     periodic, on_demand = [], []
