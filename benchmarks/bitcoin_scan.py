@@ -154,8 +154,7 @@ def _follow() -> float:
 
     NetworkCursor.objects.update_or_create(pk=NETWORK, defaults={"look_at": timezone.now()})
     started = time.perf_counter()
-    # Releases before 0.7.0 have no job runner.
-    while (getattr(worker, "follow_network", None) or worker.JOB.run_next)(NETWORK):
+    while worker.follow_network(NETWORK):
         pass
     seconds = time.perf_counter() - started
     if error := NetworkCursor.objects.get().error:

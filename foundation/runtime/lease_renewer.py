@@ -57,17 +57,18 @@ def renewing(lease: Lease[Any], on_overdue: Callable[[], None]) -> Iterator[None
 def _run() -> None:
     while not threading.Event().wait(_TICK_S):
         if due := [step for step in _steps.copy() if step.renew_at <= time.monotonic()]:
-            # Steps that wait for slow peers may hold all connections of the pool, so this one is direct.
-            direct = connections.create_connection(DEFAULT_DB_ALIAS).copy()
-            direct.settings_dict["OPTIONS"].pop("pool", None)
-            connections[DEFAULT_DB_ALIAS] = direct
+            # Steps that wait for slow peers may hold all pooled connections. Another alias has its own pool.
+            database: Any = connections.create_connection(DEFAULT_DB_ALIAS).copy("lease-renewer")
+            connections[DEFAULT_DB_ALIAS] = database
             for step in due:
                 try:
                     _renew(step)
                 except Exception as error:  # noqa: BLE001 - the other leases need this thread
                     logger.warning("a lease could not be renewed: %s: %s", type(error).__name__, error)
             with suppress(Exception):
-                direct.close()
+                database.close()
+            if database.vendor == "postgresql":
+                database.close_pool()
 
 
 def _renew(step: _Step) -> None:

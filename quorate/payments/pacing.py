@@ -4,7 +4,7 @@ import threading
 import time
 from collections import Counter
 
-# The longest interval lets a worker make several requests before its lease runs out.
+# The longest interval lets a worker make hundreds of requests within JOB_STEP_S.
 _FIRST_INTERVAL_S, _MAX_INTERVAL_S = 0.05, 1.0
 # At a constant limit, about one request in nine is refused, because 1.5 * 0.95 ** 8 is about 1.
 _SLOWER, _FASTER = 1.5, 0.95
