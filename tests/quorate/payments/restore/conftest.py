@@ -57,6 +57,7 @@ class Site:
         return self.pipeline.api.post(f"/transfers/{transfer.pk}/cancel")
 
     def back_up(self):
+        detection.load_counter()
         polling.poll({detection.count_on_commit: [detection.select_due_counter()]})
         self._dump = fixture_cache.dump_rows()
 
