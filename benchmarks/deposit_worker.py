@@ -67,13 +67,17 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
     return list(WatchedAddress.objects.order_by("index").values_list("address", flat=True))
 
 
+def _load_job() -> tuple[Any, Any]:
+    """Return the functions that select due chains and make a pass. Releases before 0.7.0 have no `JOB`."""
+    worker = _load("deposits", "worker")
+    job = getattr(worker, "JOB", None)
+    return (job.select_due, job.run_next) if job else (worker.due_cursors, worker.follow_chain)
+
+
 def follow(seconds: float) -> list[tuple[int, float]]:
     """Follow the chain. Return the first new block and the end of each series of passes that had no pause."""
 
-    worker = _load("deposits", "worker")
-    # Releases before 0.7.0 have no job runner.
-    job = getattr(worker, "JOB", None)
-    due, run = (job.select_due, job.run_next) if job else (worker.due_cursors, worker.follow_chain)
+    due, run = _load_job()
     ends, series = time.monotonic() + seconds, []
     while time.monotonic() < ends:
         for cursor in due():
@@ -99,6 +103,6 @@ def make_pass(has_round: bool) -> int:
     if has_round:
         VaultScan.objects.update(check_at=timezone.now())
     ChainCursor.objects.update(look_at=timezone.now())
-    while _load("deposits", "worker").follow_chain(ChainCursor.objects.get().chain_id):
+    while _load_job()[1](ChainCursor.objects.get().chain_id):
         pass
     return VaultScan.objects.get().check_index

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from foundation.runtime.task_queue import Queue
 from product import VERSION
 from quorate import cli as commands
 from tests.docker.docker_files import (
@@ -89,10 +90,12 @@ def test_service_dependencies_can_be_met_and_the_coordinator_waits_for_migration
         assert "profiles" not in SERVICES[name]
 
 
-def test_only_the_demo_and_the_service_signer_need_a_compose_profile() -> None:
+def test_only_the_demo_the_service_signer_and_separate_workers_need_a_compose_profile() -> None:
     profiles = {name: each["profiles"] for name, each in SERVICES.items() if "profiles" in each}
     demo = {name: ["demo"] for name in ("demo-setup", "demo-alice", "demo-bob", "demo-carol")}
-    assert profiles == {"service-signer": ["service-signer"], "signer-network": ["service-signer"]} | demo
+    signer = {"service-signer": ["service-signer"], "signer-network": ["service-signer"]}
+    assert profiles == signer | demo | {f"worker-{queue}": [queue] for queue in Queue}
+    assert all(SERVICES[f"worker-{queue}"]["command"][-2:] == ["--queues", queue] for queue in Queue)
 
 
 def test_every_mounted_volume_is_declared_and_every_mounted_file_exists() -> None:

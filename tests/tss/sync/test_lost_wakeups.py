@@ -25,7 +25,7 @@ def test_the_undecided_voters_of_a_recent_request_are_woken_again(coordinator, m
     def woken_at_age(seconds):
         TssRequest.objects.update(created_at=now - timedelta(seconds=seconds))
         tasks.repeat_wakeups()
-        return woken.pop()
+        return woken.pop() if woken else set()
 
     assert woken_at_age(5) == {signer.node_id for signer in undecided} != set()
     # The first wake-up is on its way; later the request waits for people, who need no wake-up.
