@@ -81,8 +81,8 @@ class LeasedChain:
 
     def run(self, requests: Callable[[], R]) -> R:
         """Return the result of a function that makes requests, and hold no connection meanwhile."""
-        release_connection()
-        return requests()
+        (result,) = self.map(lambda each: each(), [requests])
+        return result
 
     def map(self, request: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
         """Yield the results of parallel requests in order, up to the first error. That is then raised."""

@@ -101,6 +101,7 @@ def test_a_crash_or_a_lost_lease_in_either_step_doubles_nothing(customers, monke
             patch.setattr(QuerySet, "bulk_update", crash)
             with pytest.raises(SystemExit):
                 advance()
+        Sweep.objects.update(leased_until=None)  # The dead worker's lease runs out.
         with monkeypatch.context() as patch:
             patch.setattr(planning, "find_missing_gas", lose_lease)
             advance()
