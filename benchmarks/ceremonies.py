@@ -1,68 +1,32 @@
 """Helpers that run and time whole ceremonies in this process, on both curves, without network or storage."""
 
-import statistics
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from nacl.signing import SigningKey
 
-from mpc.certificate import Certificate, Statement
+from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs, PendingPairs
-from mpc.session import KEYGEN, RESHARE, Dealer, PairSetup, Participant, SessionContext
+from mpc.protocol import BROADCAST
+from mpc.schemes import start
+from mpc.session import KEYGEN, PairSetup, Participant, SessionContext
+from mpc.signing import SCHEMES, SigningContext, SigningItem
 
 
 @dataclass(frozen=True)
 class CeremonyRun:
     """The results and cost of a finished ceremony.
 
-    `shares` and `pairs` are keyed by participant index. `seconds` is the CPU time and `traffic` the bytes
-    sent, both per participant. `afterwards` is the CPU time that a participant needs after the ceremony to
-    finish its pairwise ECDSA setup.
+    `shares` and `pairs` are keyed by participant index. `seconds` is the CPU time per participant.
     """
 
     certificate: Certificate
     shares: Mapping[int, KeyShare]
     pairs: Mapping[int, Pairs]
     seconds: float
-    traffic: int
-    afterwards: float
-
-
-def key_gen(threshold: int, size: int, pair_setup: PairSetup = PairSetup.NONE) -> CeremonyRun:
-    """Run a key generation. Raises RuntimeError unless all participants get the same valid certificate."""
-    return _run(_context(KEYGEN, threshold, size, pair_setup=pair_setup))
-
-
-def reshare(base: CeremonyRun, threshold: int, size: int) -> CeremonyRun:
-    """Reshare the key of `base` to `size` members, with its first t members as dealers.
-
-    Raises RuntimeError like `key_gen`.
-    """
-    source = base.certificate.statement
-    dealers = range(1, source.context.threshold + 1)
-    context = _context(
-        RESHARE,
-        threshold,
-        size,
-        previous_certificate_hash=base.certificate.hash(),
-        dealers=tuple(Dealer(index, index) for index in dealers),
-    )
-    return _run(context, source, {index: base.shares[index] for index in dealers})
-
-
-def print_table(title: str, rows: Sequence[tuple[str, Sequence[CeremonyRun]]]) -> None:
-    """Print milliseconds and bytes sent per participant. Each of `rows` is a group's name and its runs."""
-    width = max(len(group) for group, _ in rows)
-    print(title)
-    print(f"{'group':>{width}} {'min':>8} {'median':>8} {'max':>8} {'later':>8} {'bytes':>8}")
-    for group, runs in rows:
-        seconds = [run.seconds for run in runs]
-        later = statistics.median(run.afterwards for run in runs)
-        columns = (1000 * each for each in (min(seconds), statistics.median(seconds), max(seconds), later))
-        print(f"{group:>{width}}", *(f"{value:8.2f}" for value in columns), f"{runs[0].traffic:8}")
 
 
 def _key(index: int) -> SigningKey:
@@ -75,46 +39,33 @@ def signing_function(index: int) -> Callable[[bytes], bytes]:
     return lambda message: key.sign(message).signature
 
 
-def _context(
-    protocol: str,
-    threshold: int,
-    size: int,
-    previous_certificate_hash: bytes = b"",
-    dealers: tuple[Dealer, ...] = (),
-    pair_setup: PairSetup = PairSetup.NONE,
-) -> SessionContext:
-    return SessionContext(
+def key_gen(threshold: int, size: int, pair_setup: PairSetup = PairSetup.NONE) -> CeremonyRun:
+    """Run a key generation. Raises RuntimeError unless all participants get the same valid certificate."""
+    context = SessionContext(
         domain="vault",
-        protocol=protocol,
+        protocol=KEYGEN,
         digest=bytes(32),
         attempt=1,
         role="main",
         epoch=1,
         manifest_hash=bytes(32),
-        previous_certificate_hash=previous_certificate_hash,
+        previous_certificate_hash=b"",
         threshold=threshold,
         participants=tuple(
             Participant(index, f"node-{index}", bytes(_key(index).verify_key)) for index in range(1, size + 1)
         ),
-        dealers=dealers,
+        dealers=(),
         pair_setup=pair_setup,
     )
-
-
-def _run(
-    context: SessionContext, source: Statement | None = None, held: Mapping[int, KeyShare] | None = None
-) -> CeremonyRun:
     signers = {index: signing_function(index) for index in context.indices}
     shares: dict[int, KeyShare] = {}
     pending: dict[int, PendingPairs] = {}
     began = time.process_time()
-    machines, steps, traffic = {}, {}, 0
-    for index, sign in signers.items():
-        share = (held or {}).get(index)
-        machines[index], steps[index] = Dealing.start(context, index, sign, source=source, share=share)
+    machines, steps = {}, {}
+    for index, signer in signers.items():
+        machines[index], steps[index] = Dealing.start(context, index, signer, source=None, share=None)
     while not all(machine.finished for machine in machines.values()):
         bodies = {index: step.outgoing[0].body for index, step in steps.items()}
-        traffic += sum(map(len, bodies.values()))
         for index, machine in machines.items():
             step = machine.receive({other: body for other, body in bodies.items() if other != index})
             steps[index] = step
@@ -123,13 +74,51 @@ def _run(
             if step.pairs is not None:
                 pending[index] = step.pairs
     elapsed = time.process_time() - began
-    pairs = {index: each.finish() for index, each in pending.items()}
-    afterwards = time.process_time() - began - elapsed
     certificates = [step.certificate for step in steps.values()]
     first = certificates[0]
     if first is None or any(certificate != first for certificate in certificates):
         raise RuntimeError("participants disagree")
     first.verify()
     return CeremonyRun(
-        first, shares, pairs, elapsed / context.size, traffic // context.size, afterwards / context.size
+        first, shares, {index: each.finish() for index, each in pending.items()}, elapsed / size
     )
+
+
+def sign(base: CeremonyRun, protocol: str, items: tuple[SigningItem, ...]) -> list[list[float]]:
+    """Run one signing session, and return the seconds of each signer's steps.
+
+    Raises RuntimeError unless all signers end with the same signatures.
+    """
+    statement = base.certificate.statement
+    context = SigningContext(
+        domain=statement.context.domain,
+        protocol=protocol,
+        digest=bytes(32),
+        attempt=1,
+        certificate_hash=base.certificate.hash(),
+        signers=statement.context.participants[: statement.context.threshold],
+        items=items,
+    )
+    machines, steps, spent = {}, {}, []
+    for index in context.indices:
+        began = time.process_time()
+        machines[index], steps[index] = start(
+            context, index, base.shares[index], signing_function(index), pairs=base.pairs.get(index)
+        )
+        spent.append([time.process_time() - began])
+    for _ in SCHEMES[protocol].rounds:
+        sent = {
+            (sender, outgoing.to): outgoing.body
+            for sender, step in steps.items()
+            for outgoing in step.outgoing
+        }
+        for seconds, (index, machine) in zip(spent, machines.items(), strict=True):
+            bodies = {
+                other: sent.get((other, BROADCAST)) or sent[other, index] for other in context.others(index)
+            }
+            began = time.process_time()
+            steps[index] = machine.receive(bodies)
+            seconds.append(time.process_time() - began)
+    if len({step.signatures for step in steps.values()}) != 1 or not steps[1].signatures:
+        raise RuntimeError("signers disagree")
+    return spent

@@ -10,8 +10,7 @@ import json
 import sys
 import time
 
-from benchmarks.ceremonies import key_gen
-from benchmarks.sign_compute import sign
+from benchmarks.ceremonies import key_gen, sign
 from mpc.session import PairSetup
 from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, SigningItem
 from product import VERSION

@@ -17,8 +17,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from benchmarks.ceremonies import key_gen
-from benchmarks.sign_compute import sign
+from benchmarks.ceremonies import key_gen, sign
 from mpc.session import PairSetup
 from mpc.signing import SIGN_ECDSA, SigningItem
 
@@ -51,7 +50,7 @@ def measure_peer(package: Path, threshold: int, size: int, runs: int) -> dict[st
 def measure_own(threshold: int, size: int, runs: int) -> dict[str, float]:
     made = [key_gen(threshold, size, PairSetup.BASE_OT) for _ in range(runs)]
     one = (SigningItem(b"\x01" * 32),)
-    spent = [sum(each) for _ in range(5 * runs) for each in sign(made[0], SIGN_ECDSA, one)[0]]
+    spent = [sum(each) for _ in range(5 * runs) for each in sign(made[0], SIGN_ECDSA, one)]
     return {
         "keygen": 1000 * statistics.median(run.seconds for run in made),
         "sign": 1000 * statistics.median(spent),

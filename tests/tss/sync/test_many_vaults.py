@@ -10,7 +10,6 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from benchmarks.vault_seeding import seed_vaults
 from foundation.audit import throttle
 from signers.coordinator.transport import TransportError
 from signers.store import backup_records
@@ -18,6 +17,7 @@ from signers.workflow.sync.outbox import SyncOutbox
 from tests.foundation.db.query_plans import MANY, analyse, copy_row
 from tests.tss.node_api_client import SYNC, sync_body
 from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.sync.vault_seeding import seed_vaults
 from tss.models import NodeEpoch, NodeReport, ReportedSet, ShareBackup, ShareSet, TssRequest
 from tss.nodes import handlers, http_views, sync_response
 from tss.nodes.sync_rows import SyncCursor

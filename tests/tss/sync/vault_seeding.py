@@ -1,4 +1,4 @@
-"""Synthetic vaults, for measuring with more vaults than real key generations could create in time.
+"""Synthetic vaults, for testing with more vaults than real key generations could create in time.
 
 Never use this on a real node: the seeding process deals the keys itself, and so knows them.
 
@@ -7,7 +7,7 @@ holder gets a share, a trust anchor and a certificate that all holders have sign
 copies lack audit events, the nodes' history of the KeyGen, and their own pairwise ECDSA secrets, which are
 copied.
 
-The coordinator's database must be Postgres. Both kinds of database may be those of release 0.2.0.
+The coordinator's database must be Postgres.
 """
 
 import secrets
@@ -158,8 +158,7 @@ def _copy_rows(cursor: Any, real: SyntheticVault, copies: Sequence[SyntheticVaul
         replacements.append(dict(zip(originals, texts, strict=True)))
     for table, condition in _TABLES.items():
         cursor.execute(_COLUMNS, [table])
-        if not (columns := ", ".join(column for (column,) in cursor.fetchall())):
-            continue  # Release 0.2.0 has no policy statements.
+        columns = ", ".join(column for (column,) in cursor.fetchall())
         if table == "tss_policystatement":
             cursor.execute(_MARK_EXCHANGED, where)
         # The SQL contains only the names of tables and columns, and no outside input.
