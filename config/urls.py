@@ -31,7 +31,7 @@ urlpatterns = [
     path("node/v1/wallets/states", signer_api.states),
     path("", include("quorate.rpc.urls")),
     path("account/", include("quorate.accounts.urls")),
-    path("admin/desk/", include("quorate.dashboard.form_urls")),
+    path("admin/desk/", include("quorate.console.urls")),
     path("admin/", admin.site.urls),
     path(".well-known/quorate-response-key", service_endpoints.response_key),
     path("docs/api", service_endpoints.api_docs_page),

@@ -29,13 +29,21 @@ _WIRE = {
 }
 # Release 0.3.0 had these modules in `quorate`. Settings name them, or they define a type of `tss.types`.
 _FOUNDATION = ("db.raw_sql", "runtime.celery_broker_loss", "runtime.celery_heartbeats")
+# The settings of release 0.6.0 name these modules of the console in `quorate.dashboard`.
+_CONSOLE = ("display.template_backend", "formats.en.formats")
 ALIASES = {
     **_PUBLIC,
     **{f"{app}.models": f"quorate.{app}.models" for app in _APPS},
     **{f"wire.{name}": f"wire.{part}.{name}" for part, names in _WIRE.items() for name in names},
     **{f"quorate.{name}": f"foundation.{name}" for name in _FOUNDATION},
+    **{f"quorate.dashboard.{name}": f"quorate.console.{name}" for name in _CONSOLE},
 }
-_EMPTY_PACKAGES = (*_APPS, "quorate.db", "quorate.runtime")
+_EMPTY_PACKAGES = (
+    *_APPS,
+    "quorate.db",
+    "quorate.runtime",
+    *(f"quorate.dashboard.{name}" for name in ("display", "formats", "formats.en")),
+)
 
 
 class _AliasFinder(MetaPathFinder, Loader):

@@ -28,7 +28,7 @@ _LONG = (
     LIVE,
     "tests/signers/workflow/test_crash_recovery.py",
     "tests/tss/test_query_cost.py",
-    "tests/quorate/dashboard/test_query_cost.py",
+    "tests/quorate/console/test_query_cost.py",
 )
 # These tests mostly wait. They come next, while other tests and the checks can use the idle processor.
 _WAITING = (

@@ -24,9 +24,9 @@ def files_in(folder):
 @pytest.mark.parametrize(
     ("file", "included", "left_out"),
     [
-        ("quorate/dashboard/urls.py", "quorate/dashboard config", "mpc wire signers/checks tss/ceremonies"),
-        ("quorate/dashboard/templates/any-page.html", "quorate/dashboard", "mpc signers tss"),
-        ("tss/requests/lifecycle.py", "tss quorate/payments quorate/dashboard", "mpc chains"),
+        ("quorate/console/urls.py", "quorate/console config", "mpc wire signers/checks tss/ceremonies"),
+        ("quorate/console/templates/any-page.html", "quorate/console", "mpc signers tss"),
+        ("tss/requests/lifecycle.py", "tss quorate/payments quorate/console", "mpc chains"),
         ("tss/migrations/9999_new.py", "tss quorate/payments", "mpc chains"),
         ("mpc/session.py", "mpc wire signers tss", ""),
         ("wire/deleted_module.py", "wire signers tss", "mpc"),

@@ -6,7 +6,7 @@ import pytest
 from django.http import HttpResponseNotFound
 
 from product import ROOT
-from tests.quorate.dashboard.browsing import response_text
+from tests.quorate.console.browsing import response_text
 
 TESTS = ROOT / "tests"
 # These folders test the whole product or one of its builds, so no source folder has their name.

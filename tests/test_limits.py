@@ -14,8 +14,8 @@ import pytest
 from django.urls import reverse
 
 from foundation.audit.sequencer import current_rows
-from quorate.dashboard import selectors as console_selectors
-from quorate.dashboard.audit import audit_log
+from quorate.console import selectors as console_selectors
+from quorate.console.audit import audit_log
 from quorate.rpc import views as rpc_views
 from quorate.rpc.errors import RpcError
 from signers.checks.rules import local_policy
@@ -27,7 +27,7 @@ from signers.wallets.sync_messages import WalletCeremonyRequest, WalletSyncRespo
 from signers.workflow.ceremonies import admission
 from signers.workflow.sync import outbox
 from tests.chains.evm_builders import BOOK
-from tests.quorate.dashboard.conftest import ann, coordinator
+from tests.quorate.console.conftest import ann, coordinator
 from tests.signers.conftest import _world_template, world
 from tests.signers.world import ASK_POLICY, now_ms
 from tests.tss.simulation import SYSTEM
@@ -336,13 +336,13 @@ LIMITS = [
     ),
     (
         "Vaults on",
-        "quorate.dashboard.selectors:_LIST_LIMIT",
+        "quorate.console.selectors:_LIST_LIMIT",
         "test_a_vault_list_above_its_limit_suggests_searching_by_name",
     ),
-    ("Pages of the inbox", "quorate.dashboard.views:_MAX_PAGE", "test_an_inbox_page_above_1000_returns_404"),
+    ("Pages of the inbox", "quorate.console.views:_MAX_PAGE", "test_an_inbox_page_above_1000_returns_404"),
     (
         "Audit events",
-        "quorate.dashboard.audit.audit_log:_MAX_VERIFIED_ROWS",
+        "quorate.console.audit.audit_log:_MAX_VERIFIED_ROWS",
         "test_the_console_declines_to_verify_an_audit_log_above_its_limit",
     ),
 ]

@@ -19,8 +19,8 @@ from quorate.payments.models import Sweep, Transfer, WatchedAddress
 from tests.quorate.bitcoin.conftest import NETWORK, bitcoin, outside_address
 from tests.quorate.cobo.conftest import backend
 from tests.quorate.cobo.guide import CHAIN
-from tests.quorate.dashboard.browsing import hidden_fields, submit_form
-from tests.quorate.dashboard.conftest import _reset_throttles
+from tests.quorate.console.browsing import hidden_fields, submit_form
+from tests.quorate.console.conftest import _reset_throttles
 from tests.quorate.deposits.conftest import ada, pipeline, vault
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.tss.key_transfers import import_params

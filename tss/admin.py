@@ -1,6 +1,6 @@
 """Read-only Django admin pages for votes, ceremonies and share sets.
 
-The table of requests is in `quorate.dashboard.requests.admin_table`, because it uses the console's labels.
+The table of requests is in `quorate.console.requests.admin_table`, because it uses the console's labels.
 """
 
 from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table

@@ -1,4 +1,4 @@
-"""Serializer that builds `tss.responses.TSSRequest`, for the API, webhook payloads and the dashboard."""
+"""Serializer that builds `tss.responses.TSSRequest`, for the API, webhook payloads and the console."""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
@@ -35,7 +35,7 @@ def milliseconds(time: datetime) -> int:
 
 
 def request_url(request: TssRequest) -> str:
-    """Return the URL of the request's dashboard page, where people review it and vote."""
+    """Return the URL of the request's console page, where people review it and vote."""
     path = _path_template(get_script_prefix()).replace(_ID_PLACEHOLDER, request.id)
     return app_settings.SITE_URL + path
 

@@ -62,5 +62,5 @@ def has_scope(api_key: ApiKey, scope: str) -> bool:
 
 
 def role_allows(role: str, scope: str) -> bool:
-    """Return whether a member with `role` may use `scope`, through an API key or in the dashboard."""
+    """Return whether a member with `role` may use `scope`, through an API key or in the console."""
     return scope in _SCOPES_BY_ROLE[role]

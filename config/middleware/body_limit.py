@@ -132,7 +132,7 @@ async def _refuse(scope: Scope, send: Send, message: str, page_text: str) -> Non
     error_id = uuid.uuid4().hex
     logger.info("%s %s %s: %s", error_id, scope["method"], ascii(scope["path"]), message)
     # A standalone relay has no console and no templates.
-    if is_under(scope, _CONSOLE_PREFIX) and apps.is_installed("quorate.dashboard"):
+    if is_under(scope, _CONSOLE_PREFIX) and apps.is_installed("quorate.console"):
         await _send_page(send, page_text)
         return
     is_wallet_api = is_under(scope, WALLETS_PREFIX)

@@ -8,7 +8,7 @@ from django.http.response import HttpResponseBase
 from django.utils import timezone
 
 from config.middleware.page_rate_limit import PAGE_PREFIXES
-from quorate.dashboard.display.page_time_zone import find_time_zone
+from quorate.console.display.page_time_zone import find_time_zone
 
 
 class TimeZoneMiddleware:

@@ -11,6 +11,7 @@ BASE_DIR = Path(__file__).resolve().parent.parent.parent
 
 INSTALLED_APPS = [
     # These come before Django's apps, because they override its commands and the admin's templates.
+    "quorate.console",
     "quorate.django_commands",
     "quorate.dashboard.apps.DashboardConfig",
     "quorate.dashboard.apps.QuorateAdminConfig",
@@ -62,7 +63,7 @@ APPEND_SLASH = False
 
 TEMPLATES = [
     {
-        "BACKEND": "quorate.dashboard.display.template_backend.SanitizingTemplates",
+        "BACKEND": "quorate.console.display.template_backend.SanitizingTemplates",
         "NAME": "django",
         "DIRS": [],
         "APP_DIRS": True,
@@ -85,7 +86,7 @@ AUTH_PASSWORD_VALIDATORS = [
 
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 LANGUAGE_CODE = "en"
-FORMAT_MODULE_PATH = "quorate.dashboard.formats"
+FORMAT_MODULE_PATH = "quorate.console.formats"
 USE_TZ = True
 TIME_ZONE = "UTC"
 STATIC_URL = "static/"

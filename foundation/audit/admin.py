@@ -1,6 +1,6 @@
 """Django admin tables for the audit log's pending events, its checkpoints and their witnesses.
 
-The table of the chain's events is in `quorate.dashboard.admin`, because it uses the console's sentences.
+The table of the chain's events is in `quorate.console.admin`, because it uses the console's sentences.
 """
 
 from foundation.audit.models import AuditCheckpoint, CheckpointWitness, PendingEvent

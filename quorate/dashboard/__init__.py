@@ -1,4 +1,4 @@
-"""The web UI: pages for requests, ceremonies, vaults and nodes, forms, and e-mails to approvers.
+"""The tables and periodic tasks of e-mails, key plans, drafts and the search index.
 
-A GET request never changes anything. All changes are made by the views in the `forms` subpackage.
+Released tables, task names and settings contain this app's name. The pages are in `quorate.console`.
 """

@@ -1,4 +1,4 @@
-"""The console's own tables: e-mails to approvers, planned keys, address book drafts and the search index."""
+"""The tables of e-mails to approvers, planned keys, address book drafts and the search index."""
 
 from typing import ClassVar
 
@@ -111,7 +111,7 @@ class KeyPlan(models.Model):
 class PolicyDraft(models.Model):
     """One member's unsubmitted edits of a vault's address book and spending tiers.
 
-    Only `quorate.dashboard.address_book.drafts` changes these rows.
+    Only `quorate.console.address_book.drafts` changes these rows.
     """
 
     vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)

@@ -1,4 +1,4 @@
-"""Celery tasks of the web console. Each task is safe to run twice or to be lost."""
+"""Celery tasks for e-mails, key plans and the search index. Each is safe to run twice or to be lost."""
 
 import logging
 

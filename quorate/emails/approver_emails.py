@@ -188,7 +188,7 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
     in_console = (
         "With a confirmation code from your node, you can use" if takes_code else "You can follow it in"
     )
-    # Include no free text, because a mail client lacks the dashboard's protections against deceptive text.
+    # Include no free text, because a mail client lacks the console's protections against deceptive text.
     body = (
         f"{sentence}\n\n"
         f"{obstacles}Approve or reject it on the computer that runs your node:\n{node_link}\n\n"

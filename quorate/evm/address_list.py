@@ -42,7 +42,7 @@ def load_list(vault: Vault, search: AddressSearch | None) -> AddressList:
         rows=[(address, balances[address.pk]) for address in found],
         forms=("new_address", "first_free_index", *(("sweep", "rescan") if totals else ())),
         held=held if any(each["held_deposits"] for each in totals) else held.none(),
-        template="dashboard/parts/watched_addresses.html",
+        template="console/parts/watched_addresses.html",
         details={"usage": describe_usage(), "chains": chains},
     )
 

@@ -124,7 +124,7 @@ class AddressList:
     forms: Sequence[str] = ()  # These are the names of the console's forms that serve the addresses.
     held: "QuerySet[Any] | tuple[()]" = ()  # These deposits are held. The latest comes first.
     # The default template shows the details `note` and `scan`.
-    template: str = "dashboard/parts/network_addresses.html"
+    template: str = "console/parts/network_addresses.html"
     details: Mapping[str, Any] = field(default_factory=dict)
 
 

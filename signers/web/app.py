@@ -65,7 +65,7 @@ def screen_request(request: PageRequest, origins: tuple[str, ...]) -> PageRespon
     origin = f"http://{request.headers['Host']}"
     if origin not in origins:
         return _ANONYMOUS.message(421, "Wrong address", "Open this page at 127.0.0.1 or localhost.")
-    # A link on the coordinator's dashboard may lead here, which is safe because a GET changes nothing.
+    # A link on the coordinator's console may lead here, which is safe because a GET changes nothing.
     is_navigation = request.method == "GET" and request.headers["Sec-Fetch-Mode"] == "navigate"
     if request.headers["Sec-Fetch-Site"] not in ("", "none", "same-origin") and not is_navigation:
         return _ANONYMOUS.message(

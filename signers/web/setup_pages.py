@@ -117,7 +117,7 @@ class SetupPages:
         )
 
     def _add_passkey_page(self, form: Mapping[str, str]) -> PageResponse:
-        """Ask the holder to confirm the passkey that a link from the coordinator's dashboard carries."""
+        """Ask the holder to confirm the passkey that a link from the coordinator's console carries."""
         credential_json = form.get("credential", "")
         credential = _parse_credential(credential_json)
         if self._node.store.card().find_credential(credential.id):

@@ -77,7 +77,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "GET admin/request/<id:request_id>/ceremony/live/": HERE,
     "GET admin/request/<id:request_id>/intent.json": HERE,
     "GET admin/request/<id:request_id>/audit.json": HERE,
-    # It has signed no payment: tests/quorate/dashboard/payments/test_bitcoin_payments.py.
+    # It has signed no payment: tests/quorate/console/payments/test_bitcoin_payments.py.
     "GET admin/request/<id:request_id>/signed-<int:number>.<str:form>": (302, 404, 404, 404, 404),
     "GET admin/vault/": PEOPLE,
     "GET admin/vault/<id:vault_id>/": HERE,
@@ -93,7 +93,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "GET admin/vault/<id:vault_id>/statement.csv": HERE,
     "GET admin/vault/<id:vault_id>/balances/": HERE,
     "GET admin/deposit/<id:deposit_id>/": HERE,
-    # There is no such transfer. tests/quorate/dashboard/payments/test_transfers.py tries an existing one.
+    # There is no such transfer. tests/quorate/console/payments/test_transfers.py tries an existing one.
     "GET admin/transfer/<id:transfer_id>/": (302, 404, 404, 404, 404),
     "GET admin/transfer/<id:transfer_id>/live/": (302, 404, 404, 404, 404),
     "GET admin/nodes/": PEOPLE,
@@ -188,7 +188,7 @@ def page_paths() -> Iterator[str]:
     """Yield the path of every page, except those that other tests cover.
 
     These are the two APIs (test_scopes.py, tests/quorate/waas/test_endpoint_permissions.py), the forms
-    (tests/quorate/dashboard/forms/test_permissions.py) and the admin's model pages.
+    (tests/quorate/console/forms/test_permissions.py) and the admin's model pages.
     """
     tables = tuple(f"admin/{model._meta.label_lower.replace('.', '/')}/" for model in admin.site._registry)
     for path, _ in patterns(get_resolver()):

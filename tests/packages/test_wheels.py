@@ -138,7 +138,7 @@ def test_a_command_runs_its_own_modules_in_any_folder(installed, tmp_path, packa
 _EXTEND_SETTINGS = "from config.settings.embedded import *\n"
 _APPS_OF_0_3_0 = """
 renamed = [app.replace("foundation.audit", "quorate.audit") for app in INSTALLED_APPS]
-added = "foundation.events", "quorate.deposits", "quorate.bitcoin", "quorate.cobo"
+added = "foundation.events", "quorate.deposits", "quorate.bitcoin", "quorate.cobo", "quorate.console"
 INSTALLED_APPS = tuple(app for app in renamed if app not in added)
 """
 _LOAD_MODELS = """

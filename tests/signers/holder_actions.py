@@ -56,7 +56,7 @@ def approve_and_withhold(world: World, request: Request, *names: str) -> Request
 
 
 def submit_code(world: World, request: Request, code: str) -> None:
-    """Submit the code, as the dashboard does after the passkey vote."""
+    """Submit the code, as the console does after the passkey vote."""
 
     def with_code(node_id: str, answer: dict[str, Any]) -> None:
         answer["codes"] = [{"digest": request.digest, "code": code}]

@@ -10,7 +10,7 @@ from django.db.migrations.executor import MigrationExecutor
 from django.utils import timezone
 
 from foundation.runtime import task_queue
-from quorate.dashboard.requests.ceremony_progress import load_progress
+from quorate.console.requests.ceremony_progress import load_progress
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import reload_request
 from tss import compaction, services, tasks

@@ -1,6 +1,6 @@
 """Backup status of shares, from the nodes' own reports of their backups and restore tests.
 
-A report is signed only as part of the node's sync request. The dashboard and the metrics use it, but no
+A report is signed only as part of the node's sync request. The console and the metrics use it, but no
 security decision does.
 """
 

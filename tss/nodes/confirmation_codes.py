@@ -1,4 +1,4 @@
-"""Relay for confirmation codes that holders type into the dashboard for their nodes (R33).
+"""Relay for confirmation codes that holders type into the console for their nodes (R33).
 
 A code is held only in Redis or in process memory, expires after a minute, and is delivered once.
 """

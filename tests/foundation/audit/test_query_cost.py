@@ -4,7 +4,7 @@ import pytest
 from django.db import connection
 
 from foundation.audit.sequencer import current_rows
-from quorate.dashboard import selectors
+from quorate.console import selectors
 from tests.foundation.db.query_plans import analyse
 from tests.tss.simulation import SimulatedCoordinator
 

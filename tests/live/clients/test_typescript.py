@@ -12,7 +12,7 @@ from tests.client.vectors import VECTORS
 from tests.live.chains.external_clients import docs_code_blocks, run
 from tests.live.clients.exchange import HOLDERS, PAYEE
 from tests.quorate.bitcoin.conftest import bitcoin, pipeline
-from tests.quorate.dashboard.live_server import serve
+from tests.quorate.console.live_server import serve
 from tests.tss.simulation import SYSTEM
 from vaults.scopes import ALL_SCOPES
 from vaults.services import generate_api_key

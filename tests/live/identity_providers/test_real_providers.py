@@ -11,7 +11,7 @@ from quorate.accounts.models import ProviderSession
 from tests.live.identity_providers.keycloak import Keycloak
 from tests.live.identity_providers.oidc_provider import OidcProvider
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user, invite, pass_minutes
-from tests.quorate.dashboard.live_server import serve
+from tests.quorate.console.live_server import serve
 from tests.services.server import running
 from tests.tss.simulation import SimulatedCoordinator
 

@@ -12,7 +12,7 @@ from quickstart import transfers
 from quickstart.processes import ROOT
 from tests.live.chains.ethereum import AnvilChain
 from tests.live.quickstart.demo_process import read_state_file, read_until, running_demo
-from tests.quorate.dashboard.health_tiles import parse_health_tiles
+from tests.quorate.console.health_tiles import parse_health_tiles
 from tests.services.browser import Tab, chromium, tab
 from tests.waiting import wait_for
 

@@ -12,7 +12,7 @@ from django.urls import reverse
 from quorate.accounts.services import passwords, recovery
 from quorate.setup import initial_accounts
 from tests.quorate.accounts.conftest import PASSWORD
-from tests.quorate.dashboard.conftest import recently_logged_in
+from tests.quorate.console.conftest import recently_logged_in
 from tests.tss.request_helpers import create_member
 from vaults import services
 from vaults.actors import Actor

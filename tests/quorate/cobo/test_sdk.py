@@ -16,7 +16,7 @@ from tests.live.sdk_bridge import running_sdk
 from tests.live.sdk_runner import NEWEST
 from tests.quorate.bitcoin.conftest import BTC, PAYEE
 from tests.quorate.cobo.guide import follow_guide
-from tests.quorate.dashboard.live_server import serve
+from tests.quorate.console.live_server import serve
 from tests.quorate.deposits.recorded import deposit, record_block
 from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client

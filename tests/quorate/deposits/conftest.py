@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.payments.evm import addresses
-from tests.quorate.dashboard.conftest import recently_logged_in
+from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.deposits.rows import Rows
 from tests.quorate.payments.conftest import pipeline
 from tests.tss.request_helpers import create_member

@@ -11,14 +11,14 @@ from django.http import QueryDict
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from quorate.dashboard.deposits import watched_addresses
-from quorate.dashboard.payments import payment_history, vault_balances
+from quorate.console.deposits import watched_addresses
+from quorate.console.payments import payment_history, vault_balances
 from quorate.deposits.evm import worker
 from quorate.deposits.evm.ledger import Ledger
 from quorate.deposits.models import Deposit
 from quorate.payments.evm import accounts, balance_cache
 from quorate.payments.models import AddressCounter, Sweep, Transfer
-from tests.quorate.dashboard.live_server import serve
+from tests.quorate.console.live_server import serve
 from tests.quorate.deposits.recorded import SENDER, allocate, deposit, imitate, record_block, visible_text
 from tests.quorate.deposits.sweeping import Customers, advance
 from tests.quorate.payments.conftest import RECIPIENT

@@ -5,9 +5,9 @@ import uuid
 import pytest
 from django.urls import reverse
 
-from quorate.dashboard.exports import csv_writer
+from quorate.console.exports import csv_writer
 from quorate.deposits.models import AddressBalance, Adjustment, Deposit
-from tests.quorate.dashboard.payments.paying import exported
+from tests.quorate.console.payments.paying import exported
 from tests.quorate.deposits.recorded import allocate, create_twin, deposit
 from tss.models import TssRequest
 

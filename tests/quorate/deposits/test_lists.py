@@ -4,11 +4,11 @@ import pytest
 from django.contrib.auth.models import User
 from django.urls import reverse
 
-from quorate.dashboard.payments import nonce_queues, payment_history
+from quorate.console.payments import nonce_queues, payment_history
 from quorate.deposits.evm import selectors
 from quorate.payments.evm import accounts, balance_cache
 from quorate.payments.evm.services import create_sign_request
-from tests.quorate.dashboard.conftest import browser_of
+from tests.quorate.console.conftest import browser_of
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN

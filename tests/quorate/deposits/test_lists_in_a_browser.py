@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 
 from quorate.deposits.evm import worker
 from quorate.deposits.evm.ledger import Ledger
-from tests.quorate.dashboard.live_server import serve
+from tests.quorate.console.live_server import serve
 from tests.quorate.deposits.recorded import allocate, deposit
 from tests.services.browser import chromium, tab
 from vaults.models import Vault

@@ -10,11 +10,11 @@ from django.urls import reverse
 from django.utils import timezone
 from playwright.sync_api import expect
 
-from quorate.dashboard import selectors
+from quorate.console import selectors
 from quorate.deposits.models import BalanceReading, DayTotals, Deposit, HoldReason, Outflow, Rate
 from quorate.payments.models import BalanceSnapshot, Transfer
 from tests.foundation.db.query_plans import analyse, copy_row, count_rows_read
-from tests.quorate.dashboard.live_server import serve
+from tests.quorate.console.live_server import serve
 from tests.quorate.deposits.books import OUTSIDE, Books
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, visible_text
 from tests.quorate.payments.conftest import BOOK, RECIPIENT

@@ -18,8 +18,8 @@ from quorate.deposits.models import Rate
 from quorate.deposits.statements.rates import parse_rates
 from quorate.payments.csv_reader import CsvFileError
 from quorate.payments.models import Transfer
-from tests.quorate.dashboard.live_server import serve
-from tests.quorate.dashboard.payments.paying import exported
+from tests.quorate.console.live_server import serve
+from tests.quorate.console.payments.paying import exported
 from tests.quorate.deposits.books import OUTSIDE, Books
 from tests.quorate.deposits.recorded import allocate, visible_text
 from tests.quorate.payments.fake_chain import ETHER

@@ -1,5 +1,5 @@
 """The fixtures that the tests of e-mails share with those of the console."""
 
-from tests.quorate.dashboard.conftest import _reset_throttles, ann, coordinator, keyed
+from tests.quorate.console.conftest import _reset_throttles, ann, coordinator, keyed
 
 __all__ = ["_reset_throttles", "ann", "coordinator", "keyed"]

@@ -9,7 +9,7 @@ from django.db.models.functions import Concat
 
 from quorate.dashboard.models import Letter
 from quorate.emails import approver_emails
-from tests.quorate.dashboard.browsing import text_of
+from tests.quorate.console.browsing import text_of
 from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import create_member, go_offline
 from tests.wire.builders import BATCH

@@ -17,8 +17,8 @@ from quorate.networks.reader import get_reader
 from quorate.payments.drivers import list_drivers
 from quorate.payments.evm import addresses
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, bitcoin, pipeline
-from tests.quorate.dashboard.browsing import page, words
-from tests.quorate.dashboard.payments.paying import exported, olga, work
+from tests.quorate.console.browsing import page, words
+from tests.quorate.console.payments.paying import exported, olga, work
 from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.networks import tally
 from tests.quorate.payments.conftest import RECIPIENT
@@ -186,5 +186,5 @@ def test_only_the_listed_modules_import_the_models_of_evm_chains():
         and node.module in ("quorate.payments.models", "quorate.deposits.models")
         and of_evm & {each.name for each in node.names}
     }
-    assert "quorate.dashboard.payments.pay_form" in importers
+    assert "quorate.console.payments.pay_form" in importers
     assert importers <= listed

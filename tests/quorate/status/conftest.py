@@ -1,5 +1,5 @@
 """The fixtures that these tests share with those of the console."""
 
-from tests.quorate.dashboard.conftest import _reset_throttles, ada, coordinator, keyed
+from tests.quorate.console.conftest import _reset_throttles, ada, coordinator, keyed
 
 __all__ = ["_reset_throttles", "ada", "coordinator", "keyed"]

@@ -9,7 +9,7 @@ import pytest
 
 from foundation.events.models import Attempt, WebhookEndpoint
 from quorate.webhooks.custom_headers import MAX_HEADERS, MAX_NAME, MAX_VALUE, EchoMask, unseal
-from tests.quorate.dashboard.browsing import database_snapshot
+from tests.quorate.console.browsing import database_snapshot
 from tests.quorate.webhooks.conftest import deliver, emit
 from tests.quorate.webhooks.receiver import ReceiverReply, running_receivers
 from tests.vaults.conftest import ACTOR, VAULT_CREATED

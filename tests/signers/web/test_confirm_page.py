@@ -166,7 +166,7 @@ def test_the_confirm_page_command_prints_a_working_url_and_access_code(tmp_path:
 
 
 def test_a_persistent_page_knows_its_browsers_after_a_restart(world: World) -> None:
-    """A link on the coordinator's dashboard leads to it; a form there does not."""
+    """A link on the coordinator's console leads to it; a form there does not."""
     first, again = Browser(world, persistent=True), Browser(world, persistent=True)
     token = first.open()
     again.cookie, again.prefix = first.cookie, first.prefix

@@ -10,7 +10,7 @@ from django.utils.html import strip_tags
 
 from foundation.audit import throttle
 from foundation.audit.sequencer import current_rows
-from tests.quorate.dashboard.conftest import browser_of
+from tests.quorate.console.conftest import browser_of
 from tests.signers.builders import now_ms
 from tests.tss.node_api_client import sync
 from tests.tss.request_helpers import assign_nodes, create_member

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from django.test import Client as Browser
 
-from tests.quorate.dashboard.conftest import browser_of
+from tests.quorate.console.conftest import browser_of
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tss.models import State, TssRequest

@@ -17,7 +17,7 @@ from signers.errors import RefusalError
 from signers.store import store as node_store
 from signers.store.tables.shares import ERASED, FINAL
 from signers.workflow.requests import request_status as node_standing
-from tests.quorate.dashboard.conftest import browser_of
+from tests.quorate.console.conftest import browser_of
 from tests.refusals import refusal_code
 from tests.signers.world import DEMO_POLICY, now_ms
 from tests.tss.consistency import assert_records_agree

@@ -8,7 +8,7 @@ from django.urls import reverse
 
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import BOOK
-from tests.quorate.dashboard.conftest import browser_of
+from tests.quorate.console.conftest import browser_of
 from tests.signers.world import ASK_POLICY
 from tests.tss.large_books import LARGE, OTHER, withhold
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group, record_on, upload_history

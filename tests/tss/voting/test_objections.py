@@ -9,7 +9,7 @@ from django.core import mail
 from foundation.events import outbox
 from signers.store.tables.undelivered import DECISION
 from signers.workflow.requests import request_status
-from tests.quorate.dashboard.vaults.team import Team
+from tests.quorate.console.vaults.team import Team
 from tests.quorate.emails.sending import send_due_emails
 from tests.signers.world import ASK_POLICY
 from tests.tss.real_nodes import CoordinatorWithRealNodes

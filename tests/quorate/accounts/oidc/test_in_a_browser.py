@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 
 from quorate.accounts.services import recovery
 from tests.quorate.accounts.oidc.steps import invite
-from tests.quorate.dashboard.live_server import serve
+from tests.quorate.console.live_server import serve
 from tests.services.browser import chromium, tab
 from tests.tss.simulation import SimulatedCoordinator
 

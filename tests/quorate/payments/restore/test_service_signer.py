@@ -9,7 +9,7 @@ from django.urls import reverse
 
 from quorate.payments.models import NodeAnswer, RestoreCause
 from quorate.payments.restore import state
-from tests.quorate.dashboard.conftest import recently_logged_in
+from tests.quorate.console.conftest import recently_logged_in
 from tests.tss.request_helpers import create_member
 from tests.tss.restore.helpers import add_nodes, copy_node_folder, deal_group, reshare, sync
 from tests.tss.simulation import SYSTEM

@@ -8,8 +8,8 @@ from django.urls import reverse
 from django.utils import timezone
 
 from quorate.payments.models import Account, Attempt
-from tests.quorate.dashboard.browsing import database_snapshot, response_text, submit_form, text_of, words
-from tests.quorate.dashboard.conftest import browser_of, recently_logged_in
+from tests.quorate.console.browsing import database_snapshot, response_text, submit_form, text_of, words
+from tests.quorate.console.conftest import browser_of, recently_logged_in
 from tests.quorate.payments.conftest import pipeline
 from tests.tss.request_helpers import create_member, go_offline
 from tests.tss.simulation import SYSTEM

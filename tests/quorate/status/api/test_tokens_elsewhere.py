@@ -10,7 +10,7 @@ from quorate.waas.api import ceremony_responses
 from quorate.waas.models import Environment, Wallet
 from signers.vertex_api.app import VertexApp
 from signers.vertex_api.errors import VertexError
-from tests.quorate.dashboard.forms.form_urls import ids_of_objects
+from tests.quorate.console.forms.form_urls import ids_of_objects
 from tests.quorate.payments.conftest import pipeline
 from tests.quorate.waas.wallet_environment import WalletTestEnvironment
 from tests.signers.vertex_api.nodes import make_service

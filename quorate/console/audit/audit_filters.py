@@ -1,0 +1,165 @@
+"""The filters of the audit log's page and of its exports."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any
+
+from django import forms
+from django.db.models import Case, Model, OuterRef, Q, QuerySet, Subquery, UUIDField, Value, When
+from django.db.models.functions import Cast, Replace, Substr
+from django.db.models.lookups import Exact
+from django.http import QueryDict
+
+from foundation.audit.models import AuditRow
+from foundation.audit.sequencer import current_rows
+from quorate.console.audit.audit_sentences import SENTENCES
+from quorate.console.forms.date_range import DateRangeForm, TimeZoneField, in_period
+from quorate.payments.drivers import list_drivers
+from quorate.rpc.models import RpcKey
+from tss.models import Ceremony, TssRequest
+from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
+from vaults.selectors import parse_id
+
+# A page compares about this many events with a text or a vault, and then offers the older events.
+_MAX_EXAMINED = 20_000
+_OF_A_VAULT: tuple[tuple[str, type[Model]], ...] = (
+    *(("vault", Vault), ("group", Group), ("rpc_key", RpcKey), ("tss_request", TssRequest)),
+    ("ceremony", Ceremony),
+)
+
+
+class AuditFilterForm(DateRangeForm):
+    """The filters of one organisation's audit log. An empty field matches everything."""
+
+    text = forms.CharField(
+        label="Event",
+        required=False,
+        max_length=100,
+        widget=forms.SearchInput(attrs={"placeholder": "approved, denied, froze"}),
+    )
+    person = forms.ModelChoiceField(
+        label="Person", required=False, queryset=Member.objects.none(), empty_label="Anyone"
+    )
+    vault = forms.ModelChoiceField(
+        label="Vault", required=False, queryset=Vault.objects.none(), empty_label="Any"
+    )
+    field_order = ("text", "person", "vault")
+
+    def __init__(self, query: QueryDict, organisation: Organisation) -> None:
+        super().__init__(query)
+        self._organisation = organisation
+        for name, model in (("person", Member), ("vault", Vault)):
+            choices = model.objects.filter(organisation=organisation).order_by("name")
+            self.fields[name].queryset = choices  # type: ignore[attr-defined]
+
+    def matching_rows(self) -> "QuerySet[AuditRow]":
+        """Return the organisation's audit rows that match the filters, or none if a filter is invalid."""
+        if not self.is_valid():
+            return AuditRow.objects.none()
+        return self._filter_without_index(self._select_by_index())
+
+    def load_page(self, before: int | None, size: int) -> tuple[list[AuditRow], int | None]:
+        """Return the matches that follow the row `before`, newest first, and `before` for the next page."""
+        if not self.is_valid():
+            return [], None
+        values = self.cleaned_data
+        # In the order of the sequence, Postgres would read all rows since the period.
+        column = "time" if values["since"] or values["until"] else "sequence"
+        rows = self._select_by_index().order_by(f"-{column}", "-sequence")
+        if before is not None and (start := AuditRow.objects.filter(sequence=before).first()):
+            rows = rows.filter(_beyond(start, column, "lt"))
+        end = next(iter(rows[_MAX_EXAMINED:][:1]), None) if values["text"] or values["vault"] else None
+        if end:
+            rows = rows.filter(_beyond(end, column, "gte"))
+        found = list(self._filter_without_index(rows)[: size + 1])
+        last = found[size - 1] if found[size:] else end
+        return found[:size], last.sequence if last else None
+
+    def _filter_without_index(self, rows: "QuerySet[AuditRow]") -> "QuerySet[AuditRow]":
+        values = self.cleaned_data
+        rows = rows.filter(_mentions(values["text"])) if values["text"] else rows
+        return _filter_by_vault(rows, values["vault"]) if values["vault"] else rows
+
+    def _select_by_index(self) -> "QuerySet[AuditRow]":
+        rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
+        if values["person"]:
+            rows = rows.filter(_concerns_member(values["person"]))
+        return rows.filter(in_period("time", values, lambda bound: int(bound.timestamp()) * 1000))
+
+
+class AuditExportForm(AuditFilterForm):
+    time_zone = TimeZoneField(required=False)
+
+
+def _beyond(row: AuditRow, column: str, lookup: str) -> Q:
+    """Compare events with a row by the column and then by their sequence. `lookup` is "lt" or "gte"."""
+    by_sequence, side = Q(**{f"sequence__{lookup}": row.sequence}), lookup[:2]
+    if column == "sequence":
+        return by_sequence
+    return Q(**{f"time__{side}e": row.time}) & (Q(**{f"time__{side}": row.time}) | by_sequence)
+
+
+def _mentions(text: str) -> Q:
+    """Match the text in an event's type, in the fixed words of its sentence, or in its subject's id."""
+    acts = [act for act, sentence in SENTENCES.items() if text.casefold() in sentence.casefold()]
+    return Q(act__in=acts) | Q(act__icontains=text) | Q(subject__icontains=text)
+
+
+def _labels(kind: str, rows: "QuerySet[Any]") -> list[str]:
+    return [f"{kind}:{key}" for key in rows.values_list("pk", flat=True)]
+
+
+def _concerns_member(member: Member) -> Q:
+    """Match the events that were caused by or are about the member, their keys or the nodes that they own."""
+    own = [
+        f"member:{member.pk}",
+        f"user:{member.user_id}",
+        *_labels("api_key", ApiKey.objects.filter(member=member)),
+        *_labels("read_token", member.read_tokens.all()),
+        *_labels("rpc_key", member.rpc_keys.all()),
+        *_labels("node", Node.objects.filter(owner=member)),
+    ]
+    return Q(actor__in=own) | Q(subject__in=own)
+
+
+def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[AuditRow]":
+    """Keep the events about the vault, or about its groups, keys, requests, ceremonies or transfers."""
+    rpc_keys = _labels("rpc_key", vault.rpc_keys.all())
+    subjects = [f"vault:{vault.pk}", *_labels("group", Group.objects.filter(vault=vault)), *rpc_keys]
+    # SQLite stores a UUID without its hyphens, and Postgres reads it in either form.
+    transfer_id = Cast(Replace(_subject_id("transfer:"), Value("-")), UUIDField())
+    transfers = (_belongs_to(vault, x.transfers.filter(pk=OuterRef("of_transfer"))) for x in list_drivers())
+    return rows.annotate(
+        of_request=_subject_id("tss_request:"), of_ceremony=_subject_id("ceremony:"), of_transfer=transfer_id
+    ).filter(
+        Q(subject__in=subjects)
+        | Q(actor__in=rpc_keys)
+        | _belongs_to(vault, TssRequest.objects.filter(pk=OuterRef("of_request")))
+        | _belongs_to(vault, Ceremony.objects.filter(pk=OuterRef("of_ceremony")))
+        | Q(*transfers, _connector=Q.OR)
+    )
+
+
+def find_vaults(rows: Sequence[AuditRow], organisation: Organisation) -> dict[str, str]:
+    """Return the vault's name for each of the events' actors and subjects that belongs to a vault."""
+    keys, found = defaultdict[str, list[str]](list), dict[str, str]()
+    for label in {label for row in rows for label in (row.actor, row.subject)}:
+        kind, _, key = label.partition(":")
+        keys[kind].append(key)
+    for kind, model in (*_OF_A_VAULT, *(("transfer", each.transfers.model) for each in list_drivers())):
+        path = "" if model is Vault else "vault__"
+        # The subject of a refused request can be any text.
+        ids = [key for key in keys[kind] if not isinstance(model._meta.pk, UUIDField) or parse_id(key)]
+        own = model._default_manager.filter(pk__in=ids, **{f"{path}organisation": organisation})
+        found |= {f"{kind}:{key}": name for key, name in own.values_list("pk", f"{path}name")}
+    return found
+
+
+def _belongs_to(vault: Vault, subject: "QuerySet[Any]") -> Q:
+    # For EXISTS, Postgres may read all of the vault's rows into a hash table.
+    return Q(Exact(Subquery(subject.order_by().values("vault")[:1], output_field=UUIDField()), vault.pk))
+
+
+def _subject_id(prefix: str) -> Case:
+    """Return the SQL expression for the id in a subject with this prefix. It is null for other subjects."""
+    return Case(When(subject__startswith=prefix, then=Substr("subject", len(prefix) + 1)))

@@ -1,0 +1,153 @@
+"""The forms that allocate and watch addresses, state the first free index, and start a rescan."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
+
+from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
+from chains.evm_networks import evm_chain, labelled_name
+from mpc.xpub import HARDENED
+from quorate.bitcoin import addresses as bitcoin
+from quorate.bitcoin.models import BitcoinAddress
+from quorate.bitcoin.naming import NETWORK_NAMES
+from quorate.bitcoin.scanning.rescans import start_rescan as rescan_bitcoin
+from quorate.console.forms.base import MemberContext, as_form_errors, form_view
+from quorate.console.forms.networks import read_network
+from quorate.console.forms.typed_fields import ExternalIdField
+from quorate.console.vaults.vault_forms import require_vault_member
+from quorate.deposits.evm import rescans
+from quorate.deposits.evm.selectors import followed_chains
+from quorate.payments.allocation import MAX_LABEL
+from quorate.payments.evm import addresses
+from quorate.payments.models import MAX_SKIPPED, WatchedAddress
+from vaults.models import Vault
+
+_SCOPE = "mpc_vault.update"
+
+
+class AddressForm(forms.Form):
+    external_id = ExternalIdField(
+        help_text="Your id of the payer, such as a customer number. An id that has an address keeps it.",
+    )
+    label = forms.CharField(label="Label", required=False, max_length=MAX_LABEL)
+
+
+class IndexForm(forms.Form):
+    index = forms.IntegerField(
+        label="Index",
+        help_text="This is the last number of the derivation path. The first address has the index 0.",
+        min_value=0,
+        max_value=HARDENED - 1,
+    )
+
+
+class RescanForm(forms.Form):
+    chain_id = forms.TypedChoiceField(
+        label="Network",
+        coerce=int,
+        choices=lambda: [(each, labelled_name(evm_chain(each))) for each in followed_chains()],
+    )
+    from_block = forms.IntegerField(label="First block", min_value=0)
+    to_block = forms.IntegerField(
+        label="Last block", help_text="Leave it empty to scan up to now.", min_value=0, required=False
+    )
+
+
+@form_view
+def allocate(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = require_vault_member(request, vault_id, _SCOPE)
+    network = read_network(request)
+    where = "" if network else ", which is the same on all EVM networks"
+    return _handle(
+        ctx,
+        vault,
+        AddressForm(ctx.post_data),
+        bitcoin.allocate_address if network else addresses.allocate_address,
+        title="Allocate an address",
+        lead=f"The payer gets the vault's next unused address{where}. Verify it on a key holder's node "
+        "before you pass it on.",
+        network=network,
+    )
+
+
+@form_view
+def watch(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = require_vault_member(request, vault_id, _SCOPE)
+    return _handle(
+        ctx,
+        vault,
+        IndexForm(ctx.post_data, initial={"index": request.GET.get("index")}),
+        rescans.watch_address,
+        title="Watch an address",
+        lead="The coordinator reads the address's balances, records its deposits from now on, and never "
+        "allocates it. A rescan finds its earlier deposits.",
+    )
+
+
+@form_view
+def state_first_free(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = require_vault_member(request, vault_id, scope="")
+    if network := read_network(request):
+        account = vault.bitcoin_accounts.filter(network=network).first()
+        lowest = bitcoin.read_state(account).lowest_free if account else FIRST_CUSTOMER_INDEX
+        kind, skipped = "a Native SegWit", "The"
+    else:
+        lowest, kind, skipped = addresses.read_state(vault).lowest_free, "an EVM", f"Up to {MAX_SKIPPED:,}"
+    return _handle(
+        ctx,
+        vault,
+        IndexForm(ctx.post_data),
+        bitcoin.state_first_free_index if network else addresses.state_first_free_index,
+        title="State the first free index",
+        network=network,
+        lead=f"Look up the highest index of {kind} address that you or your programs have ever given to a "
+        f"payer, and enter a higher one. It must be at least {lowest}. {skipped} addresses that you skip are "
+        "watched for deposits too.",
+        caution="If the index is too low, two payers get the same address. It cannot be lowered afterwards.",
+    )
+
+
+@form_view
+def rescan(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = require_vault_member(request, vault_id, _SCOPE)
+    form = RescanForm(ctx.post_data)
+    if network := read_network(request):
+        del form.fields["chain_id"], form.fields["to_block"]
+    return _handle(
+        ctx,
+        vault,
+        form,
+        rescan_bitcoin if network else rescans.start_rescan,
+        network=network,
+        title="Rescan",
+        lead="A rescan finds the deposits from before an address was watched or a token was listed. It "
+        "repeats no deposit, and replaces an unfinished rescan of the network.",
+        caution="Each deposit that is found sends a webhook, even if you have credited it in another way.",
+    )
+
+
+def _handle(
+    ctx: MemberContext,
+    vault: Vault,
+    form: forms.Form,
+    service: Callable[..., Any],
+    title: str,
+    network: str = "",
+    **texts: Any,
+) -> HttpResponse:
+    """Call the service with the form's fields, and return to the list of addresses."""
+    tab = reverse("admin:vault_receive", args=[vault.pk])
+    section, heading = network or "watched", title
+    if network:
+        service, heading = partial(service, network=network), f"{title} on {NETWORK_NAMES[network]}"
+    if form.is_valid():
+        with as_form_errors(form):
+            result = service(actor=ctx.actor, vault=vault, **form.cleaned_data)
+            query = f"?find={result.checksummed}" if isinstance(result, WatchedAddress) else ""
+            query = f"?{network}-find={result.address}" if isinstance(result, BitcoinAddress) else query
+            return HttpResponseRedirect(f"{tab}{query}#{section}")
+    return ctx.render_form(form, title=heading, button=title, back=f"{tab}#{section}", **texts)

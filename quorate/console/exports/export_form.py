@@ -1,0 +1,37 @@
+"""The form that limits the CSV export for accounting to a vault and a period."""
+
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse, QueryDict
+
+from quorate.console.forms.base import MemberContext, form_view, require_member
+from quorate.console.forms.date_range import StrictDateRangeForm, TimeZoneField
+from vaults.models import Organisation, Vault
+
+EXPORT_SCOPE = "mpc_key_group.read"
+
+
+class ExportForm(StrictDateRangeForm):
+    vault = forms.ModelChoiceField(
+        label="Vault", required=False, queryset=Vault.objects.none(), empty_label="All vaults"
+    )
+    time_zone = TimeZoneField(
+        label="Time zone of these days", required=False, help_text="The times in the file are always in UTC."
+    )
+    field_order = ("vault",)
+
+    def __init__(self, query: QueryDict, organisation: Organisation) -> None:
+        super().__init__(query)
+        field: Any = self.fields["vault"]
+        field.queryset = Vault.objects.filter(organisation=organisation).order_by("name")
+
+
+@form_view
+def choose_export(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    ctx = require_member(request, organisation_id, EXPORT_SCOPE)
+    return render_export_form(ctx, ExportForm(request.GET, ctx.organisation))
+
+
+def render_export_form(ctx: MemberContext, form: ExportForm) -> HttpResponse:
+    return ctx.render_form(form, "export", title="Export payments and deposits")

@@ -1,0 +1,43 @@
+"""The role field and the access checks that the forms for members and for invitations share."""
+
+from django import forms
+from django.contrib.auth.models import User
+from django.http import HttpRequest
+
+from quorate.accounts.services.recovery import lock_user
+from quorate.console.forms.base import MemberContext, get_or_404, require_member
+from vaults.errors import ErrorCode, ServiceError
+from vaults.models import Member, Role
+
+_ROLES = {
+    Role.ADMIN: "Administrator: has full access, and manages members and API keys",
+    Role.OPERATOR: "Operator: requests payments and changes",
+    Role.APPROVER: "Approver: approves or rejects requests with their own node",
+    Role.AUDITOR: "Auditor: has read-only access",
+}
+ROLE_FIELD = forms.ChoiceField(
+    label="Role", choices=list(_ROLES.items()), widget=forms.RadioSelect, initial=Role.APPROVER
+)
+
+
+def require_exclusive_user(ctx: MemberContext, user: User) -> User:
+    """Return the user if the account has no rights outside this organisation. Raises ServiceError 2025.
+
+    Whoever can change an account's e-mail address or create its recovery code can take over the account.
+    Call this in the transaction that makes the change, because it locks the user.
+    """
+    is_superuser = lock_user(user.pk).is_superuser
+    elsewhere = user.memberships.exclude(organisation=ctx.organisation).exists()
+    if elsewhere or (is_superuser and not ctx.viewer.is_superuser):
+        raise ServiceError(
+            ErrorCode.FORBIDDEN,
+            "this account also has permissions outside this organisation, so only the coordinator's "
+            "operator can change it",
+        )
+    return user
+
+
+def load_member(request: HttpRequest, member_id: str) -> tuple[MemberContext, Member]:
+    """Return the context and the member, after checking that the user administers their organisation."""
+    member = get_or_404(Member.objects.select_related("user", "invitation__code"), member_id)
+    return require_member(request, member.organisation_id), member

@@ -1,0 +1,64 @@
+"""The organisation page, with links to members, API keys, webhooks, the payments export and the audit log."""
+
+from typing import NamedTuple
+
+from django.contrib import admin
+from django.http import HttpRequest, HttpResponse
+from django.template.response import TemplateResponse
+from django.urls import reverse
+
+from quorate.console.forms.base import form_view
+from vaults.models import Member, Role
+from vaults.scopes import role_allows
+
+
+class AdminPageLink(NamedTuple):
+    """A link to a management page.
+
+    `scope` is the scope of the equivalent API endpoint, or "" if only administrators may open the page.
+    """
+
+    name: str
+    description: str
+    page: str
+    scope: str = ""
+
+
+_LINKS = (
+    AdminPageLink("Members", "invite members, and manage their roles and logins", "people"),
+    AdminPageLink("API keys", "create and revoke keys for API clients, and read-only tokens", "api_keys"),
+    AdminPageLink("New vaults", "choose whether they wait for backups before erasing", "vault_defaults"),
+    AdminPageLink("Time zone", "choose the time zone of pages and statements", "time_zone"),
+    AdminPageLink("Webhooks", "send events to your own systems", "webhooks", "webhook.read"),
+    AdminPageLink(
+        "Payments (CSV export)",
+        "download payments and deposits for accounting",
+        "payments_form",
+        "mpc_key_group.read",
+    ),
+    AdminPageLink("Audit log", "search, export and verify audit events", "log", "api_key.read"),
+)
+
+
+@form_view
+def home(request: HttpRequest) -> HttpResponse:
+    """Show, for each of the user's organisations, links to the pages that their role allows."""
+    members = Member.objects.filter(user=request.user.pk).select_related("organisation")
+    organisations = [
+        (member.organisation, _allowed_links(member)) for member in members.order_by("organisation__name")
+    ]
+    context = {**admin.site.each_context(request), "title": "Organisation", "organisations": organisations}
+    return TemplateResponse(request, "console/forms/organisation.html", context)
+
+
+def _allowed_links(member: Member) -> list[dict[str, str]]:
+    allowed = [
+        link
+        for link in _LINKS
+        if (role_allows(member.role, link.scope) if link.scope else member.role == Role.ADMIN)
+    ]
+    urls = [reverse(f"desk:{link.page}", args=[member.organisation_id]) for link in allowed]
+    return [
+        {"name": link.name, "description": link.description, "url": link_url}
+        for link, link_url in zip(allowed, urls, strict=True)
+    ]

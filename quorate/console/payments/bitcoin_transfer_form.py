@@ -1,0 +1,176 @@
+"""The Pay form on a connected Bitcoin network, and what the payout and replacement forms share with it."""
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from django import forms
+from django.http import HttpResponse
+from django.urls import reverse
+
+from chains.bitcoin.transaction import TxOutput
+from chains.bitcoin.transfers import DECIMALS
+from quorate.bitcoin.accounts import get_account
+from quorate.bitcoin.coins import load_balance
+from quorate.bitcoin.models import BitcoinTransfer
+from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
+from quorate.bitcoin.representation import format_btc
+from quorate.bitcoin.transfers.orders import BitcoinOrder
+from quorate.cobo.models import Wallet
+from quorate.console.forms.base import MemberContext, as_form_errors
+from quorate.console.forms.networks import list_networks
+from quorate.console.forms.typed_fields import AmountField, RecipientField, parse_linked_amount
+from quorate.console.requests.request_actions import preview_or_submit, redirect_to_earlier
+from quorate.console.requests.sign_forms import PaymentForm
+from quorate.payments.payout_rows import blame_column
+from quorate.payments.recipients import RecipientDirectory
+from vaults import policies
+from vaults.errors import ServiceError
+from vaults.models import Vault
+from wire.codec.fields import FieldReader, WireError
+from wire.signing.bitcoin_request import (
+    BitcoinFees,
+    BitcoinTransferRequest,
+    parse_payment,
+    read_fee_rate,
+    read_max_fee,
+)
+from wire.signing.transfer_request import format_amount
+from wire.typed_input import parse_amount, parse_payment_link
+
+
+class BitcoinFeeForm(forms.Form):
+    """The optional fee fields. `fees` has their cleaned values."""
+
+    fee_rate = AmountField(
+        label="Fee rate (sat/vB)",
+        help_text="Leave it empty to use the RPC provider's estimate.",
+        required=False,
+    )
+    max_fee = AmountField(
+        label="Highest fee (BTC)",
+        help_text="It also limits later replacements, unless they name another.",
+        required=False,
+    )
+
+    def clean_fee_rate(self) -> int | None:
+        return self._parse("fee_rate", 3, read_fee_rate)
+
+    def clean_max_fee(self) -> int | None:
+        return self._parse("max_fee", DECIMALS, read_max_fee)
+
+    def _parse(self, name: str, decimals: int, read: Callable[[FieldReader, str], int]) -> int | None:
+        if not (text := self.cleaned_data[name]):
+            return None
+        try:
+            with blame_column(name):
+                return read(
+                    FieldReader({name: format_amount(parse_amount(text, decimals), decimals)}, ""), name
+                )
+        except WireError as error:
+            raise forms.ValidationError(f"The fee {error.message}.") from None
+
+    @property
+    def fees(self) -> BitcoinFees:
+        return BitcoinFees(self.cleaned_data["fee_rate"], self.cleaned_data["max_fee"])
+
+
+class BitcoinTransferForm(BitcoinFeeForm, PaymentForm):
+    """The base form for one transfer. A subclass's `clean` sets `payments`."""
+
+    folded, folded_title = ("fee_rate", "max_fee"), "Fee"
+    payments: Sequence[TxOutput] = ()
+
+    def __init__(self, post_data: Any, vault: Vault, network: str) -> None:
+        super().__init__(post_data)
+        self.vault, self.network, self.book = vault, network, policies.current_policy(vault).book
+        self.add_group_field(vault)
+
+    def build_order(self) -> BitcoinOrder:
+        values = self.cleaned_data
+        key, group = values.get("external_id") or self.one_time_id, values.get("target_group_id", "")
+        return BitcoinOrder(
+            self.vault,
+            BitcoinTransferRequest(
+                self.network, tuple(self.payments), key, values["description"], group, self.fees
+            ),
+        )
+
+
+class BitcoinPaymentForm(BitcoinTransferForm):
+    to = RecipientField()
+    amount = AmountField(label="Amount (BTC)", required=False)
+    field_order = ("to", "amount", "description")
+
+    def __init__(self, post_data: Any, vault: Vault, network: str) -> None:
+        super().__init__(post_data, vault, network)
+        self._coin, self._recipients = get_coin(network), RecipientDirectory(self.book)
+        self.fields["to"].widget.names = [
+            [each] for entries in self._recipients for each in entries if each.chain == self._coin.chain
+        ]
+
+    def clean(self) -> dict[str, Any]:
+        values, chain = self.cleaned_data, self._coin.chain
+        if self.errors.keys() & {"to", "amount"}:
+            return values
+        try:
+            with blame_column("to"):
+                link = parse_payment_link(self._recipients.resolve(values["to"], chain), chain)
+            amount = parse_linked_amount(values["amount"], self._coin, link)
+            self.payments = [parse_payment(self.network, link.address, format_btc(amount))]
+        except WireError as error:
+            self.add_error(
+                error.field, f"The {'recipient' if error.field == 'to' else 'amount'} {error.message}."
+            )
+        return values
+
+
+def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str) -> HttpResponse:
+    """Handle a form that creates a transfer. The coins and the fee are chosen anew on every POST."""
+    rate, funds, caution, network = 0, [], "", form.network
+    if form.is_valid() and ctx.request.POST.get("act") != "change":
+        with as_form_errors(form):
+            if earlier := _find_earlier(form):
+                return redirect_to_earlier(ctx, earlier.attempts.earliest("id").request)
+            rate, held = form.build_order().choose_rate(), load_balance(get_account(form.vault, network))
+            caution = _describe_cautions(network, form.build_order().preview(rate).coins[0].pool)
+            amounts = {
+                "total": sum(each.amount for each in form.payments),
+                "balance": held.total,
+                "queued": held.reserved,
+            }
+            funds = [
+                {"symbol": get_coin(network).symbol} | {name: format_btc(n) for name, n in amounts.items()}
+            ]
+    return preview_or_submit(
+        ctx,
+        form,
+        lambda _: form.build_order().create(rate, ctx.actor).attempts.earliest("id").request,
+        title=title,
+        lead=f"Pay on {NETWORK_NAMES[network]}, in one transaction. Nothing is paid until the holders "
+        "approve. Its coins are reserved meanwhile, and its change can be spent once it is confirmed.",
+        back=reverse("admin:vault", args=[form.vault.id]),
+        networks=list_networks(),
+        network=network,
+        funds=funds,
+        caution=caution,
+    )
+
+
+def _describe_cautions(network: str, pool: str) -> str:
+    """Return what the holders' summary cannot say, because the transaction does not show it."""
+    wallets = Wallet.objects.filter(pk=pool) if pool else ()
+    sentences = [f"The coins come from the wallet “{each.name}” of Cobo's API." for each in wallets]
+    if network == "btc-regtest":
+        sentences.append(
+            "The summary spells bcrt1 addresses with tb1, so their last six characters differ too."
+        )
+    return " ".join(sentences)
+
+
+def _find_earlier(form: BitcoinTransferForm) -> BitcoinTransfer | None:
+    """Return the transfer of a repeated submission. Raises ServiceError 2040 if that had other values."""
+    try:
+        return form.build_order().find_existing()
+    except ServiceError as error:
+        other = BitcoinTransfer.objects.filter(vault=form.vault, external_id=form.one_time_id).first()
+        raise ServiceError(error.code, form.explain_reuse(other.pk)) if other else error from None

@@ -1,0 +1,36 @@
+"""The search for deposits beside the search for requests. They have no request, and are not in the index."""
+
+from django import forms
+from django.db.models import Q
+
+from foundation.runtime.distinct_values import distinct_values
+from quorate.console.forms.date_range import in_period
+from quorate.console.permissions import Viewer
+from quorate.deposits.models import BaseDeposit
+from quorate.networks.descriptions import Search
+from quorate.networks.reader import list_readers
+from quorate.search.query import parse_identifier
+
+_SHOWN = 10
+
+
+def search_deposits(viewer: Viewer, filters: forms.Form) -> list[BaseDeposit]:
+    """Return the newest deposits that match the request list's text, unless it filters by state or type."""
+    values = {name: value for name, value in filters.cleaned_data.items() if value}
+    if filters.errors or "text" not in values or values.keys() & {"stands", "type"}:
+        return []
+    vault, text, found = values.get("vault"), values["text"], set[BaseDeposit]()
+    visible = Q() if viewer.is_superuser else Q(vault__organisation__in=viewer.organisations)
+    for reader in list_readers():
+        everyone = distinct_values(reader.deposits, "organisation_id")
+        search = Search(
+            vault=vault,
+            owner=Q(vault=vault) if vault else visible,
+            organisations=everyone if viewer.is_superuser else viewer.organisations,
+            text=text,
+            identifier=parse_identifier(text),
+        )
+        for query in reader.search(search)[1]:
+            rows = viewer.filter_visible(query, "organisation").filter(in_period("mined_at", values))
+            found.update(rows.order_by("-mined_at", "-id")[:_SHOWN])
+    return sorted(found, key=lambda row: (row.mined_at, row.pk), reverse=True)[:_SHOWN]

@@ -1,0 +1,87 @@
+"""The page of one group: its holders, and how many of them have erased their shares (R16, R28)."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from django.db.models import F
+
+from quorate.console.vaults.loss_tolerance import RemainingGroup
+from tss.documents import parse_policy
+from tss.models import OPEN_STATES, RequestType, ShareSet, State, TssRequest
+from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
+from tss.reports.labels import group_name
+from vaults.models import Group, GroupStatus, GroupType, Vault
+from vaults.selectors import groups_in_use, parse_id
+from wire.intents.intent import ERASE
+
+
+@dataclass(frozen=True)
+class ErasureStatus:
+    """The erasure status of a group's last share set, according to its holders' signed statements."""
+
+    group: Group
+    name: str
+    erased: int
+    worthless_after: int
+    worthless: bool
+    not_erased: list[str]
+
+
+def find_group(vault: Vault, group_id: str) -> Group | None:
+    """Return a group of the vault, including a deleted one."""
+    key = parse_id(group_id)
+    return None if key is None else vault.groups.filter(pk=key).first()
+
+
+def former_groups(vault: Vault) -> list[ErasureStatus]:
+    """Return the deleted and retired groups that had shares, the latest first."""
+    sets = ShareSet.objects.filter(group__vault=vault, group__retired_at__isnull=False)
+    rows = sets.filter(epoch=F("group__epoch")).select_related("group").order_by("-group__retired_at")
+    return [_erasure_status(share_set) for share_set in rows]
+
+
+def last_recovery_warning(group: Group) -> str:
+    """Return a warning if the vault would have no Recovery group without this group, or else ""."""
+    others = groups_in_use().filter(vault=group.vault_id, type=GroupType.RECOVERY).exclude(pk=group.pk)
+    if group.type != GroupType.RECOVERY or others.exists():
+        return ""
+    return (
+        "This is the last Recovery group. Without it, the Main group cannot be recovered if it loses too "
+        "many holders. Create another Recovery group first."
+    )
+
+
+def approvals_needed(group: Group) -> int:
+    """Return the approvals that the policy requires of a group in use, or else the group's threshold."""
+    is_in_use = group.status == GroupStatus.VALID and group.retired_at is None
+    return RemainingGroup(group, ()).needed if is_in_use else group.threshold
+
+
+def context(vault: Vault, group: Group) -> dict[str, Any]:
+    """Return the template context of the group's page."""
+    last_set = group.share_sets.order_by("-epoch").first()
+    erases = TssRequest.objects.filter(organisation=vault.organisation_id, type=RequestType.ERASE)
+    erases = erases.filter(target_group=group).order_by("-created_at")
+    is_main = group.type == GroupType.MAIN and group.status == GroupStatus.VALID
+    shares = _erasure_status(last_set) if last_set else None
+    name = group_name(group)
+    return {
+        "title": f"{name[0].upper()}{name[1:]} of {vault.name}",
+        "group_name": name,
+        "group": group,
+        "holders": group.holders.order_by("index"),
+        "shares": shares,
+        "needed": approvals_needed(group),
+        "save_other_shares": SAVE_OTHER_SHARES,
+        "erase": erases.filter(state=State.SUCCEEDED).first(),
+        "pending": erases.filter(state__in=OPEN_STATES).first(),
+        "erasable": shares is not None and bool(shares.not_erased) and not is_main,
+        "erase_allowed": ERASE in parse_policy(vault.policy).creators,
+        "warning": last_recovery_warning(group),
+    }
+
+
+def _erasure_status(share_set: ShareSet) -> ErasureStatus:
+    report = get_erasure_progress(share_set)
+    values = (report["erased"], report["worthless_after"], report["worthless"], report["not_erased"])
+    return ErasureStatus(share_set.group, group_name(share_set.group), *values)

@@ -1,0 +1,166 @@
+"""The form for editing a vault's policy, with a preview of the changes before the request is submitted."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from django import forms
+from django.contrib import messages
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
+
+from quorate.console.address_book.edits import content_id
+from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.holder_fields import RequesterVotesField
+from quorate.console.requests.request_actions import RequestForm, preview_or_submit
+from quorate.console.vaults.policy_overview import CREATOR_LABELS
+from quorate.console.vaults.vault_forms import require_vault_member
+from tss.models import RequestType, TssRequest
+from tss.reports.labels import label_for
+from tss.services.guarded_group_changes import set_first_policy
+from vaults import policies
+from wire.intents.intent import EXPORT, REQUEST_TYPES
+from wire.policy.vault_policy import CREATORS, OPTIONS, VaultPolicy
+
+_HOUR_MS = 3600 * 1000
+_CREATORS_FIELD_PREFIX = "may_"
+_SETTINGS = (
+    "required_approvals",
+    "export_approvals",
+    "request_lifetime",
+    "erase_grace",
+    *OPTIONS,
+    "shared_nodes",
+)
+
+
+class VaultPolicyForm(RequestForm):
+    """The policy form. Durations are in hours, and each request type has a field for its creators."""
+
+    required_approvals = forms.IntegerField(
+        label="Approvals required for every request",
+        help_text="The number of holders who must approve. If a group's threshold is higher, the threshold "
+        "applies.",
+        min_value=2,
+    )
+    requester_votes = RequesterVotesField()
+    export_approvals = forms.IntegerField(
+        label="Approvals required to export the private key",
+        help_text="This applies only if a role may request an export.",
+        min_value=2,
+        required=False,
+    )
+    request_lifetime = forms.IntegerField(label="Request lifetime (hours to collect approvals)", min_value=1)
+    erase_grace = forms.IntegerField(
+        label="Grace period (minimum hours to keep old shares after new shares are activated)", min_value=0
+    )
+    erase_after_backup = forms.BooleanField(
+        label="Keep old shares until enough holders have saved their new shares",
+        help_text=f"This needs a proved history. Nodes older than {policies.OPTIONS_SINCE} can "
+        "then never hold shares of this vault.",
+        required=False,
+    )
+    shared_nodes = forms.BooleanField(label="Allow a node to hold shares in several groups", required=False)
+    version = forms.CharField(widget=forms.HiddenInput, required=False)
+
+    def __init__(self, data: Any, policy: VaultPolicy, backup_default: bool | None = None) -> None:
+        current = policy.to_json()
+        super().__init__(
+            data,
+            initial={
+                **{
+                    name: current.get(name)
+                    for name in ("required_approvals", "export_approvals", "shared_nodes")
+                },
+                "request_lifetime": policy.request_lifetime // _HOUR_MS,
+                "erase_grace": policy.erase_grace // _HOUR_MS,
+                **{name: getattr(policy, name) for name in OPTIONS},
+                "version": _settings_version(policy),
+            },
+        )
+        if backup_default is not None:
+            self.initial["erase_after_backup"] = backup_default
+        self._policy = policy
+        for type in REQUEST_TYPES:
+            self.fields[f"{_CREATORS_FIELD_PREFIX}{type}"] = forms.MultipleChoiceField(
+                label=f"Who may request “{label_for(type)}”",
+                choices=[(creator, CREATOR_LABELS[creator]) for creator in CREATORS],
+                initial=list(policy.creators.get(type, ())),
+                widget=forms.CheckboxSelectMultiple,
+                required=False,
+            )
+
+    def policy_changes(self, values: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the values that differ from the current policy, in the API's format."""
+        creators = {
+            type: values[f"{_CREATORS_FIELD_PREFIX}{type}"]
+            for type in REQUEST_TYPES
+            if values[f"{_CREATORS_FIELD_PREFIX}{type}"]
+        }
+        submitted = {
+            "creators": creators,
+            "required_approvals": values["required_approvals"],
+            "export_approvals": values["export_approvals"] if EXPORT in creators else None,
+            "request_lifetime": values["request_lifetime"] * _HOUR_MS,
+            "erase_grace": values["erase_grace"] * _HOUR_MS,
+            **{name: values[name] for name in OPTIONS},
+            "shared_nodes": values["shared_nodes"],
+        }
+        # The form rounds durations to whole hours. Skip unedited fields, so that they keep their exact
+        # values.
+        unedited = {name for name in self.fields if name in submitted and name not in self.changed_data}
+        current = self._policy.to_json()
+        return {
+            name: value
+            for name, value in submitted.items()
+            # An edited option overrides the organisation's default, even if the policy stays the same.
+            if name not in unedited and (name in OPTIONS or value != current.get(name))
+        }
+
+
+def _settings_version(policy: VaultPolicy) -> str:
+    """Return an id that changes whenever a setting of this form changes."""
+    creators = sorted(policy.creators.items())
+    return content_id([creators, *(getattr(policy, name) for name in _SETTINGS)])
+
+
+@form_view
+def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a PolicyChange request for the edited settings. A vault without a key is changed directly."""
+    ctx, vault = require_vault_member(request, vault_id)
+    policy, back = policies.current_policy(vault), reverse("admin:vault_policy", args=[vault.id])
+    # The form submits every setting, so an outdated form would put the old values back.
+    if request.POST.get("version", "") not in ("", _settings_version(policy)):
+        messages.warning(
+            request,
+            "The vault policy has changed since you opened the form, so nothing was submitted. These are the "
+            "current settings. Make your change again.",
+        )
+        return HttpResponseRedirect(request.path)
+    form = VaultPolicyForm(ctx.post_data, policy, policies.find_backup_default(vault))
+    title = f"Vault policy of {vault.name}"
+    if not form.is_bound and request.GET.get("erase_after_backup") == "on":
+        form.initial["erase_after_backup"] = True
+    if vault.root_keys.exists():
+
+        def create(values: dict[str, Any]) -> TssRequest:
+            return ctx.create_request(
+                vault,
+                RequestType.POLICY_CHANGE,
+                policy=form.policy_changes(values),
+                description=values["description"],
+            )
+
+        lead = "The Main group must approve this change under the current vault policy."
+        return preview_or_submit(ctx, form, create, title=title, lead=lead, back=back, spares_signed=True)
+    del form.fields["description"]
+    if form.is_valid():
+        with as_form_errors(form):
+            set_first_policy(actor=ctx.actor, vault=vault, changes=form.policy_changes(form.cleaned_data))
+            return HttpResponseRedirect(back)
+    return ctx.render_form(
+        form,
+        title=title,
+        lead="These settings take effect when the vault gets its key.",
+        button="Save",
+        back=back,
+    )

@@ -1,0 +1,325 @@
+"""Pages that guide the replacement of a lost node in every group in which it holds a share (R28)."""
+
+from collections.abc import Iterator
+from copy import copy
+from dataclasses import dataclass
+from typing import Any
+
+from django import forms
+from django.db import transaction
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
+
+from quorate.console.actions import ActionLink
+from quorate.console.forms.base import MemberContext, as_form_errors, form_view, require_member
+from quorate.console.forms.guided_flow import (
+    BACK_UP,
+    ERASE_OLD_SHARES,
+    Guide,
+    Obstacle,
+    render_obstacle,
+    run_flow,
+)
+from quorate.console.forms.holder_fields import NOT_OFFERED, NodeOffer, offer_nodes
+from quorate.console.requests.follow_ups import new_group_url
+from quorate.console.requests.request_actions import RequestForm
+from quorate.console.requests.request_progress import Step, number_steps
+from quorate.console.vaults.key_change_context import (
+    KeyChangeContext,
+    join_node_names,
+    load_key_change_context,
+    load_key_change_contexts,
+    replace_links,
+)
+from quorate.console.vaults.vault_forms import GroupField, require_vault_member
+from tss.models import OPEN_STATES, RequestType, TssRequest
+from tss.reports.labels import label_for
+from tss.services import guarded_group_changes
+from vaults.errors import wrong_state
+from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
+from vaults.representation import is_online
+from vaults.selectors import groups_in_use
+
+_RESHARE, _RECOVERY = RequestType.RESHARE, RequestType.RECOVERY
+_RECOVERY_DELAY = "By default, the nodes wait one day first, so that other holders can object."
+
+
+@dataclass(frozen=True)
+class Route:
+    """One way to give the replacement its share. `link` leads to its form, unless there is an `obstacle`."""
+
+    text: str
+    link: ActionLink
+    obstacle: Obstacle | None
+
+
+@dataclass(frozen=True)
+class Seat:
+    """The lost node's place in one group."""
+
+    state: KeyChangeContext
+    group: Group
+    holder: Holder
+
+    @property
+    def open_request(self) -> TssRequest | None:
+        """Return the request that is replacing the node, if there is one."""
+        if self.holder.replacement is None:
+            return None
+        own = (request for request in self.state.unfinished if request.target_group_id == self.group.pk)
+        return next(
+            (
+                request
+                for request in own
+                if request.type in (_RESHARE, _RECOVERY) and request.state in OPEN_STATES
+            ),
+            None,
+        )
+
+    @property
+    def routes(self) -> list[Route]:
+        """Return the requests that could replace the node, the fastest first."""
+        return list(self._find_routes())
+
+    def _find_routes(self) -> Iterator[Route]:
+        state, group, lost = self.state, self.group, [self.holder.node_id]
+
+        def obstacle(source: Group, type: str) -> Obstacle | None:
+            return (
+                state.find_policy_obstacle(type)
+                or state.find_busy_obstacle(group, type)
+                or state.find_quorum_obstacle(source, type, lost)
+            )
+
+        if state.has_quorum(group, _RESHARE, lost):
+            yield Route(
+                f"The remaining holders create new shares. This needs "
+                f"{state.describe_quorum(group, _RESHARE, lost)}, and every holder who receives a share.",
+                state.link("Change holders", "desk:reshare", group.id),
+                obstacle(group, _RESHARE),
+            )
+        for source in state.groups_of(GroupType.RECOVERY) if group.type == GroupType.MAIN else ():
+            if state.has_quorum(source, _RECOVERY, lost):
+                yield Route(
+                    f"A Recovery group creates new shares. This needs "
+                    f"{state.describe_quorum(source, _RECOVERY, lost)}, and every holder who receives a "
+                    f"share. {_RECOVERY_DELAY}",
+                    state.link("Recover Main group", "desk:recover"),
+                    obstacle(source, _RECOVERY),
+                )
+
+    @property
+    def dead_end(self) -> Obstacle:
+        """Return what to do if the seat has no route."""
+        state, group = self.state, self.group
+        text = (
+            f"The node cannot be replaced in this group. New shares need "
+            f"{state.approvals_needed(group, _RESHARE)} holders, but the group has only "
+            f"{len(state.remaining_nodes(group, [self.holder.node_id]))} left"
+        )
+        if group.type == GroupType.MAIN:
+            return Obstacle(
+                f"{text}, and no Recovery group can help. Restore a lost node from its backup.",
+                (state.link("See the vault's backups", "admin:vault_recovery"),),
+            )
+        name = label_for(group.type)
+        if group.type == GroupType.SIGNING:
+            text += (
+                ". It signs no payment without this node, and the Main group signs only once it is deleted"
+            )
+        return Obstacle(
+            f"{text}. Create a new {name}, and then erase this group.",
+            (
+                ActionLink(f"Create a {name}", new_group_url(group.vault_id, GroupType(group.type))),
+                state.link("View the group", "admin:group", group.id),
+            ),
+        )
+
+    def explain_exclusion(self, node: Node) -> str:
+        """Return why the node cannot take this seat, or "" if it can."""
+        if node.pk == self.holder.node_id:
+            return "is the node to be replaced"
+        others = [holder for holder in self.group.holders.all() if holder != self.holder]
+        nodes = [each for holder in others for each in (holder.node, holder.replacement) if each is not None]
+        where = f"the {label_for(self.group.type)} of {self.state.vault.name}"
+        if node in nodes:
+            return f"is already in {where}"
+        if node.kind == NodeKind.SERVICE and any(each.kind == NodeKind.SERVICE for each in nodes):
+            return f"would be a second service signer in {where}"
+        return self.state.explain_exclusion(node, self.group)
+
+
+class ReplacementNodeForm(forms.Form):
+    new_tss_node_id = forms.ChoiceField(
+        label="Replacement node",
+        widget=forms.RadioSelect,
+        error_messages={"required": "Choose a replacement node.", "invalid_choice": NOT_OFFERED},
+    )
+
+    def __init__(self, data: Any, offer: NodeOffer) -> None:
+        super().__init__(data)
+        field: Any = self.fields["new_tss_node_id"]
+        field.choices = offer.choices
+
+
+@form_view
+def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
+    """Let the user choose a replacement for a node, and then link to the request that each group needs."""
+    node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
+    if node is None:
+        raise Http404("node")
+    ctx = require_member(request, node.organisation_id, "mpc_key_group.update")
+    seats = _load_seats(ctx, node)
+    vacant = [seat for seat in seats if seat.holder.replacement is None]
+    chosen = [seat for seat in seats if seat.holder.replacement is not None]
+    undoable = [seat for seat in chosen if seat.open_request is None]
+    offer = offer_nodes(ctx, lambda each: next(filter(None, (s.explain_exclusion(each) for s in vacant)), ""))
+    is_undo = request.POST.get("act") == "undo"
+    form = forms.Form(ctx.post_data) if is_undo else ReplacementNodeForm(ctx.post_data, offer)
+    if form.is_valid():
+        # Naming the holder's own node cancels the choice.
+        changed, new_id = (undoable, node.pk) if is_undo else (vacant, form.cleaned_data["new_tss_node_id"])
+        with as_form_errors(form):
+            _set_replacement(ctx, changed, new_id)
+            return HttpResponseRedirect(request.path)
+    return ctx.render(
+        "replace_node",
+        status=400 if form.errors else 200,
+        title=f"Replace {node.name}",
+        node=node,
+        seats=seats,
+        steps=_list_steps(chosen, vacant),
+        errors=form.non_field_errors(),
+        form=ReplacementNodeForm(None, offer) if is_undo else form,
+        vacant=vacant,
+        undoable=undoable,
+        offer=offer,
+        no_choice=offer.enrol_advice(f"No enrolled node can replace {node.name}."),
+        afterwards=(
+            BACK_UP,
+            ERASE_OLD_SHARES,
+            "The lost share is useless once enough old shares are erased.",
+        ),
+    )
+
+
+def _load_seats(ctx: MemberContext, node: Node) -> list[Seat]:
+    held = groups_in_use().filter(holders__node=node).values("vault")
+    vaults = Vault.objects.filter(organisation=ctx.organisation, pk__in=held).select_related("organisation")
+    return [
+        Seat(state, group, holder)
+        for state in load_key_change_contexts(ctx, vaults.order_by("name"))
+        for group in state.groups
+        for holder in group.holders.all()
+        if holder.node_id == node.pk
+    ]
+
+
+def _set_replacement(ctx: MemberContext, seats: list[Seat], new_id: str) -> None:
+    """Set the replacement of all seats or of none. Raises ServiceError."""
+    if not seats:
+        raise wrong_state("Nothing was changed, because this page was out of date. Check it again.")
+    with transaction.atomic():
+        for seat in seats:
+            # A copy is changed, so that the page shows the stored state if a later seat fails.
+            guarded_group_changes.replace_holder(
+                actor=ctx.actor, holder=copy(seat.holder), new_tss_node_id=new_id
+            )
+
+
+def _list_steps(chosen: list[Seat], vacant: list[Seat]) -> list[Step]:
+    is_requested = all(seat.open_request for seat in chosen)
+    current = 0 if vacant or not chosen else 2 if is_requested else 1
+    labels = ("Choose a replacement", "Request new shares", "Holders approve", "Back up the new shares")
+    return number_steps(labels, current)
+
+
+class RecoveryForm(RequestForm):
+    """The form for choosing the Recovery group that restores the Main group."""
+
+    source_group_id = forms.ChoiceField()
+    field_order: tuple[str, ...] = ("source_group_id", "description")
+
+    def __init__(self, data: Any, groups: list[Group]) -> None:
+        super().__init__(data)
+        self.fields["source_group_id"] = GroupField(groups, label="Recovery group")
+        self.order_fields(self.field_order)
+
+
+@form_view
+def recover(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a Recovery request for the vault's Main group, or ask first which holder is lost."""
+    ctx, vault = require_vault_member(request, vault_id)
+    state = load_key_change_context(ctx, vault)
+    page: dict[str, Any] = {
+        "title": f"Recover the Main group of {vault.name}",
+        "back": reverse("admin:vault", args=[vault.id]),
+    }
+    if (main := state.main) is None:
+        return render_obstacle(ctx, state.no_key_obstacle(), **page)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        return ctx.create_request(vault, _RECOVERY, target_group_id=str(main.id), **values)
+
+    problems = {
+        group: state.find_quorum_obstacle(group, _RECOVERY) for group in state.groups_of(GroupType.RECOVERY)
+    }
+    sources = [group for group, problem in problems.items() if problem is None]
+    unusable = [problem for problem in problems.values() if problem is not None]
+    obstacle = (
+        _find_missing_replacement(state, main)
+        or state.find_busy_obstacle(main, _RECOVERY)
+        or (None if sources else next(iter(unusable), None) or _no_recovery_group(state, main))
+        or state.find_policy_obstacle(_RECOVERY)
+    )
+    absent = ", ".join(node.name for node in state.remaining_nodes(main) if not is_online(node))
+    return run_flow(
+        ctx,
+        RecoveryForm(ctx.post_data, sources),
+        create,
+        guide=_recovery_guide(state, main, sources),
+        obstacle=obstacle,
+        left_out=unusable,
+        caution=f"These holders must approve, but their nodes are offline: {absent}. If a node is lost too, "
+        "choose its replacement first, under “Nodes”."
+        if absent
+        else "",
+        **page,
+    )
+
+
+def _find_missing_replacement(state: KeyChangeContext, main: Group) -> Obstacle | None:
+    """Return the obstacle if no Main holder has a replacement, or if a banned holder has none."""
+    nodes = [holder.node for holder in main.holders.all()]
+    if all(holder.replacement is None for holder in main.holders.all()):
+        text = "Which holder is lost? First choose the node that replaces this holder."
+        return Obstacle(text, replace_links(nodes))
+    return state.find_banned_holder(main)
+
+
+def _no_recovery_group(state: KeyChangeContext, main: Group) -> Obstacle:
+    text = "This vault has no Recovery group."
+    if not state.has_quorum(main, _RESHARE):
+        return Obstacle(f"{text} Too few holders remain as well, so restore a lost node from its backup.")
+    return Obstacle(
+        f"{text} Enough holders of the Main group remain to create the new shares themselves.",
+        (state.link("Change holders", "desk:reshare", main.id),),
+    )
+
+
+def _recovery_guide(state: KeyChangeContext, main: Group, sources: list[Group]) -> Guide:
+    changes = ", ".join(
+        f"{holder.replacement.name} replaces {holder.node.name}"
+        for holder in main.holders.all()
+        if holder.replacement is not None
+    )
+    quorum = " or ".join(state.describe_quorum(source, _RECOVERY) for source in sources)
+    receivers = join_node_names(holder.replacement or holder.node for holder in main.holders.all())
+    return Guide(
+        _RECOVERY,
+        f"A Recovery group creates new shares for the Main group{f': {changes}' if changes else ''}. The key "
+        "and its addresses do not change.",
+        f"{quorum or 'A quorum of the Recovery group'}, and every holder who receives a share"
+        f"{f' ({receivers})' if changes else ''}. {_RECOVERY_DELAY}",
+        (BACK_UP, ERASE_OLD_SHARES, "You replace the lost node in its other groups, if it has any."),
+    )

@@ -1,1 +1,0 @@
-"""The dashboard's forms and their views, which call the API's services with the same permissions."""

@@ -1,0 +1,173 @@
+"""The audit log reads as sentences with names and links, and can be filtered by person, vault and date."""
+
+import csv
+import io
+import re
+from datetime import UTC, datetime
+from html import unescape
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
+from django.utils.html import strip_tags
+
+from foundation.audit.models import AuditRow
+from foundation.audit.sequencer import append_pending, current_rows
+from quorate.console.audit.audit_events import describe_events
+from quorate.console.audit.audit_sentences import SENTENCES
+from tests.quorate.console.audit_actions import recorded_actions
+from tests.quorate.console.conftest import recently_logged_in
+from tests.quorate.payments.conftest import RECIPIENT, pipeline
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM
+from tss.models import TssRequest
+from vaults import services as vaults
+from vaults.actors import Actor
+from vaults.models import Member, Vault
+
+__all__ = ["pipeline"]
+
+
+def open_log(browser, coordinator, name="log", **query):
+    return browser.get(reverse(f"desk:{name}", args=[coordinator.organisation.id]), query)
+
+
+def sentences(browser, coordinator, **query):
+    response = open_log(browser, coordinator, **query)
+    assert response.status_code == 200
+    return [unescape(strip_tags(each)) for each in re.findall(r'"q-event">(.*?)</p>', response.text)]
+
+
+def rename(actor, vault, name):
+    vaults.update_vault(actor=actor, vault=vault, name=name)
+
+
+def test_every_action_that_can_be_recorded_has_a_sentence():
+    actions = recorded_actions()
+    assert actions - set(SENTENCES) == set()
+    assert len(actions) > 85, "The scan no longer recognises the functions that record events."
+
+
+def test_events_have_names_links_and_exact_times(coordinator, ada):
+    request, member = coordinator.request(), Member.objects.get(name="ada")
+    coordinator.signers[0].decide(request)
+    rename(Actor.of_member(member), coordinator.vault, "<b>Ops")
+    current_rows().filter(act="vault.updated").update(time=1_700_000_007_000)
+    renamed, approved, *older = sentences(ada, coordinator)
+    assert re.fullmatch("ada renamed the vault <b>Ops from “.+” to “<b>Ops”.", renamed)
+    assert re.fullmatch("The node “.+” approved “Generate .+” in <b>Ops.", approved)
+    assert [each for each in older if "caused the event" in each or re.search("[0-9a-f]{8}-", each)] == []
+    page = open_log(ada, coordinator).text
+    assert "<b>Ops" not in page
+    assert ">2023-11-14 22:13:27 UTC</time>" in page
+    person = f'href="{reverse("desk:person", args=[member.pk])}"'
+    assert person in page
+    for name, key in (("admin:request", request.pk), ("admin:vault", coordinator.vault.pk)):
+        assert f'href="{reverse(name, args=[key])}"' in page
+    create_member(coordinator, "audrey", "auditor")
+    auditor = recently_logged_in("audrey")
+    links = set(re.findall(r'href="(.*?)"', open_log(auditor, coordinator).text.partition("<tbody>")[2]))
+    assert {auditor.get(link).status_code for link in links if link.startswith("/admin/")} == {200}
+
+
+def test_a_vote_the_last_vote_and_a_retry_have_different_sentences(coordinator, ada):
+    request = coordinator.approved()
+    detail = {"version": 9, "reason": "retrying automatically"}
+    SYSTEM.record_audit_event(
+        "tss_request.approved", f"tss_request:{request.pk}", detail, request.organisation_id
+    )
+    retry, last, *earlier = sentences(ada, coordinator, text="approved")
+    assert retry.startswith("Quorate retried “Generate key”")
+    assert "gave the last approval" in last
+    assert [" approved “" in each for each in earlier] == [True, True]
+
+
+@pytest.mark.core
+@pytest.mark.django_db
+def test_an_unknown_or_edited_event_is_still_shown():
+    rows = [
+        AuditRow(time=0, actor="member:x", act="vault.moved", subject="GET /v2/a:b", detail="{"),
+        AuditRow(time=0, actor="system:shell/root", act="vault.updated", subject="vault:1", detail="[]"),
+    ]
+    assert [event.sentence for event in describe_events(rows)] == [
+        "The member x caused the event “vault.moved” for GET /v2/a:b.",
+        "The operator root (command line) caused the event “vault.updated” for the vault 1.",
+    ]
+
+
+@pytest.mark.embedded
+def test_the_filters_select_a_person_and_days_also_in_the_export(coordinator, ada):
+    coordinator.signers[0].decide(coordinator.request())
+    coordinator.signers[1].decide(coordinator.group.tss_requests.get())
+    ann = Member.objects.get(name="ann")
+    votes = sentences(ada, coordinator, text="approved")
+    assert sentences(ada, coordinator, text="approved", person=ann.pk) == votes[1:] != []
+    assert any(
+        "added ann with the role approver" in each for each in sentences(ada, coordinator, person=ann.pk)
+    )
+
+    midnight = int(datetime(2026, 3, 2, tzinfo=UTC).timestamp()) * 1000
+    keys = current_rows().filter(organisation_id=coordinator.organisation.id).order_by("pk").values("pk")
+    day = 24 * 3600 * 1000
+    for key, offset in zip(keys, (-1, 0, day - 1, day), strict=False):
+        current_rows().filter(**key).update(time=midnight + offset)
+    days = {"since": "2026-03-02", "until": "2026-03-02"}
+    shown = sentences(ada, coordinator, **days)
+    assert shown == sentences(ada, coordinator)[-3:-1]
+    assert "?since=2026-03-02&amp;until=2026-03-02" in open_log(ada, coordinator, **days).text
+    export = b"".join(open_log(ada, coordinator, "log_export", **days)).decode("utf-8-sig")
+    assert [row["sentence"] for row in csv.DictReader(io.StringIO(export))] == shown[::-1]
+
+
+@pytest.mark.embedded
+@pytest.mark.paired
+def test_the_vault_filter_includes_requests_groups_and_transfers(pipeline):
+    coordinator = pipeline.coordinator
+    create_member(coordinator, "ada", "admin")
+    ada = recently_logged_in("ada")
+    pipeline.create(amount="2")
+    other = Vault.objects.create(
+        organisation=coordinator.organisation, name="Other", type=coordinator.vault.type
+    )
+    rename(SYSTEM, other, "Spare")
+    ceremony = coordinator.vault.ceremonies.first()
+    SYSTEM.record_audit_event("share_set.erased", f"ceremony:{ceremony.pk}", {}, coordinator.organisation.pk)
+    assert sentences(ada, coordinator, vault=other.pk) == [
+        "Quorate renamed the vault Spare from “Other” to “Spare”."
+    ]
+    shown = sentences(ada, coordinator, vault=coordinator.vault.pk)
+    assert shown == [each for each in sentences(ada, coordinator) if f" {coordinator.vault.name}" in each]
+    for words in (
+        f"the transfer of 2 ETH to {RECIPIENT}",
+        "requested “Pay 2 ETH",
+        "the Main group of",
+        "erased",
+    ):
+        assert any(words in each for each in shown), words
+
+
+@pytest.mark.core
+def test_an_invalid_filter_is_refused_and_exports_nothing(coordinator, ada):
+    foreign = Vault.objects.create(organisation=vaults.create_organisation(actor=SYSTEM, name="Globex"))
+    for query in ({"vault": foreign.pk}, {"person": "x"}, {"since": "yesterday"}, {"text": "\0"}):
+        for name in ("log", "log_export"):
+            response = open_log(ada, coordinator, name, **query)
+            assert (response.status_code, "Correct the filters" in response.text) == (400, True)
+    assert sentences(ada, coordinator, since="0001-01-01", until="9999-12-31") == sentences(ada, coordinator)
+
+
+def test_the_number_of_queries_does_not_grow_with_the_events(keyed, ada):
+    def count_queries():
+        append_pending()
+        with CaptureQueriesContext(connection) as queries:
+            open_log(ada, keyed)
+        return len(queries)
+
+    count_queries()
+    few = count_queries()
+    for number in range(3):
+        request = keyed.request(type="Refresh")
+        TssRequest.objects.filter(pk=request.pk).update(state="Cancelled")
+        create_member(keyed, f"member{number}", "approver")
+    assert count_queries() == few

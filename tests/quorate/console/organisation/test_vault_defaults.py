@@ -1,0 +1,76 @@
+"""The console offers, changes and explains the organisation's default of `erase_after_backup`."""
+
+from datetime import timedelta
+
+import pytest
+from django.urls import reverse
+from django.utils import timezone
+
+from foundation.audit.sequencer import current_rows
+from quorate.status.vault_health import NO_BACKUPS
+from tests.quorate.console.browsing import page, submit_form, text_of, words
+from tests.tss.request_helpers import overwrite_policy
+from tss.documents import parse_policy
+from tss.models import ShareBackup, ShareSet
+from tss.services import cancel_request
+from vaults.models import Node, Organisation, Vault
+
+OFFER = "Let new vaults wait for backups"
+
+
+@pytest.mark.parametrize("first", [True, False])
+def test_the_overview_offers_the_default_until_an_administrator_decides(coordinator, ada, olga, first):
+    id = coordinator.organisation.pk
+    Organisation.objects.update(erase_after_backup=None)
+    assert (OFFER in text_of(ada, "index"), OFFER in text_of(olga, "index")) == (True, False)
+    assert submit_form(olga, "vault_defaults", id, erase_after_backup=first).status_code == 403
+    assert submit_form(ada, "vault_defaults", id).status_code == 400
+    for enabled in (first, not first):
+        assert submit_form(ada, "vault_defaults", id, erase_after_backup=enabled).status_code == 302
+        assert Organisation.objects.get().erase_after_backup is enabled
+        assert OFFER not in text_of(ada, "index")
+    assert current_rows().filter(act="organisation.backup_default_set").count() == 2
+
+
+@pytest.mark.parametrize("default", [True, False])
+@pytest.mark.parametrize("is_edited", [True, False])
+def test_the_policy_form_shows_the_default_and_overrides_it(coordinator, ada, default, is_edited):
+    Vault.objects.update(backup_choice="")
+    if not default:
+        # An earlier request leaves the option on, so the policy differs from the default in both cases.
+        cancel_request(actor=coordinator.actor, request=coordinator.request())
+    Organisation.objects.update(erase_after_backup=default)
+    assert ("default makes them wait" in words(page(ada, "vault_policy", coordinator.vault.pk))) == default
+    url = reverse("desk:rules", args=[coordinator.vault.pk])
+    values = {each.name: each.value() for each in ada.get(url).context["form"] if each.value()}
+    assert values.get("erase_after_backup", False) == default
+    wanted = default != is_edited
+    assert ada.post(url, values | {"erase_after_backup": wanted}).status_code == 302
+    assert parse_policy(coordinator.request().policy).erase_after_backup == wanted
+    assert (Vault.objects.get().backup_choice == "explicit") == is_edited
+
+
+def test_the_health_says_that_the_default_has_yielded_until_the_holders_choose(coordinator, ann):
+    def label():
+        return page(ann, "vault", coordinator.vault.pk).context["health"].label
+
+    Vault.objects.update(backup_choice="")
+    Node.objects.filter(pk=coordinator.join("Dora")[0].node_id).update(software="0.5.0")
+    coordinator.succeeded()
+    now = timezone.now()
+    Node.objects.update(last_seen_at=now + timedelta(hours=1))
+    health = page(ann, "vault", coordinator.vault.pk).context["health"]
+    assert health.label == NO_BACKUPS.label
+    assert "without waiting for backups" in health.sentence
+    for signer in coordinator.signers:
+        ShareBackup.objects.create(
+            share_set=ShareSet.objects.get(), node_id=signer.node_id, made_at=now, drilled_at=now
+        )
+    assert label() == "Erases before backups"
+    for value in (True, False):
+        coordinator.start_job(coordinator.approved(type="PolicyChange", policy={"erase_after_backup": value}))
+        assert label() == "Ready"
+    # Neither release 0.6.0 nor a restore records the choice when it turns the option on.
+    overwrite_policy(coordinator, erase_after_backup=True)
+    Vault.objects.update(backup_choice="yielded")
+    assert label() == "Ready"
