@@ -13,6 +13,7 @@ TESTS = ROOT / "tests"
 NOT_MIRRORED = (
     "campaigns",
     "interface",
+    "jobs",
     "kubernetes",
     "live",
     "model",
