@@ -19,6 +19,7 @@ from quorate.payments.failover import (
     FailoverClient,
     Misconfigured,
     NotAllowed,
+    OverLimit,
     explain_error,
     parse_result,
     post,
@@ -108,6 +109,8 @@ class BitcoinProvider(FailoverClient):
                 # A plan may also exclude the method in the words of a rate limit.
                 if not (isinstance(error, Misconfigured) or isinstance(error.__cause__, ProviderRefusal)):
                     raise
+                # A URL that refuses every method, as for a wrong password, is an outage.
+                self._verify_chain(url)
                 result = {}
             rate: int = parse_result(
                 lambda each: math.ceil(Decimal(each.get("feerate", 0)).scaleb(DECIMALS)), result
@@ -228,6 +231,11 @@ def _post(url: str, method: str, *parameters: Any) -> Any:
     """Send one request. Raises `BadResponse`, or `ProviderRefusal` if the error may be about the request."""
     try:
         return post(url, method, parameters, _BLOCK_SCALE if method == "getblock" else 1, is_bitcoin=True)
+    except OverLimit as error:
+        # btcd refuses a low fee in the words of a rate limit.
+        if isinstance(error.__cause__, ProviderRefusal) and error.__cause__.rpc_code in _VERDICT_CODES:
+            raise error.__cause__ from None
+        raise
     except ProviderRefusal as error:
         if error.rpc_code == _STARTING:
             raise BadResponse(f"it is still starting: JSON-RPC error {_STARTING}") from None

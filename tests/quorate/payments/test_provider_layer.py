@@ -1,13 +1,18 @@
 """Both kinds of network survive the same faults of their RPC providers, on simulated and on real nodes."""
 
+import re
+from pathlib import Path
+
 import httpx2
 import pytest
 from django.conf import settings
 
+from config.environment import read_rpc_providers
 from foundation.runtime.redis_client import redis_client
 from quorate.bitcoin import provider as bitcoin_provider
 from quorate.payments import endpoints, failover
 from quorate.payments.errors import ProviderUnavailable
+from quorate.setup import environment_file
 from tests.bitcoin_nodes import Btcd, Knots, start_node
 from tests.live.differential.anvil import anvil
 from tests.quorate.payments.gateways import SECRETS, BitcoinNetwork, EvmNetwork, error, result
@@ -144,6 +149,26 @@ def test_a_permanent_answer_is_named_with_the_status_of_an_outage(network, monke
     assert (words in reply.json["error_message"], network.first.calls.total()) == (True, 4)
 
 
+@on_both_kinds
+@pytest.mark.parametrize(("status", "words"), [(401, "refuses the password"), (403, "does not allow")])
+def test_a_key_that_is_revoked_while_in_use_is_named_and_is_not_taken_for_no_estimate(network, status, words):
+    for gateway in (network.first, network.second):
+        assert network.estimate_fee() == gateway.fee
+        gateway.answer("*", status)
+    outage = network.estimate()
+    assert (outage.status, words in outage.body.decode()) == (503, True)
+
+
+@pytest.mark.parametrize("network", ["bitcoin"], indirect=True)
+def test_a_verdict_in_the_words_of_a_rate_limit_is_a_refusal(network):
+    verdict = "TX rejected: transaction has been rejected by the rate limiter due to low fees"
+    for gateway in (network.first, network.second):
+        gateway.faults[network.broadcast_method] = lambda _: error(-26, verdict)
+    transfer = network.create()
+    network.work()
+    assert (network.state(transfer), verdict in transfer.state_reason) == ("Signed", True)
+
+
 @pytest.mark.parametrize(
     ("network", "response"),
     [
@@ -216,3 +241,10 @@ def test_each_url_gets_its_own_header_and_no_secret_is_stored_or_logged(network,
     stored = {key: redis.hgetall(key) for key in redis.scan_iter(f"{endpoints._PREFIX}*")}
     assert (len(stored), "RPC provider 2" in caplog.text) == (2, True)
     assert not any(secret in f"{stored}{shown}{caplog.text}" for secret in SECRETS)
+
+
+def test_the_manuals_example_of_a_header_works_in_the_settings_file(monkeypatch):
+    manual = (Path(__file__).parents[3] / "docs/operators/install.md").read_text()
+    (line,) = re.findall("`([^`]*#X-Api-Key=[^`]*)`", manual)
+    monkeypatch.setenv("ETHEREUM_NODES", environment_file.parse(line, "site.env")["ETHEREUM_NODES"])
+    assert read_rpc_providers("ETHEREUM_NODES") == {1: "https://node.example.com#X-Api-Key=KEY"}
