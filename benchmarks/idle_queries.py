@@ -13,11 +13,18 @@ from benchmarks.checkouts import running
 _COUNT = """
 import django, os, time
 django.setup()
-from django.db.backends.utils import CursorWrapper
+from django.db.backends.signals import connection_created
 from config import embedded_worker
 
-statements, execute = [], CursorWrapper._execute
-CursorWrapper._execute = lambda *arguments: statements.append(1) or execute(*arguments)
+def count(execute, *arguments):
+    statements.append(1)
+    return execute(*arguments)
+
+def watch(connection, **_):
+    connection.execute_wrappers[:] = [count]
+
+statements = []
+connection_created.connect(watch)
 embedded_worker.start()
 time.sleep(15)
 statements.clear()

@@ -93,7 +93,15 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
         roll(TODAY, "worker")
         roll(previous, "site")
         roll(previous, "worker")
-        roll(TODAY, "site", "worker", "beat")
+        # A new beat keeps an old worker busy, and then workers of both releases share the leases.
+        roll(TODAY, "beat")
+        second = TODAY.argv("-m", "celery", "-A", "config", "worker", "--hostname", "second@%h", "-l", "INFO")
+        log = at.processes.start("second", second, at.environment).log
+        at.wait_for("the second worker", lambda: " ready." in log.read_text())
+        at.key_gen("Beside an old worker", HOLDERS, 2)
+        roll(TODAY, "site")
+        assert "lost its lease" not in log.read_text()
+        roll(TODAY, "worker")
         assert "is finished" in upgrade(TODAY, "finish")
         receive_deposit()
         at.sign(vault_id, schemes=("ed25519",))

@@ -227,6 +227,7 @@ def test_a_crash_before_the_cursor_moves_records_nothing(exchange, monkeypatch):
         with pytest.raises(SystemExit):
             exchange.confirm()
     assert (Deposit.objects.count(), exchange.events()) == (0, [])
+    ChainCursor.objects.update(leased_until=None)  # The dead worker's lease runs out.
     exchange.scan()
     assert exchange.events() == [("confirmed",)]
 

@@ -161,6 +161,7 @@ def test_a_crash_before_the_comparison_loses_no_payment(exchange, monkeypatch, n
         patch.setattr(balance_check, "_store_readings", crash)
         with pytest.raises(SystemExit):
             exchange.confirm()
+    ChainCursor.objects.update(leased_until=None)  # The dead worker's lease runs out.
     monkeypatch.setitem(settings.QUORATE, "DEPOSIT_SCAN_MODES", {1: next_mode})
     exchange.confirm()
     exchange.scan()
