@@ -1,13 +1,12 @@
 """Benchmark of what the scan for deposits costs at a provider, and of whether it keeps up with fast chains.
 
-    .venv/bin/python -m benchmarks.deposit_scan OLD
+    .venv/bin/python -m benchmarks.deposit_scan
 
-OLD is a checkout of release 0.4.0. Both versions follow a simulated chain at Base's pace, and this one also
-at Arbitrum's and BSC's, all at the same time. Each has its own Postgres, 10,000 addresses, four assets, 1,000
-deposits a day and 100 ms of latency. A run takes about nine minutes.
+Three workers follow simulated chains at the paces of Base, Arbitrum and BSC, all at the same time. Each has
+its own Postgres, 10,000 addresses, four assets, 1,000 deposits a day and 100 ms of latency. A run takes about
+nine minutes.
 """
 
-import argparse
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -54,29 +53,20 @@ class Result(NamedTuple):
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("old", type=Path, metavar="OLD")
-    subjects = [(parser.parse_args().old, BASE), *((Path(), pace) for pace in (BASE, ARBITRUM, BSC))]
-    with ExitStack() as resources, ThreadPoolExecutor(len(subjects)) as threads:
-        prepared = [_prepare(resources, *each) for each in subjects]
+    paces = (BASE, ARBITRUM, BSC)
+    with ExitStack() as resources, ThreadPoolExecutor(len(paces)) as threads:
+        prepared = [_prepare(resources, pace) for pace in paces]
         results = list(threads.map(lambda each: _measure(*each), prepared))
-    for (path, pace), result in zip(subjects, results, strict=True):
+    for pace, result in zip(paces, results, strict=True):
         print(
-            f"{path} at {pace.name}'s pace: {result.credits / 1e6:.1f} million credits a day, of which"
+            f"At {pace.name}'s pace: {result.credits / 1e6:.1f} million credits a day, of which"
             f" {result.round_credits / 1e6:.1f} are for rounds. The longest wait was"
             f" {result.block_delay_s:.0f} s for a block, and {result.deposit_delay_s:.0f} s for a deposit."
             f"\n  {dict(result.calls)}"
         )
-    old, new = results[:2]
-    print(
-        f"OLD costs {old.credits / new.credits:.1f} times as much, {old.scan_credits / new.scan_credits:.1f}"
-        " times without rounds."
-    )
 
 
-def _prepare(resources: ExitStack, path: Path, pace: Pace) -> tuple[Checkout, SimulatedChain, list[str]]:
+def _prepare(resources: ExitStack, pace: Pace) -> tuple[Checkout, SimulatedChain, list[str]]:
     chain = SimulatedChain(pace)
     services = {
         "DATABASE_URL": resources.enter_context(provide_postgres(durable=True)).url,
@@ -84,7 +74,7 @@ def _prepare(resources: ExitStack, path: Path, pace: Pace) -> tuple[Checkout, Si
         "ETHEREUM_NODES": f"{pace.chain_id}={resources.enter_context(chain.serving())}",
     }
     program = Path(__file__).with_name("deposit_worker.py").read_text() + _SERVE
-    checkout = resources.enter_context(running(path, program))
+    checkout = resources.enter_context(running(Path(), program))
     return checkout, chain, checkout.ask("set_up", services, pace.chain_id, TOKENS, ADDRESSES)
 
 
@@ -95,7 +85,7 @@ def _measure(checkout: Checkout, chain: SimulatedChain, addresses: list[str]) ->
     series = checkout.ask("follow", _MEASURED_S)
     calls, deposits = chain.take_calls(), checkout.ask("list_deposits")
     if sorted(number for number, state, _ in deposits if state == "Confirmed") != sorted(chain.deposits):
-        raise RuntimeError(f"At {chain.pace.name}'s pace, {checkout.path} has only the deposits {deposits}.")
+        raise RuntimeError(f"At {chain.pace.name}'s pace, the database has only the deposits {deposits}.")
     return Result(
         calls,
         _price(calls) * _DAY_S / _MEASURED_S,

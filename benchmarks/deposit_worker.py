@@ -1,11 +1,9 @@
-"""The program of `deposit_scan.py` that runs in each checkout. It must work in all releases since 0.4.0."""
+"""The program of `deposit_scan.py` that follows one chain, in a process of its own."""
 
 import os
 import secrets
 import time
 from datetime import timedelta
-from importlib import import_module
-from importlib.util import find_spec
 from typing import Any
 
 # This is the root key of BIP 32's first test vector.
@@ -15,12 +13,6 @@ ROOT_KEY = (
 )
 # Celery beat wakes the workers this often.
 _BEAT_S = 2
-
-
-def _load(app: str, name: str) -> Any:
-    """Import a module that has been in the package `evm` since 0.6.0."""
-    package = f"quorate.{app}.evm"
-    return import_module(f"{package if find_spec(package) else f'quorate.{app}'}.{name}")
 
 
 def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int) -> list[str]:
@@ -39,13 +31,14 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
     from django.db import connection
     from django.utils import timezone
 
+    from quorate.deposits.evm import worker
     from quorate.deposits.models import VaultScan
+    from quorate.payments.evm import addresses
     from quorate.payments.models import WatchedAddress
     from vaults import services as vaults
     from vaults.actors import Actor
     from vaults.models import Curve
 
-    worker, addresses = _load("deposits", "worker"), _load("payments", "addresses")
     call_command("migrate", verbosity=0)
     actor = Actor.system("benchmark")
     organisation = vaults.create_organisation(actor=actor, name="benchmark")
@@ -67,21 +60,14 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
     return list(WatchedAddress.objects.order_by("index").values_list("address", flat=True))
 
 
-def _load_job() -> tuple[Any, Any]:
-    """Return the functions that select due chains and make a pass. Releases before 0.7.0 have no `JOB`."""
-    worker = _load("deposits", "worker")
-    job = getattr(worker, "JOB", None)
-    return (job.select_due, job.run_next) if job else (worker.due_cursors, worker.follow_chain)
-
-
 def follow(seconds: float) -> list[tuple[int, float]]:
     """Follow the chain. Return the first new block and the end of each series of passes that had no pause."""
+    from quorate.deposits.evm.worker import JOB
 
-    due, run = _load_job()
     ends, series = time.monotonic() + seconds, []
     while time.monotonic() < ends:
-        for cursor in due():
-            while run(cursor.chain_id) and time.monotonic() < ends:
+        for cursor in JOB.select_due():
+            while JOB.run_next(cursor.chain_id) and time.monotonic() < ends:
                 pass
             series.append((cursor.tip[0] + 1, time.time()))
         time.sleep(-time.monotonic() % _BEAT_S)
@@ -98,11 +84,12 @@ def make_pass(has_round: bool) -> int:
     """Make passes until the next pause, and return the number of addresses that the round has compared."""
     from django.utils import timezone
 
+    from quorate.deposits.evm.worker import JOB
     from quorate.deposits.models import ChainCursor, VaultScan
 
     if has_round:
         VaultScan.objects.update(check_at=timezone.now())
     ChainCursor.objects.update(look_at=timezone.now())
-    while _load_job()[1](ChainCursor.objects.get().chain_id):
+    while JOB.run_next(ChainCursor.objects.get().chain_id):
         pass
     return VaultScan.objects.get().check_index
