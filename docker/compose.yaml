@@ -113,7 +113,8 @@ services:
     stop_grace_period: 35s
 
   # Each of these needs its name in both QUORATE_SEPARATE_QUEUES and COMPOSE_PROFILES (docs/operators/workers.md).
-  worker-requests: {<<: *worker, profiles: [requests], command: ["quorate", "worker", "--queues", "requests"]}
+  worker-requests:
+    {<<: *worker, profiles: [requests], command: ["quorate", "worker", "--queues", "requests"], networks: [inside]}
   worker-chains: {<<: *worker, profiles: [chains], command: ["quorate", "worker", "--queues", "chains"]}
   worker-deliveries: {<<: *worker, profiles: [deliveries], command: ["quorate", "worker", "--queues", "deliveries"]}
 

@@ -10,7 +10,7 @@ def test_only_the_web_process_the_worker_and_the_service_signer_have_an_external
     external = {name for name, network in file["networks"].items() if not network.get("internal")}
     services = file["services"]
     connected = {name for name, service in services.items() if external & set(service.get("networks", ()))}
-    assert connected == {"site", "worker", "signer-network"}
+    assert connected == {"site", "worker", "worker-chains", "worker-deliveries", "signer-network"}
     assert "ports" not in services["worker"]
 
 

@@ -97,7 +97,6 @@ def test_a_poll_calls_only_the_functions_with_rows_even_if_one_fails(db):
 
 @pytest.mark.paired
 def test_the_periodic_tasks_of_an_idle_installation_make_few_queries(pipeline, monkeypatch):
-    """Release 0.6.0 made 23 in the tasks that run every two seconds."""
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {})
     jobs.list_kinds()
     names = {each["task"] for each in app.conf.beat_schedule.values() if each["schedule"] <= 2}

@@ -219,6 +219,7 @@ def test_one_request_that_cannot_expire_does_not_stop_the_sweeper(
 ) -> None:
     broken, good = coordinator.request(), coordinator.request(coordinator.new_group())
     TssRequest.objects.update(expires_at=good.created_at)
+    due = coordinator.approved(coordinator.new_group())
     with_fresh = locking.retry_on_conflict
 
     def expire(request_id: str, step: Any) -> Any:
@@ -228,12 +229,11 @@ def test_one_request_that_cannot_expire_does_not_stop_the_sweeper(
 
     monkeypatch.setattr(expiry, "retry_on_conflict", expire)
     rung: list[str] = []
-    monkeypatch.setattr(job_queue, "list_due_jobs", lambda: [(JobKind.START_CEREMONY, "7")])
     monkeypatch.setattr(job_queue, "enqueue_job", lambda _, reference: rung.append(reference))
     tasks.advance_requests()
     assert reload_request(good).state == "Expired"
     assert reload_request(broken).state == "AwaitingApproval"
-    assert rung == ["7"]
+    assert rung == [due.id]
 
 
 def test_approved_request_expires_instead_of_starting(coordinator: SimulatedCoordinator) -> None:

@@ -9,6 +9,7 @@ from django.urls import reverse
 from embit.psbt import PSBT
 
 from chains.decoders.ethereum import EvmTransaction
+from foundation.runtime.jobs import Job
 from mpc.xpub import ExtendedPublicKey
 from quorate.payments import tasks
 from quorate.payments.evm import balance_cache
@@ -81,8 +82,7 @@ def work(pipeline, monkeypatch):
 
     monkeypatch.setattr(balance_cache.task_queue, "enqueue", lambda *message: queued.append(message))
     monkeypatch.setattr(balance_cache.JOB, "dispatch", dispatch)
-    monkeypatch.setattr(tasks.worker.JOB, "dispatch", lambda chain_id: None)
-    monkeypatch.setattr("quorate.deposits.evm.worker.JOB.dispatch", lambda chain_id: None)
+    monkeypatch.setattr(Job, "dispatch", lambda job, lane: None)
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: "https://me:secret@one.example/v3/secret?secret"}
     )
