@@ -11,7 +11,9 @@ from quorate.bitcoin.models import (
     BitcoinDeposit,
     BitcoinTransfer,
 )
+from quorate.deposits import representation as deposits
 from quorate.payments.models import AttemptState, TransferState
+from quorate.payments.representation import serialize_attempt, serialize_common
 from tss.representation import milliseconds
 from wire.signing.transfer_request import format_amount
 
@@ -38,42 +40,24 @@ def serialize_transfer(
     ]
     is_other = transfer.outcome in (TransferState.REPLACED, TransferState.CANCELLED)
     return {
-        "transfer_id": str(transfer.pk),
-        "vault_id": str(transfer.vault_id),
-        "external_id": transfer.external_id or None,
-        "description": transfer.description,
-        "state": transfer.state,
-        "state_reason": transfer.state_reason,
-        "held": transfer.held,
+        **serialize_common(transfer, attempts),
         "outcome": transfer.outcome or None,
-        "version": transfer.version,
         "network": network,
         "asset": ASSET,
         "to": outputs[0]["to"] if len(outputs) == 1 else None,
         "amount": format_btc(transfer.amount),
         "outputs": outputs,
         "anchor": transfer.anchor,
-        "transaction_hash": transfer.transaction_hash or None,
         "replaced_by_hash": transfer.included_hash if is_other else None,
         "block_number": transfer.block_number,
-        "block_hash": transfer.block_hash or None,
         "fee_paid": None if transfer.fee_paid is None else format_btc(transfer.fee_paid),
-        "tss_request_id": attempts[0].request_id,
         "attempts": [_serialize_attempt(each) for each in attempts],
-        "created_timestamp": milliseconds(transfer.created_at),
-        "updated_timestamp": milliseconds(transfer.updated_at),
-        "mined_timestamp": milliseconds(transfer.mined_at) if transfer.mined_at else None,
     }
 
 
 def _serialize_attempt(attempt: BitcoinAttempt) -> responses.BitcoinTransferAttempt:
     return {
-        "tss_request_id": attempt.request_id,
-        "cancels": attempt.cancels,
-        "state": attempt.state,
-        "transaction_hash": attempt.transaction_hash,
-        "signed_transaction": attempt.signed or None,
-        "broadcast_timestamp": milliseconds(attempt.broadcast_at) if attempt.broadcast_at else None,
+        **serialize_attempt(attempt),
         "fee": format_btc(attempt.fee),
         "fee_rate": format_rate(attempt.fee_rate),
     }
@@ -92,20 +76,13 @@ def serialize_address(address: BitcoinAddress) -> responses.AllocatedBitcoinAddr
     }
 
 
-def _describe_address(address: BitcoinAddress) -> responses.AtAddress:
-    return {
-        "vault_id": str(address.account.vault_id),
-        "network": address.account.network,
-        "asset": ASSET,
-        "path": path_text(address.path),
-        "address_index": address.index,
-        "address_label": address.label,
-        "external_id": address.external_id or None,
-    }
+def _describe_path(address: BitcoinAddress) -> responses.AtPath:
+    return {"network": address.account.network, "asset": ASSET, "path": path_text(address.path)}
 
 
 def serialize_address_balance(address: BitcoinAddress, balance: int) -> responses.BitcoinAddressBalance:
-    return {**_describe_address(address), "address": address.address, "balance": format_btc(balance)}
+    place = deposits.serialize_place(address.account.vault_id, address)
+    return {**place, **_describe_path(address), "address": address.address, "balance": format_btc(balance)}
 
 
 def find_transfer(deposit: BitcoinDeposit) -> BitcoinTransfer | None:
@@ -124,27 +101,17 @@ def find_transfer(deposit: BitcoinDeposit) -> BitcoinTransfer | None:
 
 def serialize_deposit(deposit: BitcoinDeposit) -> responses.BitcoinDeposit:
     """Serialize a deposit. Load `address__account` with it."""
-    transfer = find_transfer(deposit)
     return {
-        "deposit_id": str(deposit.pk),
-        **_describe_address(deposit.address),
+        **deposits.serialize_common(deposit, find_transfer(deposit), deposit.not_creditable_reason),
+        **_describe_path(deposit.address),
         "state": deposit.state,
-        "creditable": not deposit.not_creditable_reason,
         "not_creditable_reason": deposit.not_creditable_reason or None,
-        "version": deposit.version,
         "to": deposit.address.address,
         "amount": format_btc(deposit.amount),
         "amount_base_units": str(deposit.amount),
         "decimals": DECIMALS,
         "internal": deposit.internal,
-        "transfer_id": str(transfer.pk) if transfer else None,
-        "transaction_hash": deposit.transaction_hash,
         "position": deposit.position,
-        "block_number": deposit.block_number,
-        "block_hash": deposit.block_hash,
-        "mined_timestamp": milliseconds(deposit.mined_at),
-        "created_timestamp": milliseconds(deposit.created_at),
-        "updated_timestamp": milliseconds(deposit.updated_at),
     }
 
 

@@ -3,9 +3,9 @@
 from typing import Annotated, TypedDict
 
 from quorate.deposits.models import DepositState
-from quorate.payments.models import TransferState
-from quorate.payments.responses import AllocatedAddress, TransferAttempt, TransferRefusal
-from vaults.responses import Count, Cursors, Timestamp, Uuid, doc, one_of
+from quorate.deposits.responses import AtAddress, CommonDeposit
+from quorate.payments.responses import AllocatedAddress, CommonTransfer, TransferAttempt, TransferRefusal
+from vaults.responses import Count, Cursors, Timestamp, doc, one_of
 
 _Btc = Annotated[str, doc('A decimal number in BTC, such as "0.5"')]
 _Rate = Annotated[str, doc("In satoshis per virtual byte")]
@@ -23,34 +23,20 @@ class BitcoinTransferAttempt(TransferAttempt):
     fee_rate: _Rate
 
 
-class BitcoinTransfer(TypedDict):
-    transfer_id: Uuid
-    vault_id: Uuid
-    external_id: str | None
-    description: str
-    state: Annotated[str, one_of(*TransferState.values)]
-    state_reason: str
-    held: Annotated[bool, doc("After a restore, it waits until you repeat its creation or cancel it")]
+class BitcoinTransfer(CommonTransfer):
     outcome: Annotated[
         str | None, doc("The state that it gets when the block that spent its anchor is final")
     ]
-    version: Annotated[Count, doc("Increases with every change")]
     network: str
     asset: str
     to: Annotated[str | None, doc("The recipient, if there is only one output")]
     amount: Annotated[str, doc("The sum of the outputs, in BTC")]
     outputs: list[BitcoinOutput]
     anchor: Annotated[str, doc("The coin that all attempts spend, as TXID:POSITION")]
-    transaction_hash: str | None
     replaced_by_hash: Annotated[str | None, doc("The other transaction that spent the anchor")]
     block_number: Annotated[int | None, doc("The block that spent the anchor")]
-    block_hash: str | None
     fee_paid: _Btc | None
-    tss_request_id: Annotated[str, doc("The Sign request of the original transaction")]
     attempts: list[BitcoinTransferAttempt]
-    created_timestamp: Timestamp
-    updated_timestamp: Timestamp
-    mined_timestamp: Timestamp | None
 
 
 class BitcoinTransferPage(TypedDict):
@@ -79,37 +65,21 @@ class AllocatedBitcoinAddressPage(TypedDict):
     pagination: Cursors
 
 
-class AtAddress(TypedDict):
-    vault_id: Uuid
+class AtPath(TypedDict):
     network: str
     asset: str
     path: str
-    address_index: Count
-    address_label: str
-    external_id: Annotated[str | None, doc("Your id of the address; null if it was not allocated")]
 
 
-class BitcoinDeposit(AtAddress):
-    deposit_id: Annotated[Uuid, doc("It stays the same through reorgs, rescans and restores")]
+class BitcoinDeposit(CommonDeposit, AtPath):
     state: Annotated[str, one_of(*DepositState.values)]
-    creditable: Annotated[
-        bool, doc("Credit once for each id, when this is true and the state is `Confirmed`")
-    ]
     not_creditable_reason: Annotated[str | None, doc("One of own_address, unknown_transfer")]
-    version: Annotated[Count, doc("Increases with every change")]
     to: str
     amount: _Btc
     amount_base_units: Annotated[str, doc("In satoshis")]
     decimals: Count
     internal: Annotated[bool, doc("The transaction spends coins of the same vault")]
-    transfer_id: Annotated[str | None, doc("The vault's transfer that made an internal deposit")]
-    transaction_hash: str
     position: Annotated[Count, doc("The number of the output")]
-    block_number: Count
-    block_hash: str
-    mined_timestamp: Timestamp
-    created_timestamp: Timestamp
-    updated_timestamp: Timestamp
 
 
 class BitcoinDepositPage(TypedDict):
@@ -147,7 +117,7 @@ class BitcoinTotals(TypedDict):
     data: list[BitcoinTotal]
 
 
-class BitcoinAddressBalance(AtAddress):
+class BitcoinAddressBalance(AtAddress, AtPath):
     address: str
     balance: _Btc
 

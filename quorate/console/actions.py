@@ -11,9 +11,7 @@ from quorate.console.forms.networks import choose_default_network
 from quorate.console.payments.payment_status import list_attempts
 from quorate.console.payments.transfer_details import is_unmined
 from quorate.console.permissions import Viewer
-from quorate.networks.reader import (
-    get_reader,
-)
+from quorate.networks.reader import get_reader
 from quorate.payments.models import AttemptState, BaseTransfer, TransferState
 from quorate.status.node_setup import can_pair, node_page_url
 from quorate.vault_setup.archiving import is_archived

@@ -20,15 +20,7 @@ from quorate.status.nodes import NodeListItem, describe_nodes, select_nodes
 from quorate.status.vault_health import find_ready_to_sign
 from quorate.vault_setup.archiving import HAS_KEY, in_archive
 from quorate.waas.models import Environment
-from tss.models import (
-    OPEN_STATES,
-    Ceremony,
-    CeremonyState,
-    ShareSet,
-    State,
-    TssRequest,
-    Voter,
-)
+from tss.models import OPEN_STATES, Ceremony, CeremonyState, ShareSet, State, TssRequest, Voter
 from tss.nodes import backup_status
 from tss.reports.summaries import summary_sentence
 from tss.representation import tallies_or_empty

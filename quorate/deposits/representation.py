@@ -1,11 +1,13 @@
 """Serialization of deposits and recorded balances, for API responses and webhook payloads."""
 
 from collections.abc import Sequence
+from typing import Any
+from uuid import UUID
 
 from quorate.deposits import responses
 from quorate.deposits.crediting import NotCreditable, explain_not_creditable
-from quorate.deposits.models import AddressBalance, Deposit, VaultScan
-from quorate.payments.models import Attempt, Transfer, TransferState
+from quorate.deposits.models import AddressBalance, BaseDeposit, Deposit, VaultScan
+from quorate.payments.models import Attempt, BaseTransfer, Transfer, TransferState
 from tss.representation import milliseconds
 from wire.signing.transfer_request import format_amount
 
@@ -39,35 +41,26 @@ def serialize_deposit(deposit: Deposit) -> responses.Deposit:
     return serialize_deposits([deposit])[0]
 
 
-def _serialize_deposit(
-    deposit: Deposit, transfer: Transfer | None, reason: NotCreditable | None
-) -> responses.Deposit:
+def serialize_place(vault_id: UUID, address: Any) -> responses.AtAddress:
     return {
+        "vault_id": str(vault_id),
+        "address_index": address.index,
+        "address_label": address.label,
+        "external_id": address.external_id or None,
+    }
+
+
+def serialize_common(
+    deposit: BaseDeposit, transfer: BaseTransfer | None, reason: str | None
+) -> responses.CommonDeposit:
+    """Serialize the fields of any kind's deposit. `reason` says why nobody is credited for it."""
+    return {
+        **serialize_place(deposit.vault_id, deposit.address),
         "deposit_id": str(deposit.pk),
-        "vault_id": str(deposit.vault_id),
-        "state": deposit.state,
-        "creditable": reason is None,
-        "not_creditable_reason": reason.value if reason else None,
+        "creditable": not reason,
         "version": deposit.version,
-        "chain_id": deposit.chain_id,
-        "from": deposit.sender,
-        "to": deposit.address.checksummed,
-        "address_index": deposit.address.index,
-        "address_label": deposit.address.label,
-        "external_id": deposit.address.external_id or None,
-        "asset": deposit.asset or None,
-        "token_contract": deposit.token or None,
-        "amount": format_amount(deposit.amount, deposit.decimals),
-        "amount_base_units": str(deposit.amount),
-        "decimals": deposit.decimals,
-        "hold_reason": deposit.hold_reason or None,
-        "settled_by": deposit.settled_by or None,
-        "internal": deposit.internal,
         "transfer_id": str(transfer.pk) if transfer else None,
-        "is_gas": transfer is not None and transfer.gas_for is not None,
-        "resembles": deposit.resembles or None,
         "transaction_hash": deposit.transaction_hash,
-        "position": deposit.position,
         "block_number": deposit.block_number,
         "block_hash": deposit.block_hash,
         "mined_timestamp": milliseconds(deposit.mined_at),
@@ -76,15 +69,36 @@ def _serialize_deposit(
     }
 
 
+def _serialize_deposit(
+    deposit: Deposit, transfer: Transfer | None, reason: NotCreditable | None
+) -> responses.Deposit:
+    return {
+        **serialize_common(deposit, transfer, reason),
+        "state": deposit.state,
+        "not_creditable_reason": reason.value if reason else None,
+        "chain_id": deposit.chain_id,
+        "from": deposit.sender,
+        "to": deposit.address.checksummed,
+        "asset": deposit.asset or None,
+        "token_contract": deposit.token or None,
+        "amount": format_amount(deposit.amount, deposit.decimals),
+        "amount_base_units": str(deposit.amount),
+        "decimals": deposit.decimals,
+        "hold_reason": deposit.hold_reason or None,
+        "settled_by": deposit.settled_by or None,
+        "internal": deposit.internal,
+        "is_gas": transfer is not None and transfer.gas_for is not None,
+        "resembles": deposit.resembles or None,
+        "position": deposit.position,
+    }
+
+
 def serialize_balance(row: AddressBalance) -> responses.AddressBalance:
     """Serialize a recorded balance. Load `address` with it."""
     return {
-        "vault_id": str(row.vault_id),
+        **serialize_place(row.vault_id, row.address),
         "chain_id": row.chain_id,
         "address": row.address.checksummed,
-        "address_index": row.address.index,
-        "address_label": row.address.label,
-        "external_id": row.address.external_id or None,
         "asset": row.asset or None,
         "token_contract": row.token or None,
         # Spending money that no scan has seen makes the row negative until it is compared with the chain.

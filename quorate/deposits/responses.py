@@ -8,50 +8,58 @@ from quorate.payments.responses import Amount
 from vaults.responses import Count, Cursors, Timestamp, Uuid, doc, one_of
 
 _Symbol = Annotated[str | None, doc("The symbol; null for a coin that the address book does not name")]
-_ExternalId = Annotated[str | None, doc("Your id of the address; null if it was not allocated")]
 
-# `from` is a keyword in Python, so this type needs the functional syntax.
-Deposit = TypedDict(
-    "Deposit",
-    {
-        "deposit_id": Annotated[Uuid, doc("It stays the same through reorgs, rescans and restores")],
-        "vault_id": Uuid,
-        "state": Annotated[str, one_of(*DepositState.values), doc("`Confirmed` and `Voided` are final")],
-        "creditable": Annotated[
-            bool, doc("Credit once for each id, when this is true and the state is `Confirmed`")
-        ],
-        "not_creditable_reason": Annotated[str | None, doc(f"One of {', '.join(NotCreditable.values)}")],
-        "version": Annotated[Count, doc("Increases with every change")],
-        "chain_id": int,
-        "from": Annotated[str, doc("Anybody can send, so never use this address as a recipient")],
-        "to": str,
-        "address_index": Count,
-        "address_label": str,
-        "external_id": _ExternalId,
-        "asset": _Symbol,
-        "token_contract": str | None,
-        "amount": Amount,
-        "amount_base_units": Annotated[str, doc("The amount as the chain counts it, as a decimal integer")],
-        "decimals": Annotated[Count, doc("The decimals with which `amount` was computed")],
-        "hold_reason": Annotated[
-            str | None, doc(f"Why a final deposit stays `Mined`: {', '.join(HoldReason.values)}")
-        ],
-        "settled_by": Annotated[str | None, doc("The administrator who confirmed or voided a held deposit")],
-        "internal": Annotated[bool, doc("The sender is a watched address of the same vault")],
-        "transfer_id": Annotated[str | None, doc("The vault's transfer that made an internal deposit")],
-        "is_gas": Annotated[bool, doc("The deposit's transfer is known, and is gas")],
-        "resembles": Annotated[str | None, doc("The known address that the sender looks like")],
-        "transaction_hash": str,
-        "position": Annotated[
-            Count, doc("0 for the transaction's value, or n for its nth other payment of this asset to `to`")
-        ],
-        "block_number": Count,
-        "block_hash": str,
-        "mined_timestamp": Timestamp,
-        "created_timestamp": Timestamp,
-        "updated_timestamp": Timestamp,
-    },
+
+class AtAddress(TypedDict):
+    vault_id: Uuid
+    address_index: Count
+    address_label: str
+    external_id: Annotated[str | None, doc("Your id of the address; null if it was not allocated")]
+
+
+class CommonDeposit(AtAddress):
+    """The fields that a deposit has on any kind of network."""
+
+    deposit_id: Annotated[Uuid, doc("It stays the same through reorgs, rescans and restores")]
+    creditable: Annotated[
+        bool, doc("Credit once for each id, when this is true and the state is `Confirmed`")
+    ]
+    version: Annotated[Count, doc("Increases with every change")]
+    transfer_id: Annotated[str | None, doc("The vault's transfer that made an internal deposit")]
+    transaction_hash: str
+    block_number: Count
+    block_hash: str
+    mined_timestamp: Timestamp
+    created_timestamp: Timestamp
+    updated_timestamp: Timestamp
+
+
+# `from` is a keyword in Python, so this field needs the functional syntax.
+_From = TypedDict(
+    "_From", {"from": Annotated[str, doc("Anybody can send, so never use this address as a recipient")]}
 )
+
+
+class Deposit(CommonDeposit, _From):
+    state: Annotated[str, one_of(*DepositState.values), doc("`Confirmed` and `Voided` are final")]
+    not_creditable_reason: Annotated[str | None, doc(f"One of {', '.join(NotCreditable.values)}")]
+    chain_id: int
+    to: str
+    asset: _Symbol
+    token_contract: str | None
+    amount: Amount
+    amount_base_units: Annotated[str, doc("The amount as the chain counts it, as a decimal integer")]
+    decimals: Annotated[Count, doc("The decimals with which `amount` was computed")]
+    hold_reason: Annotated[
+        str | None, doc(f"Why a final deposit stays `Mined`: {', '.join(HoldReason.values)}")
+    ]
+    settled_by: Annotated[str | None, doc("The administrator who confirmed or voided a held deposit")]
+    internal: Annotated[bool, doc("The sender is a watched address of the same vault")]
+    is_gas: Annotated[bool, doc("The deposit's transfer is known, and is gas")]
+    resembles: Annotated[str | None, doc("The known address that the sender looks like")]
+    position: Annotated[
+        Count, doc("0 for the transaction's value, or n for its nth other payment of this asset to `to`")
+    ]
 
 
 class DepositPage(TypedDict):
@@ -98,13 +106,9 @@ class Totals(TypedDict):
     data: list[ChainTotal]
 
 
-class AddressBalance(AssetTotal):
-    vault_id: Uuid
+class AddressBalance(AssetTotal, AtAddress):
     chain_id: int
     address: str
-    address_index: Count
-    address_label: str
-    external_id: _ExternalId
 
 
 class AddressBalancePage(TypedDict):

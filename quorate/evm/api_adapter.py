@@ -12,9 +12,7 @@ from quorate.deposits import responses as deposit_responses
 from quorate.deposits.evm import rescans, selectors, totals
 from quorate.deposits.models import Deposit
 from quorate.networks.api.adapter import ApiAdapter, any_of
-from quorate.networks.reader import (
-    Rows,
-)
+from quorate.networks.reader import Rows
 from quorate.payments import responses
 from quorate.payments.api import bodies, query
 from quorate.payments.errors import NoProvider

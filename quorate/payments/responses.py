@@ -33,64 +33,63 @@ class TransferDelay(TypedDict):
     reason: str
 
 
-# `from` is a keyword in Python, so this type needs the functional syntax.
-Transfer = TypedDict(
-    "Transfer",
-    {
-        "transfer_id": Uuid,
-        "vault_id": Uuid,
-        "external_id": str | None,
-        "description": str,
-        "state": Annotated[str, one_of(*TransferState.values)],
-        "state_reason": str,
-        "outcome": Annotated[
-            str | None,
-            doc(
-                "The state that the transfer gets, or got, when the block with its nonce is final. It is"
-                " `Mined` while there is no evidence of whether a token paid"
-            ),
-        ],
-        "version": Annotated[Count, doc("Increases with every change")],
-        "chain_id": int,
-        "from": str,
-        "to": Annotated[
-            str | None, doc("The recipient, or the contract that is called; null for a deployment")
-        ],
-        "asset": Annotated[
-            str | None, doc("The symbol; null for a coin that the address book does not name")
-        ],
-        "token_contract": str | None,
-        "amount": Amount,
-        "amount_received": Annotated[
-            str | None, doc("What arrived, which is less if a token takes a fee; null if unpaid or unknown")
-        ],
-        "settled_by": Annotated[
-            str | None, doc('The administrator who decided the final state, as "member:<id>"; usually null')
-        ],
-        "data": Annotated[str | None, doc("The call data in hex, unless the transfer is a plain payment")],
-        "nonce": Count,
-        "fills_gap": bool,
-        "held": Annotated[bool, doc("After a restore, it waits until you repeat its creation or cancel it")],
-        "sweep_id": Annotated[str | None, doc("The sweep that made the transfer")],
-        "is_gas": Annotated[bool, doc("The transfer is a sweep's top-up, or was created with `is_gas`")],
-        "waits_for": TransferDelay | None,
-        "provider_error": Annotated[str | None, doc("Why the coordinator cannot follow the chain right now")],
-        "warnings": Annotated[
-            list[str],
-            doc("About the newest transaction, such as a fee above the nodes' default limit"),
-        ],
-        "transaction_hash": str | None,
-        "replaced_by_hash": Annotated[str | None, doc("The other transaction that used the nonce")],
-        "block_number": Annotated[int | None, doc("The block that used the nonce")],
-        "block_hash": str | None,
-        "fee_paid": Annotated[str | None, doc("A decimal number in the chain's coin")],
-        "tss_request_id": Annotated[str, doc("The Sign request of the original transaction")],
-        "attempts": list[TransferAttempt],
-        "created_timestamp": Timestamp,
-        "updated_timestamp": Timestamp,
-        "mined_timestamp": Timestamp | None,
-    },
-)
+class CommonTransfer(TypedDict):
+    """The fields that a transfer has on any kind of network."""
+
+    transfer_id: Uuid
+    vault_id: Uuid
+    external_id: str | None
+    description: str
+    state: Annotated[str, one_of(*TransferState.values)]
+    state_reason: str
+    held: Annotated[bool, doc("After a restore, it waits until you repeat its creation or cancel it")]
+    version: Annotated[Count, doc("Increases with every change")]
+    transaction_hash: str | None
+    block_hash: str | None
+    tss_request_id: Annotated[str, doc("The Sign request of the original transaction")]
+    created_timestamp: Timestamp
+    updated_timestamp: Timestamp
+    mined_timestamp: Timestamp | None
+
+
+# `from` is a keyword in Python, so this field needs the functional syntax.
+_From = TypedDict("_From", {"from": str})
+
+
+class Transfer(CommonTransfer, _From):
+    outcome: Annotated[
+        str | None,
+        doc(
+            "The state that the transfer gets, or got, when the block with its nonce is final. It is"
+            " `Mined` while there is no evidence of whether a token paid"
+        ),
+    ]
+    chain_id: int
+    to: Annotated[str | None, doc("The recipient, or the contract that is called; null for a deployment")]
+    asset: Annotated[str | None, doc("The symbol; null for a coin that the address book does not name")]
+    token_contract: str | None
+    amount: Amount
+    amount_received: Annotated[
+        str | None, doc("What arrived, which is less if a token takes a fee; null if unpaid or unknown")
+    ]
+    settled_by: Annotated[
+        str | None, doc('The administrator who decided the final state, as "member:<id>"; usually null')
+    ]
+    data: Annotated[str | None, doc("The call data in hex, unless the transfer is a plain payment")]
+    nonce: Count
+    fills_gap: bool
+    sweep_id: Annotated[str | None, doc("The sweep that made the transfer")]
+    is_gas: Annotated[bool, doc("The transfer is a sweep's top-up, or was created with `is_gas`")]
+    waits_for: TransferDelay | None
+    provider_error: Annotated[str | None, doc("Why the coordinator cannot follow the chain right now")]
+    warnings: Annotated[
+        list[str],
+        doc("About the newest transaction, such as a fee above the nodes' default limit"),
+    ]
+    replaced_by_hash: Annotated[str | None, doc("The other transaction that used the nonce")]
+    block_number: Annotated[int | None, doc("The block that used the nonce")]
+    fee_paid: Annotated[str | None, doc("A decimal number in the chain's coin")]
+    attempts: list[TransferAttempt]
 
 
 class TransferPage(TypedDict):

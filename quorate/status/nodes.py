@@ -8,9 +8,7 @@ from typing import Any
 
 from django.db.models import OuterRef, Q, QuerySet, Subquery
 
-from tss.models import (
-    ReportedSet,
-)
+from tss.models import ReportedSet
 from tss.nodes import backup_status
 from vaults.models import Node, NodeKind, Vault
 from vaults.representation import is_online

@@ -10,9 +10,7 @@ from typing import Any
 from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
 
 from mpc.session import MAX_PAIRED
-from quorate.networks.reader import (
-    list_readers,
-)
+from quorate.networks.reader import list_readers
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, VaultRestore
 from tss.models import State, TssRequest

@@ -7,13 +7,7 @@ publication, which its `Source` names. Bridged tokens of other issuers are left 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from chains.evm_networks import (
-    COIN_DECIMALS,
-    NATIVE_SYMBOLS,
-    NETWORKS,
-    TEST_NETWORKS,
-    evm_chain_id,
-)
+from chains.evm_networks import COIN_DECIMALS, NATIVE_SYMBOLS, NETWORKS, TEST_NETWORKS, evm_chain_id
 
 # Limits add up amounts by symbol, so an asset without value must not have the symbol of a real one.
 _TEST_PREFIX = "test"

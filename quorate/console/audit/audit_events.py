@@ -17,9 +17,7 @@ from foundation.audit import display_names
 from foundation.audit.models import AuditRow
 from foundation.events.models import WebhookEndpoint
 from quorate.console.audit.audit_sentences import FALLBACK, LAST_APPROVAL, RETRY, SENTENCES
-from quorate.networks.reader import (
-    list_readers,
-)
+from quorate.networks.reader import list_readers
 from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment
 from tss.models import Ceremony, TssRequest

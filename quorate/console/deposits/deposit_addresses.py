@@ -12,9 +12,7 @@ from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
 from chains.schemes import ECDSA, ED25519, ED25519_COBO
 from mpc.xpub import HARDENED
 from quorate.console.display.fingerprints import qr_code_svg
-from quorate.networks.reader import (
-    list_readers,
-)
+from quorate.networks.reader import list_readers
 from vaults.models import Vault
 from vaults.representation import addresses
 from wire.address_list import AddressQuery

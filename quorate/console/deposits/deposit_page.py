@@ -5,10 +5,7 @@ from django.http import Http404, HttpRequest
 from quorate.console.payments.payment_history import describe_deposit
 from quorate.console.permissions import Viewer
 from quorate.console.views import TemplateAndContext
-from quorate.networks.reader import (
-    get_reader,
-    list_readers,
-)
+from quorate.networks.reader import get_reader, list_readers
 from vaults import policies
 from vaults.selectors import parse_id
 

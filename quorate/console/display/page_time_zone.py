@@ -11,9 +11,7 @@ from django.urls import Resolver404, resolve
 
 from foundation.events.models import WebhookEndpoint
 from quorate.console.permissions import Viewer, get_viewer
-from quorate.networks.reader import (
-    list_readers,
-)
+from quorate.networks.reader import list_readers
 from tss.models import TssRequest
 from vaults.models import Member, Organisation, Vault
 from vaults.time_zones import list_time_zones, load_time_zone

@@ -18,11 +18,7 @@ from quorate.console.payments.payment_status import deposit_status
 from quorate.deposits.models import DepositState
 from quorate.deposits.representation import format_signed
 from quorate.networks.descriptions import Place
-from quorate.networks.reader import (
-    AnyReader,
-    Rows,
-    list_readers,
-)
+from quorate.networks.reader import AnyReader, Rows, list_readers
 from vaults.models import Organisation
 from vaults.time_zones import load_time_zone
 

@@ -22,10 +22,7 @@ from quorate.console.forms.base import form_view, require_member
 from quorate.console.forms.date_range import in_period
 from quorate.console.payments import payment_status
 from quorate.console.payments.transfer_details import find_own_addresses
-from quorate.networks.reader import (
-    get_reader,
-    list_readers,
-)
+from quorate.networks.reader import get_reader, list_readers
 from quorate.payments.models import BaseAttempt
 from quorate.search.untracked_requests import has_transfer
 from tss.approval_cache import get_approvals

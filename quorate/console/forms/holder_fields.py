@@ -13,13 +13,7 @@ from django.utils.html import escape
 from quorate.console.actions import ActionLink
 from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
-from tss.builders.first_history import (
-    PROVED,
-    UNPROVED,
-    UNPROVED_RISK,
-    list_obstacles,
-    list_old_nodes,
-)
+from tss.builders.first_history import PROVED, UNPROVED, UNPROVED_RISK, list_obstacles, list_old_nodes
 from tss.builders.node_versions import REQUESTER_VOTES
 from vaults import upgrades
 from vaults.models import Group, Node, NodeKind, Organisation, Role, Vault

@@ -13,9 +13,7 @@ from quorate.console.onboarding.checklists import Checklist, OnboardingStep, Ste
 from quorate.console.organisation.invitation_status import describe_invitation
 from quorate.console.permissions import Viewer
 from quorate.dashboard.models import KeyPlan
-from quorate.networks.reader import (
-    list_connected_chains,
-)
+from quorate.networks.reader import list_connected_chains
 from quorate.status.node_setup import can_pair, current_report
 from quorate.vault_setup import key_plans
 from quorate.vault_setup.archiving import in_archive

@@ -30,10 +30,7 @@ from quorate.console.organisation.member_fields import require_exclusive_user
 from quorate.console.vaults.vault_forms import require_vault_member
 from quorate.dashboard.models import KeyPlan
 from quorate.emails import invitation_emails
-from quorate.networks.reader import (
-    list_connected_chains,
-    list_readers,
-)
+from quorate.networks.reader import list_connected_chains, list_readers
 from quorate.vault_setup import key_plans
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies, services

@@ -16,10 +16,7 @@ from quorate.console.payments.vault_balances import has_balances, load_totals
 from quorate.console.permissions import Viewer, get_viewer
 from quorate.console.views import live_update_response
 from quorate.networks.amounts import shorten
-from quorate.networks.reader import (
-    list_readers,
-    list_vault_readers,
-)
+from quorate.networks.reader import list_readers, list_vault_readers
 from quorate.status import vault_health
 from vaults.models import Organisation, Vault
 

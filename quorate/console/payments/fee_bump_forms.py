@@ -8,12 +8,7 @@ from django import forms
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.console.forms.base import (
-    MemberContext,
-    as_form_errors,
-    form_view,
-    require_member,
-)
+from quorate.console.forms.base import MemberContext, as_form_errors, form_view, require_member
 from quorate.console.payments import transfer_details
 from quorate.console.payments.bitcoin_transfer_form import BitcoinFeeForm
 from quorate.console.payments.payment_status import list_attempts

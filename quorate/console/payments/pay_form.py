@@ -18,12 +18,7 @@ from mpc.curves import SECP256K1
 from quorate.console.deposits.watched_addresses import parse_index
 from quorate.console.forms.base import MemberContext, add_service_error, form_view
 from quorate.console.forms.networks import list_networks, read_network
-from quorate.console.forms.typed_fields import (
-    AmountField,
-    GasPriceField,
-    RecipientField,
-    parse_linked_amount,
-)
+from quorate.console.forms.typed_fields import AmountField, GasPriceField, RecipientField, parse_linked_amount
 from quorate.console.payments.bitcoin_transfer_form import BitcoinPaymentForm, preview_or_pay
 from quorate.console.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.console.requests.sign_forms import PaymentForm
@@ -46,13 +41,7 @@ from vaults.models import Vault
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook, NamedToken
-from wire.signing.transfer_request import (
-    COIN_DECIMALS,
-    EvmCall,
-    FeeChoice,
-    build_transfer_call,
-    list_assets,
-)
+from wire.signing.transfer_request import COIN_DECIMALS, EvmCall, FeeChoice, build_transfer_call, list_assets
 from wire.typed_input import PaymentLink, chain_name, parse_payment_link
 from wire.user_input import UserInputError
 

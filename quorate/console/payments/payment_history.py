@@ -41,15 +41,8 @@ from quorate.console.payments.transfer_details import describe_transfers, find_o
 from quorate.deposits.models import BaseDeposit, DepositState
 from quorate.networks.amounts import MINUS, shorten
 from quorate.networks.descriptions import Search
-from quorate.networks.reader import (
-    Rows,
-    get_reader,
-    list_readers,
-)
-from quorate.payments.models import (
-    BaseTransfer,
-    TransferState,
-)
+from quorate.networks.reader import Rows, get_reader, list_readers
+from quorate.payments.models import BaseTransfer, TransferState
 from quorate.search import index, untracked_requests
 from quorate.search.query import (
     TermPattern,

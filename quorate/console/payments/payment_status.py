@@ -10,10 +10,7 @@ from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect
 from chains.decoders.registry import parse_transaction
 from quorate.deposits.models import BaseDeposit, DepositState
-from quorate.networks.reader import (
-    get_reader,
-    list_readers,
-)
+from quorate.networks.reader import get_reader, list_readers
 from quorate.payments.models import AttemptState, BaseAttempt, BaseTransfer, TransferState
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest

@@ -23,11 +23,7 @@ from quorate.console.payments.pay_form import (
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.payments.csv_reader import CsvFileError, decode_csv
 from quorate.payments.errors import RowError
-from quorate.payments.evm.payout_csv import (
-    MAX_FILE_SIZE,
-    PayoutRow,
-    parse_payouts,
-)
+from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, PayoutRow, parse_payouts
 from quorate.payments.evm.preparation import MAX_ROWS
 from quorate.payments.models import Transfer
 from vaults.errors import ServiceError

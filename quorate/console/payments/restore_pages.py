@@ -16,9 +16,7 @@ from quorate.console.payments.fee_bump_forms import prepare_replacement
 from quorate.console.payments.transfer_details import describe_transfers
 from quorate.console.payments.transfer_pages import get_transfer_or_404
 from quorate.console.permissions import get_viewer
-from quorate.networks.reader import (
-    list_readers,
-)
+from quorate.networks.reader import list_readers
 from quorate.payments.drivers import get_driver
 from quorate.payments.restore import ending, progress, rebuild
 from quorate.payments.restore.held import can_be_released

@@ -5,11 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
-from quorate.console.payments.payment_status import (
-    Status,
-    signed_attempt_status,
-    transfer_status,
-)
+from quorate.console.payments.payment_status import Status, signed_attempt_status, transfer_status
 from quorate.networks.descriptions import TransferDescription
 from quorate.networks.reader import get_reader, list_readers
 from quorate.payments.attempts import find_newest

@@ -9,12 +9,7 @@ from quorate.console import account_urls, selectors
 from quorate.console.account_urls import PasskeyVoteUrls
 from quorate.console.actions import ActionLink, joining_link, pairing_links
 from quorate.console.permissions import Viewer
-from quorate.status.node_setup import (
-    card_passkey_ids,
-    has_notifications_off,
-    may_get_code,
-    node_page_url,
-)
+from quorate.status.node_setup import card_passkey_ids, has_notifications_off, may_get_code, node_page_url
 from tss.abilities import Ability, find_holder_ability
 from tss.documents import get_holder_cards
 from tss.models import Refusal, SignedBy, State, TssRequest, Voter

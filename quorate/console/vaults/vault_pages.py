@@ -23,9 +23,7 @@ from quorate.console.vaults.freeze_panel import load_freeze_panel
 from quorate.console.vaults.history_panel import load_history_panel
 from quorate.console.vaults.old_shares_panel import load_old_shares_panel
 from quorate.console.views import TemplateAndContext, get_vault_or_404, live_update_response
-from quorate.networks.reader import (
-    list_readers,
-)
+from quorate.networks.reader import list_readers
 from quorate.status import vault_health
 from quorate.vault_setup.archiving import is_archived
 from tss.abilities import owns

@@ -146,7 +146,7 @@ def on_all_networks(*, by_query: bool = False) -> Callable[[F], F]:
         name, adapters = operation.response.__name__, list_adapters()
         own = operation.body.name if isinstance(operation.body, Component) else ""
         bodies = [each.bodies[own] for each in adapters if own in each.bodies]
-        description = "Return this Bitcoin network's objects, and none of EVM chains"
+        description = "Return this network's objects, and none of EVM chains"
         parameter = QueryParameter("network", choice(*list_network_ids()), description)
         return replace(
             operation,

@@ -1,11 +1,10 @@
 """Serialization of transfers, sweeps and balances, for API responses and webhook payloads."""
 
-from datetime import datetime
-
 from quorate.payments import responses
 from quorate.payments.attempts import find_newest
 from quorate.payments.evm.balances import AccountBalances
 from quorate.payments.models import Attempt, Sweep, SweepSender, Transfer, TransferState
+from quorate.payments.representation import serialize_attempt, serialize_common
 from tss.representation import milliseconds
 from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 
@@ -16,15 +15,8 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
     is_other = transfer.outcome in (TransferState.REPLACED, TransferState.CANCELLED)
     received = transfer.amount_paid
     return {
-        "transfer_id": str(transfer.id),
-        "vault_id": str(transfer.vault_id),
-        "external_id": transfer.external_id or None,
-        "description": transfer.description,
-        "state": transfer.state,
-        "state_reason": transfer.state_reason,
-        "held": transfer.held,
+        **serialize_common(transfer, attempts),
         "outcome": transfer.outcome or None,
-        "version": transfer.version,
         "chain_id": transfer.account.chain_id,
         "from": transfer.account.address,
         "to": transfer.recipient or None,
@@ -41,16 +33,10 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
         "waits_for": find_delay(transfer),
         "provider_error": (transfer.account.provider_error or None) if transfer.is_open else None,
         "warnings": find_newest(attempts).warnings or [],
-        "transaction_hash": transfer.transaction_hash or None,
         "replaced_by_hash": transfer.included_hash if is_other else None,
         "block_number": transfer.block_number,
-        "block_hash": transfer.block_hash or None,
         "fee_paid": None if transfer.fee_paid is None else format_amount(transfer.fee_paid, COIN_DECIMALS),
-        "tss_request_id": attempts[0].request_id,
-        "attempts": [_serialize_attempt(attempt) for attempt in attempts],
-        "created_timestamp": milliseconds(transfer.created_at),
-        "updated_timestamp": milliseconds(transfer.updated_at),
-        "mined_timestamp": _optional_time(transfer.mined_at),
+        "attempts": [serialize_attempt(attempt, "0x") for attempt in attempts],
     }
 
 
@@ -62,17 +48,6 @@ def find_delay(transfer: Transfer) -> responses.TransferDelay | None:
     if transfer.outcome or not transfer.is_open:
         return None
     return {"nonce": account.blocked_nonce, "reason": account.blocked_reason}
-
-
-def _serialize_attempt(attempt: Attempt) -> responses.TransferAttempt:
-    return {
-        "tss_request_id": attempt.request_id,
-        "cancels": attempt.cancels,
-        "state": attempt.state,
-        "transaction_hash": attempt.transaction_hash or None,
-        "signed_transaction": f"0x{attempt.signed}" if attempt.signed else None,
-        "broadcast_timestamp": _optional_time(attempt.broadcast_at),
-    }
 
 
 def serialize_sweep(sweep: Sweep) -> responses.Sweep:
@@ -131,7 +106,3 @@ def serialize_balances(balances: AccountBalances) -> responses.AccountBalances:
         ],
         "error": balances.error or None,
     }
-
-
-def _optional_time(time: datetime | None) -> int | None:
-    return None if time is None else milliseconds(time)

@@ -4,6 +4,7 @@ import uuid
 from collections import Counter
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import ClassVar, TypedDict
 
 from django.db import connection, models
 from django.db.models import Q, Sum
@@ -20,6 +21,8 @@ from quorate.networks.reader import Reader
 from quorate.payments import drivers
 from quorate.payments.models import BaseAttempt, BaseTransfer
 from tss.models import TssRequest
+from vaults.api.declared import Component
+from vaults.api.operations import choice, strict_object
 from vaults.models import Vault
 from wire.policy.address_book import NamedToken
 
@@ -179,7 +182,16 @@ class TallyReader(Reader):
         return [TallySource(vault)]
 
 
+class TallyTransfer(TypedDict):
+    transfer_id: str
+    amount: str
+
+
 class TallyAdapter(ApiAdapter):
+    response_types: ClassVar = {"Transfer": TallyTransfer}
+    bodies: ClassVar = {
+        "NewTransfer": Component("NewTallyTransfer", strict_object({"network": choice(NETWORK)}))
+    }
     # The tests only read.
     allocate_address = start_rescan = prepare_transfer = estimate_transfer = None
 
@@ -202,12 +214,7 @@ class TallyAdapter(ApiAdapter):
         return {"data": [{"balance": _format(_sum(vault))}]}
 
 
-@contextmanager
-def installed(monkeypatch):
-    """Create the tables and register the kind, as its migration and its `AppConfig` would."""
-    relation = ReverseManyToOneDescriptor(Attempt.request.field.remote_field)
-    monkeypatch.setattr(TssRequest, "tally_attempts", relation, raising=False)
-    monkeypatch.setattr(drivers, "_drivers", dict(drivers._drivers))
+def register():
     # The functions that change transfers are borrowed, and never called.
     driver = replace(
         drivers.list_drivers()[0],
@@ -222,6 +229,15 @@ def installed(monkeypatch):
         may_sign=lambda request: Attempt.objects.filter(request=request).exists(),
     )
     drivers.register(driver)
+
+
+@contextmanager
+def installed(monkeypatch):
+    """Create the tables and register the kind, as its migration and its `AppConfig` would."""
+    relation = ReverseManyToOneDescriptor(Attempt.request.field.remote_field)
+    monkeypatch.setattr(TssRequest, "tally_attempts", relation, raising=False)
+    monkeypatch.setattr(drivers, "_drivers", dict(drivers._drivers))
+    register()
     tables = (Address, Deposit, Transfer, Attempt)
     with connection.schema_editor() as editor:
         for table in tables:

@@ -1,6 +1,8 @@
 """Every registered kind of network, and a made-up third one, read through the common interface."""
 
 import ast
+import json
+import subprocess
 import tomllib
 from types import SimpleNamespace
 from typing import Any, NamedTuple
@@ -11,6 +13,7 @@ from django.conf import settings
 from django.urls import reverse
 
 from product import ROOT
+from quickstart.processes import python_command
 from quorate.bitcoin.models import BitcoinDeposit
 from quorate.deposits.models import ChainCursor
 from quorate.networks.reader import get_reader
@@ -167,6 +170,22 @@ def test_nobody_reads_the_rows_of_another_organisation(records, pipeline, olga):
             pipeline.api.get(f"/{name}s", records.network and f"network={records.network}").json["data"] == []
         )
     assert f"deposit/{records.deposit.pk}" not in olga.get(reverse("admin:requests"), {"text": "c-7"}).text
+
+
+def test_the_openapi_document_describes_a_new_kind():
+    """Views read the registry when they are imported, so the kind is registered in a new process."""
+    program = (
+        "import django; django.setup(); from tests.quorate.networks import tally; tally.register();"
+        " from config.views import openapi; print(openapi.encoded_document().decode())"
+    )
+    document = json.loads(subprocess.check_output(python_command("-c", program), cwd=ROOT))
+    route, schemas = document["paths"]["/v2/vaults/{vault_id}/transfers"], document["components"]["schemas"]
+    (network,) = (each for each in route["get"]["parameters"] if each["name"] == "network")
+    assert tally.NETWORK in network["schema"]["enum"]
+    assert "Bitcoin" not in network["description"]
+    for name, part in (("NewTallyTransfer", "requestBody"), ("TallyTransfer", "responses")):
+        assert f'"#/components/schemas/{name}"' in json.dumps(route["post"][part])
+        assert name in schemas
 
 
 @pytest.mark.core
