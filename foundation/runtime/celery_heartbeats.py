@@ -10,6 +10,7 @@ from celery import bootsteps, current_app, shared_task
 from celery.signals import task_prerun
 from celery.worker.consumer.connection import Connection
 
+from foundation.app_settings import app_settings
 from foundation.runtime import celery_scheduler, heartbeats, task_queue
 
 _HEARTBEAT_TASK = "runtime.pulse.take"
@@ -41,8 +42,10 @@ class WorkerHeartbeatStep(bootsteps.StartStopStep):
 
     def start(self, consumer: Any) -> None:
         def enqueue_to_own_queues() -> None:
-            for queue in list(consumer.app.amqp.queues.consume_from):
-                task_queue.enqueue_unless_full(_HEARTBEAT_TASK, queue)
+            # A task from any other queue, such as a misspelt one, would count for the default queue.
+            for queue in (consumer.app.conf.task_default_queue, *app_settings.SEPARATE_QUEUES):
+                if queue in consumer.app.amqp.queues.consume_from:
+                    task_queue.enqueue_unless_full(_HEARTBEAT_TASK, queue)
 
         self._timer = consumer.timer.call_repeatedly(heartbeats.INTERVAL_S, enqueue_to_own_queues)
 

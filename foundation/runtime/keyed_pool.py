@@ -16,6 +16,11 @@ logger = logging.getLogger(__name__)
 
 K = TypeVar("K")
 
+# At exit, the executor works off its whole queue while the main thread still counts as alive. Only this
+# private hook runs earlier than that.
+_exiting = threading.Event()
+threading._register_atexit(_exiting.set)  # type: ignore[attr-defined]
+
 
 class KeyedPool(Generic[K]):
     """A pool that calls `run(key)`, and calls it again while it returns True.
@@ -57,14 +62,14 @@ class KeyedPool(Generic[K]):
         more = False
         try:
             # A process that is shutting down takes no more work. The next process finds the rows.
-            more = threading.main_thread().is_alive() and self._run(key)
+            more = not _exiting.is_set() and self._run(key)
         except Exception:
             logger.exception("job %s failed for %s", self._name, key)
         release_connection()
         with self._lock:
             if self._runs.get(key) is not run:
                 return
-            if (more or self._dispatched[key]) and threading.main_thread().is_alive():
+            if (more or self._dispatched[key]) and not _exiting.is_set():
                 self._submit(key)
             else:
                 del self._dispatched[key], self._runs[key]

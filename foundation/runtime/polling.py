@@ -7,8 +7,11 @@ from typing import Any, TypeAlias
 from django.core.exceptions import EmptyResultSet
 from django.db import connection
 from django.db.models import QuerySet
+from django.dispatch import Signal
 
 Work: TypeAlias = Mapping[Callable[[], object], Sequence["QuerySet[Any]"]]
+# A poll sends this signal before it calls any function.
+work_found = Signal()
 
 
 def poll(work: Work) -> None:
@@ -26,6 +29,8 @@ def poll(work: Work) -> None:
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT {', '.join(tests)}", parameters)
         due = [function for function, found in zip(functions, cursor.fetchone(), strict=True) if found]
+    if due:
+        work_found.send(None)
     errors = []
     for function in dict.fromkeys(due):
         try:

@@ -5,6 +5,7 @@ class PaymentsConfig(AppConfig):
     name = "quorate.payments"
 
     def ready(self) -> None:
+        from foundation.runtime.polling import work_found
         from quorate.payments import drivers
         from quorate.payments.evm import addresses, token_decimals, wakeups
         from quorate.payments.evm.driver import DRIVER
@@ -27,3 +28,4 @@ class PaymentsConfig(AppConfig):
         tokens_proposed.connect(token_decimals.check_proposed_tokens)
         sign_request_starting.connect(state.must_wait)
         lost_commit_proved.connect(state.notice_lost_commit)
+        work_found.connect(state.notice_evidence_on_any_queue)

@@ -1,5 +1,7 @@
 """Requests, chains and deliveries can have their own Celery workers."""
 
+from unittest.mock import Mock
+
 import pytest
 import urllib3
 from celery import Celery
@@ -8,7 +10,7 @@ from celery.utils.imports import symbol_by_name
 from config.celery import app
 from config.environment import InvalidSetting, read_choices
 from foundation.runtime import task_queue
-from foundation.runtime.celery_heartbeats import HeartbeatScheduler
+from foundation.runtime.celery_heartbeats import HeartbeatScheduler, WorkerHeartbeatStep
 from foundation.runtime.task_queue import Queue
 from quickstart.processes import python_command
 from tests.live.stack import Stack
@@ -35,6 +37,16 @@ def test_an_unknown_queue_is_refused(monkeypatch):
     monkeypatch.setenv("SEPARATE_QUEUES", "chains,webhooks")
     with pytest.raises(InvalidSetting, match="requests, chains, deliveries"):
         read_choices("SEPARATE_QUEUES", tuple(Queue))
+
+
+def test_the_worker_of_a_misspelt_queue_does_not_pass_for_the_default_worker(settings, monkeypatch):
+    settings.QUORATE = settings.QUORATE | {"SEPARATE_QUEUES": ("chains",)}
+    consumer, probed = Mock(), []
+    consumer.app.conf, consumer.app.amqp.queues.consume_from = app.conf, ["coordinator", "chain", "chains"]
+    consumer.timer.call_repeatedly = lambda _, enqueue: enqueue()
+    monkeypatch.setattr(task_queue, "enqueue_unless_full", lambda _, queue: probed.append(queue))
+    WorkerHeartbeatStep(consumer).start(consumer)
+    assert probed == ["coordinator", "chains"]
 
 
 def test_a_full_queue_does_not_stop_the_periodic_tasks_of_another(monkeypatch):

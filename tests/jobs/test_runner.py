@@ -1,5 +1,7 @@
 """What the job runner does in the same way for all kinds, shown on one kind."""
 
+import subprocess
+import sys
 import threading
 from contextlib import ExitStack
 from datetime import timedelta
@@ -78,6 +80,34 @@ def test_an_abandoned_lane_gets_another_thread():
         resumed.set()
         pool._threads.shutdown()
     assert (pool._dispatched, pool._runs) == ({}, {})
+
+
+_STOPPING_WORKER = """
+import threading
+from foundation.runtime import keyed_pool
+
+def run(key):
+    print(key)
+    started.set()
+    # The executor refuses new work once the interpreter has begun to shut down.
+    while not threading.Event().wait(0.01):
+        try:
+            pool._threads.submit(int)
+        except RuntimeError:
+            return True
+
+keyed_pool.release_connection, started = int, threading.Event()
+pool = keyed_pool.KeyedPool("test", run, lambda: 1)
+pool.dispatch("running")
+pool.dispatch("queued")
+started.wait()
+"""
+
+
+def test_a_process_that_stops_finishes_its_running_step_and_begins_no_other():
+    command = [sys.executable, "-c", _STOPPING_WORKER]
+    result = subprocess.run(command, cwd=settings.BASE_DIR, capture_output=True, text=True, check=True)
+    assert (result.stdout, result.stderr) == ("running\n", "")
 
 
 @pytest.mark.embedded

@@ -11,6 +11,7 @@ from django.db import transaction
 from django.db.models import F, QuerySet
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.events import renumbering
 from foundation.runtime import db_clock
 from quorate.payments import restore_guard
@@ -76,6 +77,12 @@ def notice_evidence() -> None:
             _lock_counter()
             if cause := detection.find_evidence():
                 enter_all(ACTOR, cause)
+
+
+def notice_evidence_on_any_queue(**_: Any) -> None:
+    """Check in place of `rpc.tasks.sweep`, whose worker may be stopped. This receives a Django signal."""
+    if app_settings.SEPARATE_QUEUES:
+        notice_evidence()
 
 
 @transaction.atomic

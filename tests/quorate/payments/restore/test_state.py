@@ -5,16 +5,20 @@ from unittest.mock import patch
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.utils import timezone
 
 from foundation.audit import services as audit
 from foundation.audit import throttle
 from foundation.audit.models import AuditRow
 from foundation.events import event_feed
+from foundation.events.models import NodePresence, OutboxEvent
+from foundation.events.renumbering import FIRST_RENUMBERED
 from quorate.payments import restore_guard
 from quorate.payments.errors import VaultRestored
 from quorate.payments.evm import addresses
 from quorate.payments.models import VaultRestore
 from quorate.payments.restore import detection, state
+from quorate.webhooks.tasks import poll_due_deliveries
 from signers.store.store import RECORDS_LOST_AT, clock
 from signers.store.tables.spending import DAY_MS
 from signers.workflow.compaction import compact_batch
@@ -104,6 +108,19 @@ def test_later_commits_do_not_hide_lost_ones_and_streams_cross_the_gap(site):
         organisation_id=site.vault.organisation_id, types=["quorate.transfer.*"], **span
     )
     assert [each.data["transfer_id"] for each in batch.events] == [str(transfer.pk)]
+
+
+def test_a_worker_for_deliveries_reuses_no_lost_number_while_the_queue_chains_has_no_worker(site, settings):
+    settings.QUORATE = settings.QUORATE | {"SEPARATE_QUEUES": ("chains", "deliveries")}
+    site.back_up()
+    site.cancel(site.pipeline.create())
+    site.restore(command=False)
+    assert detection.find_evidence()
+    restored = event_feed.newest_sequence()
+    NodePresence.objects.all().delete()
+    Node.objects.update(last_seen_at=timezone.now())
+    poll_due_deliveries()
+    assert OutboxEvent.objects.filter(sequence__gt=restored).earliest("sequence").sequence > FIRST_RENUMBERED
 
 
 @pytest.mark.core
