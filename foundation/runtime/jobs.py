@@ -117,9 +117,9 @@ class Job(Generic[R]):
 
 
 def list_kinds() -> list[Job[Any]]:
-    """Return the kinds of jobs of all installed apps."""
+    """Return the kinds of jobs of all installed apps, by name. The order of their imports varies."""
     autodiscover_modules("tasks")
-    return list(_kinds.values())
+    return [_kinds[name] for name in sorted(_kinds)]
 
 
 def poll(queue: Queue, other_work: polling.Work) -> None:
