@@ -15,14 +15,17 @@ work_found = Signal()
 
 
 def poll(work: Work) -> None:
-    """Call each function for which one of its querysets has a row. A failure does not stop the others."""
+    """Call each function for which one of its querysets has a row. A failure does not stop the others.
+
+    Order the rows of a large table by an index. Otherwise Postgres may expect an early match, and scan it.
+    """
     functions, tests, parameters = [], [], list[Any]()
     for function, querysets in work.items():
         for rows in querysets:
             with suppress(EmptyResultSet):
-                sql, values = rows.query.exists().get_compiler(connection=connection).as_sql()
+                sql, values = rows.values("pk")[:1].query.get_compiler(connection=connection).as_sql()
                 functions.append(function)
-                tests.append(f"EXISTS ({sql})")
+                tests.append(f"({sql}) IS NOT NULL")
                 parameters += values
     if not tests:
         return

@@ -36,7 +36,7 @@ def select_backlog() -> list["QuerySet[Any]"]:
     )
     return [
         PendingEvent.objects.all(),
-        AuditRow.objects.filter(sequence__gt=position),
+        AuditRow.objects.filter(sequence__gt=position).order_by("sequence"),
         SearchProgress.objects.filter(backfilled=False),
         select_unmarked(Coalesce(Subquery(SearchProgress.objects.values("marked_request_id")), Value(""))),
     ]

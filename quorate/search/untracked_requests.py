@@ -27,12 +27,13 @@ def has_transfer(**lookups: object) -> Q:
 
 
 def select_unmarked(after: object) -> "QuerySet[TssRequest]":
-    return TssRequest.objects.filter(pk__gt=after, pk__lt=f"{timezone.now() - _COMMIT_MARGIN:%Y%m%d%H%M%S}")
+    before = f"{timezone.now() - _COMMIT_MARGIN:%Y%m%d%H%M%S}"
+    return TssRequest.objects.filter(pk__gt=after, pk__lt=before).order_by("pk")
 
 
 def mark_next_requests(progress: SearchProgress) -> bool:
     """Give the term to the next requests without a transfer, and return whether more are waiting."""
-    rows = select_unmarked(progress.marked_request_id).order_by("pk")
+    rows = select_unmarked(progress.marked_request_id)
     ids = list(rows.values_list("pk", flat=True)[:_REQUESTS_PER_STEP])
     if not ids:
         return False

@@ -12,14 +12,18 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from config.celery import app
+from foundation.audit.models import AuditRow
 from foundation.runtime import db_clock, jobs, polling
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.lease_renewer import renewing
 from foundation.runtime.leases import Lease
 from quorate.bitcoin import worker
 from quorate.bitcoin.models import NetworkCursor
+from quorate.dashboard.models import SearchProgress
+from tests.foundation.db.query_plans import MANY, analyse, copy_row, count_queries_and_scans
 from tests.jobs.waiting import PATIENCE_S, wait_until
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, bitcoin, pipeline
+from tss.models import TssRequest
 from vaults.upgrades import SUPERSEDED_TASKS
 
 __all__ = ["bitcoin", "pipeline"]
@@ -135,3 +139,28 @@ def test_the_periodic_tasks_of_an_idle_installation_make_few_queries(pipeline, m
             for name in sorted(names - SUPERSEDED_TASKS.keys()):
                 app.tasks[name]()
     assert len(queries) <= 9
+
+
+@pytest.mark.paired
+def test_the_periodic_tasks_of_an_idle_installation_scan_no_long_history(pipeline, monkeypatch):
+    def poll_all():
+        for name in sorted(names - SUPERSEDED_TASKS.keys()):
+            app.tasks[name]()
+
+    monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {})
+    jobs.list_kinds()
+    names = {each["task"] for each in app.conf.beat_schedule.values() if each["schedule"] <= 2}
+    poll_all()
+    like = TssRequest.objects.earliest("pk")
+    copy_row("tss_tssrequest", like.pk, id="lpad(n::text, 32, '0')", digest="lpad(n::text, 64, '0')")
+    last = AuditRow.objects.latest("sequence")
+    rows = [
+        AuditRow(last.sequence + 1 + n, last.time, hash=last.hash, previous_hash=last.hash)
+        for n in range(MANY)
+    ]
+    AuditRow.objects.bulk_create(rows)
+    SearchProgress.objects.update(
+        audit_sequence=rows[-1].sequence, backfilled=True, marked_request_id=like.pk
+    )
+    analyse()
+    assert count_queries_and_scans(poll_all, {"tss_tssrequest", "audit_auditrow"})[1] == set()

@@ -52,13 +52,14 @@ def expire_if_overdue(fresh: TssRequest) -> bool:
 
 
 def select_overdue() -> "QuerySet[TssRequest]":
-    return TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
+    rows = TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
+    return rows.order_by("expires_at")
 
 
 def expire_overdue(limit: int = 200) -> None:
     """Expire up to `limit` overdue requests that have not started."""
     ids = select_overdue().values_list("pk", flat=True)
-    _expire_each(oldest := list(ids.order_by("expires_at")[:limit]))
+    _expire_each(oldest := list(ids[:limit]))
     # Requests that cannot expire yet must not hold up the others. A random order reads all overdue rows.
     if len(oldest) == limit and (waiting := ids.filter(pk__in=oldest).count()):
         _expire_each(list(ids.exclude(pk__in=oldest).order_by("?")[:waiting]))

@@ -19,7 +19,8 @@ _MAX_REQUESTS = 20
 
 
 def select_new_requests() -> "QuerySet[TssRequest]":
-    return TssRequest.objects.filter(state=State.AWAITING_APPROVAL, created_at__range=_recent_times())
+    rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL, created_at__range=_recent_times())
+    return rows.order_by("created_at")
 
 
 def select_new_ceremonies() -> "QuerySet[Ceremony]":
@@ -32,7 +33,7 @@ def _recent_times() -> tuple[datetime, datetime]:
 
 def wake_undecided_voters() -> None:
     """Tell the nodes to sync that have not decided on a request of a few seconds ago."""
-    ids = list(select_new_requests().order_by("created_at").values_list("pk", flat=True)[:_MAX_REQUESTS])
+    ids = list(select_new_requests().values_list("pk", flat=True)[:_MAX_REQUESTS])
     voters = set(Voter.objects.filter(request__in=ids).values_list("request", "node"))
     decided = set(Approval.objects.filter(request__in=ids).values_list("request", "node"))
     wake_nodes({node_id for _, node_id in voters - decided})
