@@ -1,6 +1,7 @@
 """Dynamic's unmodified wallet SDK in Chromium, on a page of another origin."""
 
 from collections.abc import Iterator
+from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from typing import Any
@@ -32,9 +33,6 @@ def browser() -> Iterator[Browser]:
 class ShopHandler(SimpleHTTPRequestHandler):
     """The application's web server, which serves its page and the SDK from npm."""
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments, directory=str(provide_packages(SCRIPTS)))
-
     def translate_path(self, path: str) -> str:
         return str(PAGE) if path == "/" else super().translate_path(path)
 
@@ -56,7 +54,9 @@ class ShopHandler(SimpleHTTPRequestHandler):
 @pytest.fixture
 def shop(browser: Browser) -> Iterator[Page]:
     """The page with the SDK loaded. It is on loopback, because browsers let only such pages call loopback."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), ShopHandler) as server, browser.new_context() as context:
+    # The first call installs the packages, for which the browser would not wait.
+    handler = partial(ShopHandler, directory=str(provide_packages(SCRIPTS)))
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server, browser.new_context() as context:
         Thread(target=server.serve_forever, daemon=True).start()
         page = context.new_page()
         page.goto(f"http://127.0.0.1:{server.server_port}/")

@@ -10,6 +10,7 @@ from django.test import Client as Browser
 from foundation.audit import throttle
 from foundation.runtime.jobs import Job
 from quorate.dashboard import tasks
+from quorate.webhooks import delivery_worker
 from quorate.webhooks.tasks import poll_due_deliveries
 from tests.due_jobs import run_lane
 from tests.services.smtp import provide_smtp
@@ -86,6 +87,6 @@ def smtp(settings):
 
 @pytest.fixture
 def sweep(monkeypatch):
-    """Return a function that runs the periodic tasks for e-mails, and each step that they find."""
-    monkeypatch.setattr(Job, "dispatch", run_lane)
+    """Return a function that runs the periodic tasks for e-mails, and the steps of the e-mails."""
+    monkeypatch.setattr(Job, "dispatch", lambda job, lane: job is delivery_worker.JOB or run_lane(job, lane))
     return lambda: (tasks.queue_due_emails(), poll_due_deliveries())
