@@ -22,7 +22,7 @@ x-coordinator: &coordinator
     DATABASE_URL_FILE: /run/secrets/database_url
     REDIS_URL_FILE: /run/secrets/redis_url
     METRICS_TOKEN_FILE: /run/secrets/metrics_token
-    SEPARATE_QUEUES: ${QUORATE_SEPARATE_QUEUES:-}
+    SEPARATE_QUEUES: "${QUORATE_SEPARATE_QUEUES:-}"
   secrets: [secret_key, response_signing_key, database_url, redis_url, metrics_token]
   networks: [inside]
   depends_on:
