@@ -82,7 +82,7 @@ def main() -> None:
         )
         django.setup()
         with (
-            patch("quorate.bitcoin.provider.exchange", (chain := Chain()).exchange),
+            patch("quorate.payments.failover._exchange", (chain := Chain()).exchange),
             patch("quorate.bitcoin.addresses.OWN_ADDRESSES", {}),
         ):
             _measure(chain)
@@ -154,7 +154,7 @@ def _follow() -> float:
 
     NetworkCursor.objects.update_or_create(pk=NETWORK, defaults={"look_at": timezone.now()})
     started = time.perf_counter()
-    while worker.follow_network(NETWORK):
+    while worker.JOB.run_next(NETWORK):
         pass
     seconds = time.perf_counter() - started
     if error := NetworkCursor.objects.get().error:
