@@ -2420,7 +2420,7 @@ export type StatementNetwork = {
   network: string;
   /** The block time up to which the network is scanned */
   scanned_timestamp: number | null;
-  /** Why the figures may be incomplete, or may still change */
+  /** Why the amounts may be incomplete, or may still change */
   warnings: Array<string>;
 };
 

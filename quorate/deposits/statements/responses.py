@@ -36,7 +36,7 @@ class StatementNetwork(TypedDict):
     name: str
     complete_from_timestamp: Annotated[Timestamp, doc("Earlier balances and movements may be missing")]
     scanned_timestamp: Annotated[Timestamp | None, doc("The block time up to which the network is scanned")]
-    warnings: Annotated[list[str], doc("Why the figures may be incomplete, or may still change")]
+    warnings: Annotated[list[str], doc("Why the amounts may be incomplete, or may still change")]
     assets: Annotated[list[StatementAsset], doc("The assets that have moved before the period's end")]
 
 
