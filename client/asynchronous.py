@@ -192,6 +192,14 @@ class AsyncVault:
     async def rescan(self, *, chain_id: int, from_block: int, to_block: int | None = None) -> ResponseBody:
         return await self._client.run(self._deposits.rescan(chain_id, from_block, to_block))
 
+    async def estimate_rescan(
+        self, *, chain_id: int, from_block: int, to_block: int | None = None
+    ) -> ResponseBody:
+        return await self._client.run(self._deposits.rescan(chain_id, from_block, to_block, "/estimate"))
+
+    async def cancel_rescan(self, *, chain_id: int) -> None:
+        await self._client.run(self._deposits.rescan(chain_id, action="/cancel"))
+
     async def total_balances(self, *, chain_id: int | None = None) -> list[TotalBalances]:
         return await self._client.run(self._deposits.totals(chain_id))
 
@@ -261,6 +269,12 @@ class AsyncBitcoinAccount:
 
     async def rescan(self, *, from_block: int) -> ResponseBody:
         return await self._run(self._steps.rescan(from_block))
+
+    async def estimate_rescan(self, *, from_block: int) -> ResponseBody:
+        return await self._run(self._steps.rescan(from_block, "/estimate"))
+
+    async def cancel_rescan(self) -> None:
+        await self._run(self._steps.rescan(action="/cancel"))
 
     async def estimate(self, **params: Unpack[BitcoinEstimateParams]) -> BitcoinEstimate:
         return await self._run(self._steps.estimate(params))

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, Generic, NotRequired, TypedDict
 
-from .api_fields import fetch_matches, from_api_fields, to_api_fields
+from .api_fields import fetch_matches, from_api_fields, to_api_fields, without_none
 from .deposits import DepositFilters, DepositSteps
 from .derivation import check_address
 from .errors import QuorateError
@@ -168,6 +168,6 @@ class BitcoinSteps(Generic[T]):
             )
         return from_api_fields(BitcoinDeposit, body)
 
-    def rescan(self, from_block: int) -> Steps[ResponseBody]:
-        body = {"network": self._network, "from_block": from_block}
-        return request_json("POST", f"{self._path}/deposits/rescan", body=body)
+    def rescan(self, from_block: int | None = None, action: str = "") -> Steps[ResponseBody]:
+        body = without_none(network=self._network, from_block=from_block)
+        return request_json("POST", f"{self._path}/deposits/rescan{action}", body=body)

@@ -240,6 +240,13 @@ class Vault:
         """Start a search for deposits in earlier blocks. `total_balances` shows its progress."""
         return self._client.run(self._deposits.rescan(chain_id, from_block, to_block))
 
+    def estimate_rescan(self, *, chain_id: int, from_block: int, to_block: int | None = None) -> ResponseBody:
+        """Return the size of a rescan without starting it."""
+        return self._client.run(self._deposits.rescan(chain_id, from_block, to_block, "/estimate"))
+
+    def cancel_rescan(self, *, chain_id: int) -> None:
+        self._client.run(self._deposits.rescan(chain_id, action="/cancel"))
+
     def total_balances(self, *, chain_id: int | None = None) -> list[TotalBalances]:
         """Return the total of each asset over all watched addresses, with one entry for each chain."""
         return self._client.run(self._deposits.totals(chain_id))
@@ -330,6 +337,12 @@ class BitcoinAccount:
 
     def rescan(self, *, from_block: int) -> ResponseBody:
         return self._run(self._steps.rescan(from_block))
+
+    def estimate_rescan(self, *, from_block: int) -> ResponseBody:
+        return self._run(self._steps.rescan(from_block, "/estimate"))
+
+    def cancel_rescan(self) -> None:
+        self._run(self._steps.rescan(action="/cancel"))
 
     def estimate(self, **params: Unpack[BitcoinEstimateParams]) -> BitcoinEstimate:
         return self._run(self._steps.estimate(params))

@@ -173,10 +173,11 @@ class DepositSteps:
         rows = yield from fetch_matches(f"{self.path}/deposits", filters, DepositFilters, limit)
         return [from_api_fields(Deposit, row) for row in rows]
 
-    def rescan(self, chain_id: int, from_block: int, to_block: int | None) -> Steps[ResponseBody]:
+    def rescan(
+        self, chain_id: int, from_block: int | None = None, to_block: int | None = None, action: str = ""
+    ) -> Steps[ResponseBody]:
         body = without_none(chain_id=chain_id, from_block=from_block, to_block=to_block)
-        progress: ResponseBody = yield from request_json("POST", f"{self.path}/deposits/rescan", body=body)
-        return progress
+        return request_json("POST", f"{self.path}/deposits/rescan{action}", body=body)
 
     def balances(self, filters: BalanceFilters, limit: int | None) -> Steps[list[AddressBalance]]:
         rows = yield from fetch_matches(f"{self.path}/balances/addresses", filters, BalanceFilters, limit)

@@ -96,7 +96,9 @@ def get_current_cursor(network: str) -> NetworkCursor:
     """Return the cursor if the recorded coins are up to date. Raises `ProviderUnavailable`."""
     cursor = get_cursor(network)
     if cursor.is_halted:
-        raise ProviderUnavailable(network, "a reorganisation has removed a final block")
+        halt = ProviderUnavailable(network, "a reorganisation has removed a final block", is_permanent=True)
+        halt.message = cursor.error or halt.message
+        raise halt
     if cursor.caught_up_at is None or db_clock.now() - cursor.caught_up_at > MAX_SCAN_DELAY:
         raise ProviderUnavailable(network, f"the scan has not caught up, and is at block {cursor.tip_number}")
     return cursor

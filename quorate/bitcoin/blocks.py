@@ -65,6 +65,11 @@ class Header:
     def target(self) -> int:
         return _expand_target(int.from_bytes(self.raw[72:76], "little"))
 
+    @property
+    def work(self) -> int:
+        """Return the expected number of hashes for the target, like Bitcoin Core's GetBlockProof."""
+        return 2**256 // (self.target + 1)
+
     def check(self, rules: Consensus, number: int, parent: "Header | None") -> None:
         """Raise `InvalidBlock` unless the header has its proof of work and follows `parent`."""
         easiest = _expand_target(rules.easiest_bits)

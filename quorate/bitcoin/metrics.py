@@ -19,6 +19,7 @@ _GAUGES = {
     "quorate_bitcoin_scan_delay_seconds": "Seconds since the scan last caught up with its RPC provider.",
     "quorate_bitcoin_block_age_seconds": "The age of the newest scanned block.",
     "quorate_bitcoin_halted": "1 while the network is stopped, because a reorg has removed a final block.",
+    "quorate_bitcoin_deep_reorg": "1 for a day after the scan has followed a reorg of final blocks.",
     "quorate_bitcoin_transfers_stuck": "Transfers that were signed over six hours ago and are not mined.",
     "quorate_bitcoin_transfers_held": "Transfers that wait for a decision after a restore.",
     "quorate_bitcoin_allocation_stopped": "Vaults whose allocation has stopped after a restore or failover.",
@@ -39,6 +40,7 @@ def _measure(cursor: NetworkCursor) -> Iterator[float]:
     for time in (cursor.caught_up_at, tip.time if tip else None):
         yield (now - time).total_seconds() if time else float("inf")
     yield int(cursor.is_halted)
+    yield int(cursor.left_final_at is not None and now - cursor.left_final_at < timedelta(days=1))
     unmined = BitcoinTransfer.objects.filter(
         account__network=cursor.network, state__in=OPEN_STATES, outcome=""
     )

@@ -31,6 +31,8 @@ class NetworkCursor(Leased):
     error = models.CharField(max_length=500, blank=True)
     # The providers' chain lacks a final block.
     is_halted = models.BooleanField(default=False)
+    # This is when the scan last left final blocks by itself, for a chain with more work.
+    left_final_at = models.DateTimeField(null=True, blank=True)
 
     def __str__(self) -> str:
         return self.network
@@ -67,6 +69,12 @@ class BitcoinAccount(BaseCounter):
     # A rescan reads this block next, and ends at the cursor.
     rescan_next = models.BigIntegerField(null=True, blank=True)
     rescan_error = models.CharField(max_length=500, blank=True)
+    # A restore needs the rescan from this block on.
+    rescan_needed_from = models.BigIntegerField(null=True, blank=True)
+    # If the rescan is cancelled, `first_block` and `complete_from` return to these values. They are null if
+    # addresses were added that only the rescan covers, or if release 0.6.0 has started the rescan.
+    earlier_first_block = models.BigIntegerField(null=True, blank=True)
+    earlier_complete_from = models.DateTimeField(null=True, blank=True)
 
     def __str__(self) -> str:
         return f"{self.vault_id} on {self.network}"

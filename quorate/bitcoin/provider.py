@@ -96,6 +96,15 @@ class BitcoinProvider(FailoverClient):
 
         return self._ask(self._ranked(), "getblockheader", request)
 
+    def next_header(self, number: int, parent: Header) -> Header:
+        """Return the header with this number, which must follow `parent` and have its proof of work."""
+        header = self.header(self.block_hash(number))
+        try:
+            header.check(CONSENSUS[self.network], number, parent)
+        except InvalidBlock as error:
+            raise ProviderUnavailable(self.network, f"block {number} {error}") from None
+        return header
+
     def estimate_rate(self) -> int | None:
         """Return the fee rate for the next few blocks, or None if no URL at the head has an estimate."""
         # Unlike a height that a URL claims, the scan's blocks are verified.

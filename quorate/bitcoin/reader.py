@@ -158,13 +158,14 @@ class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
         for account in select_accounts([vault]):
             search = parse_filters(network := account.network)
             found = _find_addresses(account, search) if search else []
+            cancel = () if account.rescan_next is None else ("cancel_rescan",)
             yield shown.AddressList(
                 network=network,
                 name=NETWORK_NAMES[network],
                 kind=f"{network if network in ADDRESS_TYPES else 'btc-test'}/p2wpkh",
                 problem=addresses.read_state(account).problem,
                 rows=[(each, each.balance and format_coins(network, each.balance)) for each in found],
-                forms=("new_address", "first_free_index", "rescan"),
+                forms=("new_address", "first_free_index", "rescan", *cancel),
                 details={"note": _ADDRESSES_NOTE, "scan": serialize_total(account)},
             )
 

@@ -10,6 +10,7 @@ from quorate.bitcoin.models import (
     BitcoinAttempt,
     BitcoinDeposit,
     BitcoinTransfer,
+    ScannedBlock,
 )
 from quorate.deposits import representation as deposits
 from quorate.payments.models import AttemptState, TransferState
@@ -116,10 +117,14 @@ def serialize_deposit(deposit: BitcoinDeposit) -> responses.BitcoinDeposit:
 
 
 def serialize_rescan(account: BitcoinAccount) -> responses.BitcoinRescan:
+    number, last = account.rescan_next or 0, accounts.get_cursor(account.network).tip_number
+    oldest = ScannedBlock.objects.filter(network=account.network).earliest("number").number
     return {
         "network": account.network,
-        "next_block": account.rescan_next or 0,
-        "last_block": accounts.get_cursor(account.network).tip_number,
+        "next_block": number,
+        "last_block": last,
+        "remaining_blocks": max(0, last + 1 - number),
+        "remaining_headers": max(0, oldest - number),
         "error": account.rescan_error or None,
     }
 

@@ -91,6 +91,8 @@ class BitcoinRescan(TypedDict):
     network: str
     next_block: Count
     last_block: Count
+    remaining_blocks: Count
+    remaining_headers: Annotated[Count, doc("The headers that are fetched before the next block is read")]
     error: Annotated[str | None, doc("Why the rescan cannot continue right now")]
 
 

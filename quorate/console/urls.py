@@ -8,7 +8,7 @@ from django.urls import path
 from quorate.console import views
 from quorate.console.address_book import contract_form, draft_page, entry_forms, table_pages
 from quorate.console.audit import audit_log
-from quorate.console.deposits import address_forms, deposit_page, settlement_forms, sweep_form
+from quorate.console.deposits import address_forms, deposit_page, rescan_forms, settlement_forms, sweep_form
 from quorate.console.exports import export_form, payments_csv, verification_files
 from quorate.console.onboarding import setup_page, vault_setup_form
 from quorate.console.organisation import (
@@ -134,7 +134,8 @@ urlpatterns = [
     path(f"{_VAULT}addresses/new/", address_forms.allocate, name="new_address"),
     path(f"{_VAULT}addresses/watch/", address_forms.watch, name="watch_address"),
     path(f"{_VAULT}addresses/first-free/", address_forms.state_first_free, name="first_free_index"),
-    path(f"{_VAULT}rescan/", address_forms.rescan, name="rescan"),
+    path(f"{_VAULT}rescan/", rescan_forms.rescan, name="rescan"),
+    path(f"{_VAULT}rescan/cancel/", rescan_forms.cancel_rescan, name="cancel_rescan"),
     path(f"{_VAULT}balance/<int:balance_id>/adjust/", settlement_forms.adjust, name="adjust_balance"),
     path(f"{_VAULT}bitcoins/", bitcoin_form.pay_bitcoin, name="bitcoins"),
     path(f"{_VAULT}text/", sign_forms.sign_message, name="message"),

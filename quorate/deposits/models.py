@@ -66,6 +66,11 @@ class VaultScan(models.Model):
     rescan_last = models.BigIntegerField(default=0)
     rescan_at = models.DateTimeField(null=True, blank=True)
     rescan_error = models.CharField(max_length=500, blank=True)
+    # The rescan began with this block, which is null if release 0.6.0 or older has started it.
+    rescan_first = models.BigIntegerField(null=True, blank=True)
+    rescan_reaches_head = models.BooleanField(default=False, db_default=False)
+    # A restore has lost addresses that were allocated after this time, and no rescan has read their past.
+    lost_since = models.DateTimeField(null=True, blank=True)
     # The comparison continues at this time with this address index. It covers `tokens`, of which it could
     # not read `unread_tokens`. It last reached the vault's last address at `checked_at`.
     check_at = models.DateTimeField(default=timezone.now)
@@ -73,7 +78,8 @@ class VaultScan(models.Model):
     tokens = models.JSONField(default=list)
     unread_tokens = models.JSONField(default=list)
     checked_at = models.DateTimeField(null=True, blank=True)
-    # This is when a token, or an address that may have been used before, was last added. A rescan clears it.
+    # This is when a token, or an address that may have been used before, was last added. A finished rescan
+    # moves it back to its own first block.
     extended_at = models.DateTimeField(null=True, blank=True)
     # This maps each token to the last block in which no difference is searched, because all balances were
     # compared since, or the token was not scanned yet. `check_block` was final when this comparison began.

@@ -112,6 +112,7 @@ def serialize_rescan(scan: VaultScan) -> responses.Rescan:
         "chain_id": scan.chain_id,
         "next_block": scan.rescan_next,
         "last_block": scan.rescan_last,
+        "remaining_blocks": max(0, scan.rescan_last + 1 - scan.rescan_next),
         "error": scan.rescan_error or None,
     }
 

@@ -71,7 +71,12 @@ class Rescan(TypedDict):
     chain_id: int
     next_block: Count
     last_block: Count
+    remaining_blocks: Count
     error: Annotated[str | None, doc("Why the rescan cannot continue right now")]
+
+
+class RescanCancellation(TypedDict):
+    cancelled: bool
 
 
 class AssetTotal(TypedDict):

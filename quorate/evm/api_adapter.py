@@ -99,6 +99,9 @@ class EvmAdapter(ApiAdapter):
         scan = rescans.start_rescan(actor=self.request.actor, vault=vault, **fields)
         return representation.serialize_rescan(scan)
 
+    def cancel_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> None:
+        rescans.cancel_rescan(actor=self.request.actor, vault=vault, **fields)
+
     def prepare_transfer(self, vault: Vault) -> Callable[[], tuple[Transfer, bool]]:
         plan = (ordered := bodies.parse_transfer(self.request, vault)).plan()
 

@@ -270,7 +270,9 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     assert (paid.network, paid.to, paid.reason, vault.transfers()) == (NETWORK, PAYEE, "", [])
     assert account.balance().available == 1 - paid.amount - paid.fee_paid
     assert sum(each.balance for each in account.address_balances()) == account.balance().balance
-    assert account.rescan(from_block=2)["next_block"] == 2
+    assert account.estimate_rescan(from_block=2) == account.rescan(from_block=2) == account.balance().rescan
+    account.cancel_rescan()
+    assert account.balance().rescan is None
     for name, method in inspect.getmembers(client.BitcoinAccount, inspect.isfunction)[1:]:
         awaited = getattr(client.AsyncBitcoinAccount, name)
         assert inspect.signature(method).parameters == inspect.signature(awaited).parameters

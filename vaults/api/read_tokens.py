@@ -44,6 +44,7 @@ _FIELD_NAMES = """
     other_types outcome outputs owner_id owner_name pagination participants path payments pending
     pending_change policy policy_hash position possible project_id proved proven provider_error queued rate
     reason receipts received recoverable refresh_every_days refusal_code replaced_by_hash
+    remaining_blocks remaining_headers
     replacement_tss_node_id replaces request_id rescan resembles reserved restored retired retry retryable
     root_pubkey root_pubkeys round same_ceremony scanned_timestamp senders session_id settled_by shares
     shares_ahead shares_behind shares_being_replaced shares_without_backup side signer signing_group_id

@@ -73,6 +73,14 @@ export class BitcoinAccount {
     return this.#post("/deposits/rescan", body);
   }
 
+  estimateRescan(body: Params<api.NewBitcoinRescan>): Promise<api.BitcoinRescan> {
+    return this.#post("/deposits/rescan/estimate", body);
+  }
+
+  cancelRescan(): Promise<api.RescanCancellation> {
+    return this.#post("/deposits/rescan/cancel", {});
+  }
+
   estimate(params: Params<api.NewBitcoinTransferEstimate>): Promise<api.BitcoinTransferEstimate> {
     return this.#post("/transfers/estimate", params);
   }

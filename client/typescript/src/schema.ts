@@ -251,6 +251,13 @@ export type BitcoinRescan = {
   last_block: number;
   network: string;
   next_block: number;
+  remaining_blocks: number;
+  /** The headers that are fetched before the next block is read */
+  remaining_headers: number;
+};
+
+export type BitcoinRescanToCancel = {
+  network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
 };
 
 /** The unspent mined coins. `available`, `reserved`, `pending` and `other_types` add up to `balance`. */
@@ -2274,6 +2281,15 @@ export type Rescan = {
   error: string | null;
   last_block: number;
   next_block: number;
+  remaining_blocks: number;
+};
+
+export type RescanCancellation = {
+  cancelled: boolean;
+};
+
+export type RescanToCancel = {
+  chain_id: number;
 };
 
 export type ResendResult = {

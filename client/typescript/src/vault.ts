@@ -93,6 +93,15 @@ export class Vault {
     return this.#post("/deposits/rescan", body);
   }
 
+  /** Return the size of a rescan without starting it. */
+  estimateRescan(body: api.NewRescan): Promise<api.Rescan> {
+    return this.#post("/deposits/rescan/estimate", body);
+  }
+
+  cancelRescan(body: api.RescanToCancel): Promise<api.RescanCancellation> {
+    return this.#post("/deposits/rescan/cancel", body);
+  }
+
   /** Return an EVM address's balances. The defaults are all chains, and the vault's first address. */
   async balances(query: EvmQuery<"/vaults/{vault_id}/balances"> = {}): Promise<api.AccountBalances[]> {
     return (await this.#get<api.Balances>("/balances", query)).data;

@@ -96,6 +96,9 @@ class BitcoinAdapter(ApiAdapter):
         scan = rescans.start_rescan(actor=self.request.actor, vault=vault, **fields)
         return representation.serialize_rescan(scan)
 
+    def cancel_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> None:
+        rescans.cancel_rescan(actor=self.request.actor, vault=vault, **fields)
+
     def prepare_transfer(self, vault: Vault) -> Callable[[], tuple[BitcoinTransfer, bool]]:
         rate = (order := self._parse_order(vault, dict(self.request.body().fields()))).choose_rate()
 

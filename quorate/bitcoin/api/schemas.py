@@ -36,6 +36,7 @@ _RESCAN = _NETWORK | {"from_block": {"type": "integer", "minimum": 0}}
 BODIES = {
     "NewAddress": Component("NewBitcoinAddress", strict_object(_NETWORK | ADDRESS_ID, ADDRESS_OPTIONS)),
     "NewRescan": Component("NewBitcoinRescan", strict_object(_RESCAN)),
+    "RescanToCancel": Component("BitcoinRescanToCancel", strict_object(_NETWORK)),
     "NewTransfer": Component("NewBitcoinTransfer", strict_object(_NETWORK | PAYMENT_ID, _OPTIONS)),
     "NewTransferEstimate": Component(
         "NewBitcoinTransferEstimate", strict_object(_NETWORK, PAYMENT_ID | _OPTIONS)

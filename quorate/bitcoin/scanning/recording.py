@@ -1,4 +1,4 @@
-"""The rows that a block adds or a reorg removes. Call these in the transaction that renews the lease."""
+"""The rows that a block adds or a reorg removes. Call these in a transaction that has locked the cursor."""
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
@@ -235,6 +235,19 @@ def undo_later_blocks(cursor: NetworkCursor) -> None:
         is_later & Q(state__in=(DepositState.MINED, DepositState.CONFIRMED)),
         DepositState.REORGED,
     )
+
+
+def drop_unverified_coins(account: BitcoinAccount) -> None:
+    """Remove the coins of a rescan that an unread block may have spent. Their deposits stay reported."""
+    unverified = account.coins.filter(awaits_rescan=True, spent_by=None)
+    parents = account.transactions.filter(pk__in=unverified.values("parent"))
+    if since := parents.aggregate(since=Min("mined_at"))["since"]:
+        ledger_changed.send(BitcoinAccount, account_id=account.pk, since=since)
+    # Without its change, a statement would list a payment that was never made.
+    parents.filter(block_number__lt=account.first_block or 0).update(fee=None)
+    unverified.delete()
+    account.transactions.filter(spent=0, coins=None).delete()
+    account.coins.filter(awaits_rescan=True).update(awaits_rescan=False)
 
 
 def prune_spent(network: str, number: int) -> None:

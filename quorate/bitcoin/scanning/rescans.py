@@ -1,19 +1,24 @@
 """Rescans of past blocks for one account. They end at the cursor, because any block may have spent a coin."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import datetime
 
 from django.db import transaction
+from django.db.models import Exists, Max, Min, OuterRef
 
+from chains.bitcoin.transfers import CHANGE
 from foundation.runtime.leases import Lease
 from quorate.bitcoin import accounts
 from quorate.bitcoin.blocks import Block, Header
-from quorate.bitcoin.models import BitcoinAccount, NetworkCursor, ScannedBlock
+from quorate.bitcoin.models import BitcoinAccount, BitcoinDeposit, NetworkCursor, ScannedBlock
 from quorate.bitcoin.provider import BitcoinProvider
-from quorate.bitcoin.scanning.recording import BlockRecorder
+from quorate.bitcoin.scanning.recording import BlockRecorder, drop_unverified_coins
 from quorate.payments.errors import ProviderUnavailable
 from tss.models import State
+from vaults import upgrades
 from vaults.actors import Actor
-from vaults.errors import invalid
+from vaults.errors import invalid, wrong_state
 from vaults.models import Vault
 
 _BLOCKS_PER_PASS, _HEADERS_PER_PASS = 10, 200
@@ -21,26 +26,77 @@ _BLOCKS_PER_PASS, _HEADERS_PER_PASS = 10, 200
 
 def start_rescan(*, actor: Actor, vault: Vault, network: str, from_block: int) -> BitcoinAccount:
     """Start a rescan, or move the unfinished one. Raises ServiceError, or `ProviderUnavailable`."""
-    with accounts.locked(account := accounts.get_account(vault, network)):
-        last = accounts.get_cursor(network).tip_number
+    with _lock_scan(vault, network) as account:
+        last, first = accounts.get_cursor(network).tip_number, from_block
         if not 0 <= from_block <= last:
             raise invalid("from_block", f"must be from 0 to {last}, the newest scanned block")
         if account.rescan_next is not None and from_block > account.rescan_next:
-            _skip_blocks(account, from_block)
-        _move_rescan(account, from_block)
-        detail = {"network": network, "block": from_block, "last_block": last}
+            if (needed := find_needed_block(account)) is not None and from_block > needed:
+                raise invalid("from_block", f"must be at most {needed}, because a restore needs the rescan")
+            postponed = _give_up(account)
+            first = from_block if postponed is None else min(from_block, postponed)
+        _move_rescan(account, first)
+        detail = {"network": network, "block": first, "last_block": last}
         actor.record_audit_event("vault.rescan_started", f"vault:{vault.pk}", detail, vault.organisation_id)
     return account
 
 
-def _skip_blocks(account: BitcoinAccount, number: int) -> None:
-    """Let a failing rescan skip blocks, such as pruned ones, unless they may have spent what it has found."""
-    if not account.rescan_error or account.coins.filter(awaits_rescan=True, spent_by=None).exists():
-        raise invalid(
-            "from_block", f"must be at most {account.rescan_next} until the unfinished rescan has ended"
-        )
-    # The rescan lowers this again, with the block's time, when it reads the block.
-    account.first_block = number + 1
+def cancel_rescan(*, actor: Actor, vault: Vault, network: str) -> None:
+    """End the unfinished rescan, and drop the coins that it has not verified. Raises ServiceError 2029."""
+    with _lock_scan(vault, network) as account:
+        if account.rescan_next is None:
+            raise wrong_state(f"The vault has no unfinished rescan of {network}.")
+        if (needed := find_needed_block(account)) is not None:
+            raise wrong_state(
+                f"The rescan cannot be cancelled, because a restore needs the blocks from {needed} on. If the"
+                " RPC provider has pruned them, ask the operator to add an archive node."
+            )
+        detail = {"network": network, "block": account.rescan_next}
+        _move_rescan(account, _give_up(account))
+        actor.record_audit_event("vault.rescan_cancelled", f"vault:{vault.pk}", detail, vault.organisation_id)
+
+
+@contextmanager
+def _lock_scan(vault: Vault, network: str) -> Iterator[BitcoinAccount]:
+    """Lock the account after the cursor, so that no worker records a block in the meantime."""
+    account = accounts.get_account(vault, network)
+    with transaction.atomic():
+        NetworkCursor.objects.select_for_update(no_key=True).filter(pk=network).first()
+        with accounts.locked(account):
+            yield account
+
+
+def find_needed_block(account: BitcoinAccount) -> int | None:
+    """Return the first block that a restore still needs from the unfinished rescan, or None."""
+    if account.rescan_needed_from is not None:
+        return max(account.rescan_needed_from, account.rescan_next or 0)
+    # Release 0.6.0 has not recorded why it started a rescan.
+    is_unknown = account.earlier_first_block is None and account.vault.restores.exists()
+    return account.rescan_next if is_unknown else None
+
+
+def _give_up(account: BitcoinAccount) -> int | None:
+    """Take back what depends on the blocks that the rescan has yet to read.
+
+    Returns the first block with a deposit that waits for the rescan (`BlockRecorder._may_lack_coins`).
+    """
+    upgrades.require_finished("0.7.0", "Cancelling a rescan or moving it to a later block")
+    if account.unwatched or account.first_block is None:
+        raise wrong_state("The coordinator is still adding addresses to the scan. Try again in a minute.")
+    if account.earlier_first_block is None:
+        added_at = account.addresses.filter(external_id="").aggregate(last=Max("created_at"))["last"]
+        number = find_last_scanned(account.network, added_at)
+        if number >= account.first_block and (header := load_header(account.network, number)):
+            account.first_block, account.complete_from = number + 1, header.time
+    else:
+        account.first_block = account.earlier_first_block
+        account.complete_from = account.earlier_complete_from
+    drop_unverified_coins(account)
+    unreported = account.coins.filter(
+        ~Exists(BitcoinDeposit.objects.filter(pk=OuterRef("pk"))), address__branch=CHANGE, is_change=False
+    )
+    first: int | None = unreported.aggregate(first=Min("block_number"))["first"]
+    return first
 
 
 def rescan_lost_addresses(account: BitcoinAccount) -> None:
@@ -70,7 +126,14 @@ def rescan_since(account: BitcoinAccount, time: datetime | None) -> None:
 
 
 def _rescan_at_least(account: BitcoinAccount, first: int) -> None:
+    """Read at least the blocks from `first` on, for addresses that the scan has not watched in them."""
+    needed = None if account.rescan_next is None else find_needed_block(account)
     _move_rescan(account, first if account.rescan_next is None else min(first, account.rescan_next))
+    if account.vault.restores.exists():
+        account.rescan_needed_from = first if needed is None else min(first, needed)
+    else:
+        account.earlier_first_block = account.earlier_complete_from = None
+    account.save()
 
 
 def find_last_scanned(network: str, time: datetime) -> int:
@@ -80,7 +143,10 @@ def find_last_scanned(network: str, time: datetime) -> int:
     return block.number if block else 0
 
 
-def _move_rescan(account: BitcoinAccount, number: int) -> None:
+def _move_rescan(account: BitcoinAccount, number: int | None) -> None:
+    if account.rescan_next is None:
+        account.earlier_first_block = account.first_block
+        account.earlier_complete_from, account.rescan_needed_from = account.complete_from, None
     account.rescan_next, account.rescan_error = number, ""
     account.save()
     accounts.wake_network(account.network)
@@ -105,7 +171,8 @@ def continue_rescan(lease: Lease[NetworkCursor], account: BitcoinAccount) -> boo
                 break
             _record(lease, account, provider.block(number, None, header.hash))
     except ProviderUnavailable as error:
-        BitcoinAccount.objects.filter(pk=account.pk).update(rescan_error=error.message)
+        unchanged = BitcoinAccount.objects.filter(pk=account.pk, rescan_next=account.rescan_next)
+        unchanged.update(rescan_error=error.message)
         return False
     return True
 
@@ -135,3 +202,4 @@ def _record(lease: Lease[NetworkCursor], account: BitcoinAccount, block: Block) 
         BlockRecorder(lease.row, block, account).record()
         if is_last:
             account.coins.filter(awaits_rescan=True).update(awaits_rescan=False)
+            row.update(rescan_needed_from=None, earlier_first_block=None, earlier_complete_from=None)

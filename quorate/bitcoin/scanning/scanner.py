@@ -1,5 +1,6 @@
 """Following the best chain: new blocks, reorgs and finality."""
 
+import logging
 from datetime import timedelta
 
 from django.db import transaction
@@ -12,22 +13,17 @@ from quorate.bitcoin.blocks import Block, Header
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor, ScannedBlock
 from quorate.bitcoin.provider import REGTEST, BitcoinProvider
 from quorate.bitcoin.scanning import recording
+from quorate.bitcoin.scanning.deep_reorgs import MAX_FINAL_REORG, FinalBlockRemoved, find_harmless_fork
 from quorate.bitcoin.scanning.rescans import load_header, rescan_lost_key, rescan_since
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.restore import state
 from vaults.models import Curve, Vault
 
+logger = logging.getLogger(__name__)
 DEFAULT_CONFIRMATIONS = 6
-# The operator can accept a reorg of at most this many final blocks, so spent coins keep their parents so
-# long.
-MAX_FINAL_REORG = 1000
 _BLOCKS_PER_PASS = 20
 # Bitcoin Core takes itself to be synchronising by the same limit (-maxtipage).
 _MAX_HEAD_AGE = timedelta(days=1)
-
-
-class FinalBlockRemoved(ProviderUnavailable):
-    """A provider's chain lacks a block whose deposits were confirmed."""
 
 
 def get_confirmations(network: str) -> int:
@@ -48,9 +44,9 @@ def scan_new_blocks(lease: Lease[NetworkCursor]) -> bool:
     for head, provider in reversed(sorted(heads, key=lambda each: each[0])):  # noqa: C413 - the last URL wins a tie
         try:
             _follow(lease, provider, head)
-        except FinalBlockRemoved:
+        except FinalBlockRemoved as halt:
             # Another URL agrees with the records only because it has not seen the longer chain.
-            lease.fenced_row().update(is_halted=True)
+            lease.fenced_row().update(is_halted=True, error=halt.message)
             raise
         except ProviderUnavailable as error:
             errors.append(error)
@@ -70,7 +66,7 @@ def _follow(lease: Lease[NetworkCursor], provider: BitcoinProvider, head: int) -
     if cursor.tip_number < 0:
         _check_synchronised(cursor.network, provider.header(provider.block_hash(head)))
         _record(lease, provider.block(max(0, head - get_confirmations(cursor.network)), None))
-    _undo_replaced_blocks(lease, provider)
+    _undo_replaced_blocks(lease, provider, head)
     # The head was read before this, so no block up to it can have paid a vault that is still missing.
     _watch_new_vaults(lease)
     for number in range(cursor.tip_number + 1, head + 1)[:_BLOCKS_PER_PASS]:
@@ -114,26 +110,28 @@ def _record(lease: Lease[NetworkCursor], block: Block) -> None:
     recording.BlockRecorder(cursor, block).record()
 
 
-def _undo_replaced_blocks(lease: Lease[NetworkCursor], provider: BitcoinProvider) -> None:
+def _undo_replaced_blocks(lease: Lease[NetworkCursor], provider: BitcoinProvider, head: int) -> None:
     cursor = lease.row
     for number in range(cursor.tip_number, cursor.final_number - 1, -1):
         header = load_header(cursor.network, number)
         if header and header.hash == provider.block_hash(number):
+            if number == cursor.tip_number:
+                return
+            # A hash alone costs nothing, so the other chain must show a block first.
+            provider.block(number + 1, header)
             break
     else:
-        raise FinalBlockRemoved(
-            cursor.network, f"a reorganisation has removed the final block {cursor.final_number}"
-        )
-    if number == cursor.tip_number:
-        return
-    # A hash alone costs nothing, so the other chain must show a block first.
-    provider.block(number + 1, header)
+        number = find_harmless_fork(cursor, provider, head)
     with transaction.atomic():
         lease.renew()
+        if number < cursor.final_number:
+            logger.warning("A reorganisation of %s replaced final blocks after %d.", cursor.network, number)
+            cursor.final_number, cursor.left_final_at = number, db_clock.now()
         cursor.tip_number = number
-        cursor.save(update_fields=["tip_number"])
+        cursor.save(update_fields=["tip_number", "final_number", "left_final_at"])
         ScannedBlock.objects.filter(network=cursor.network, number__gt=number).delete()
         rows = BitcoinAccount.objects.filter(network=cursor.network)
         rows.filter(rescan_next__gt=number).update(rescan_next=number)
         rows.filter(first_block__gt=number + 1).update(first_block=number + 1)
+        rows.filter(earlier_first_block__gt=number + 1).update(earlier_first_block=number + 1)
         recording.undo_later_blocks(cursor)

@@ -101,6 +101,7 @@ _VAULTS = {
     "organisation.rates_saved": "{actor} saved daily rates from {first_day} to {last_day}, {count} in all",
     "organisation.rates_deleted": "{actor} deleted the rates of {pair} from {first_day} to {last_day}",
     "vault.rescan_started": "{actor} started a rescan of {subject} on chain {chain_id} from block {block}",
+    "vault.rescan_cancelled": "{actor} cancelled a rescan of {subject} on chain {chain_id} at block {block}",
     "group.created": "{actor} created {subject}",
     "group.deleted": "{actor} deleted {subject}",
     "group.holder_changed": "{actor} changed the replacement for a holder of {subject}",

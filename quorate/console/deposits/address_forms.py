@@ -1,4 +1,4 @@
-"""The forms that allocate and watch addresses, state the first free index, and start a rescan."""
+"""The forms that allocate and watch addresses, and state the first free index."""
 
 from collections.abc import Callable
 from functools import partial
@@ -9,18 +9,15 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
-from chains.evm_networks import evm_chain, labelled_name
 from mpc.xpub import HARDENED
 from quorate.bitcoin import addresses as bitcoin
 from quorate.bitcoin.models import BitcoinAddress
 from quorate.bitcoin.naming import NETWORK_NAMES
-from quorate.bitcoin.scanning.rescans import start_rescan as rescan_bitcoin
 from quorate.console.forms.base import MemberContext, as_form_errors, form_view
 from quorate.console.forms.networks import read_network
 from quorate.console.forms.typed_fields import ExternalIdField
 from quorate.console.vaults.vault_forms import require_vault_member
 from quorate.deposits.evm import rescans
-from quorate.deposits.evm.selectors import followed_chains
 from quorate.payments.allocation import MAX_LABEL
 from quorate.payments.evm import addresses
 from quorate.payments.models import MAX_SKIPPED, WatchedAddress
@@ -45,24 +42,12 @@ class IndexForm(forms.Form):
     )
 
 
-class RescanForm(forms.Form):
-    chain_id = forms.TypedChoiceField(
-        label="Network",
-        coerce=int,
-        choices=lambda: [(each, labelled_name(evm_chain(each))) for each in followed_chains()],
-    )
-    from_block = forms.IntegerField(label="First block", min_value=0)
-    to_block = forms.IntegerField(
-        label="Last block", help_text="Leave it empty to scan up to now.", min_value=0, required=False
-    )
-
-
 @form_view
 def allocate(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, _SCOPE)
     network = read_network(request)
     where = "" if network else ", which is the same on all EVM networks"
-    return _handle(
+    return handle_form(
         ctx,
         vault,
         AddressForm(ctx.post_data),
@@ -77,7 +62,7 @@ def allocate(request: HttpRequest, vault_id: str) -> HttpResponse:
 @form_view
 def watch(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, _SCOPE)
-    return _handle(
+    return handle_form(
         ctx,
         vault,
         IndexForm(ctx.post_data, initial={"index": request.GET.get("index")}),
@@ -97,7 +82,7 @@ def state_first_free(request: HttpRequest, vault_id: str) -> HttpResponse:
         kind, skipped = "a Native SegWit", "The"
     else:
         lowest, kind, skipped = addresses.read_state(vault).lowest_free, "an EVM", f"Up to {MAX_SKIPPED:,}"
-    return _handle(
+    return handle_form(
         ctx,
         vault,
         IndexForm(ctx.post_data),
@@ -111,43 +96,25 @@ def state_first_free(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-@form_view
-def rescan(request: HttpRequest, vault_id: str) -> HttpResponse:
-    ctx, vault = require_vault_member(request, vault_id, _SCOPE)
-    form = RescanForm(ctx.post_data)
-    if network := read_network(request):
-        del form.fields["chain_id"], form.fields["to_block"]
-    return _handle(
-        ctx,
-        vault,
-        form,
-        rescan_bitcoin if network else rescans.start_rescan,
-        network=network,
-        title="Rescan",
-        lead="A rescan finds the deposits from before an address was watched or a token was listed. It "
-        "repeats no deposit, and replaces an unfinished rescan of the network.",
-        caution="Each deposit that is found sends a webhook, even if you have credited it in another way.",
-    )
-
-
-def _handle(
+def handle_form(
     ctx: MemberContext,
     vault: Vault,
     form: forms.Form,
-    service: Callable[..., Any],
+    service: Callable[..., Any] | None,
     title: str,
     network: str = "",
     **texts: Any,
 ) -> HttpResponse:
-    """Call the service with the form's fields, and return to the list of addresses."""
+    """Call the service with the form's fields, and return to the list of addresses. None shows the form."""
     tab = reverse("admin:vault_receive", args=[vault.pk])
     section, heading = network or "watched", title
     if network:
-        service, heading = partial(service, network=network), f"{title} on {NETWORK_NAMES[network]}"
-    if form.is_valid():
+        heading = f"{title} on {NETWORK_NAMES[network]}"
+    if service and form.is_valid():
+        service = partial(service, network=network) if network else service
         with as_form_errors(form):
             result = service(actor=ctx.actor, vault=vault, **form.cleaned_data)
             query = f"?find={result.checksummed}" if isinstance(result, WatchedAddress) else ""
             query = f"?{network}-find={result.address}" if isinstance(result, BitcoinAddress) else query
             return HttpResponseRedirect(f"{tab}{query}#{section}")
-    return ctx.render_form(form, title=heading, button=title, back=f"{tab}#{section}", **texts)
+    return ctx.render_form(form, title=heading, back=f"{tab}#{section}", **{"button": title} | texts)

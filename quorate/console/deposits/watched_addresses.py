@@ -70,6 +70,7 @@ def _list_actions(viewer: Viewer, vault: Vault, addresses: AddressList) -> Itera
         ("Sweep addresses", "sweep", may_act, False),
         ("State the first free index", "first_free_index", is_admin, not is_stopped),
         ("Rescan", "rescan", may_act, True),
+        ("Cancel the rescan", "cancel_rescan", may_act, True),
     ):
         if is_offered and name in addresses.forms:
             yield ActionLink(label, reverse(f"desk:{name}", args=[vault.pk]) + query, quiet)

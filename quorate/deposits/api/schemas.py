@@ -18,6 +18,7 @@ MAX_MOVEMENTS = 1000
 NEW_RESCAN = Component(
     "NewRescan", strict_object({"chain_id": CHAIN_ID, "from_block": _BLOCK}, {"to_block": _BLOCK})
 )
+RESCAN_TO_CANCEL = Component("RescanToCancel", strict_object({"chain_id": CHAIN_ID}))
 NEW_RATES = Component("NewRates", strict_object({"rates": array(_RATE, minItems=1, maxItems=MAX_RATES)}))
 RATE_DELETION = Component(
     "RateDeletion", strict_object({"asset": TEXT, "currency": TEXT, "first_day": _DAY, "last_day": _DAY})

@@ -18,6 +18,7 @@ from quorate.deposits.evm.holding import Holding
 from quorate.deposits.evm.leased_chain import LeasedChain
 from quorate.deposits.evm.ledger import Ledger, emit_balance_event
 from quorate.deposits.evm.matching import QUERY_SIZE
+from quorate.deposits.evm.rescans import extend_scans
 from quorate.deposits.evm.tip_balances import read_tip_balances
 from quorate.deposits.models import AddressBalance, BalanceReading, VaultScan
 from quorate.payments.evm.balances import list_balance_assets
@@ -109,8 +110,8 @@ def _check_vault(chain: LeasedChain, scan: VaultScan, step: int) -> int:
             rows.append(row)
     unread = _compare(chain, rows) | set(scan.unread_tokens if first else ())
     changes: dict[str, Any] = {"checked_at": None} if has_new_token else {}
-    if has_new_token and scan.tokens and not scan.rescan_at:
-        changes["extended_at"] = now
+    if has_new_token and scan.tokens:
+        extend_scans(VaultScan.objects.filter(pk=scan.pk))
     began = changes["check_block"] = scan.check_block if first else chain.cursor.final_number or 0
     if len(addresses) == count:
         changes |= {"check_index": addresses[-1].index + 1, "check_at": now}

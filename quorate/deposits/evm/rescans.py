@@ -1,15 +1,18 @@
 """Requests to look again for a vault's money: in past blocks, or at another address."""
 
+from collections.abc import Callable
+from datetime import datetime
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import Case, F, OuterRef, QuerySet, Subquery, When
 from django.db.models.functions import Least
 
 from foundation.runtime import db_clock
 from quorate.deposits.evm.selectors import followed_chains
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.payments.evm import accounts, addresses
-from quorate.payments.models import WatchedAddress
+from quorate.payments.models import VaultRestore, WatchedAddress
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault
@@ -51,12 +54,14 @@ def start_rescan(
             "to_block", f"must be below {from_block + MAX_RESCAN_BLOCKS}; rescan the rest afterwards"
         )
     now = db_clock.now_for_write()
+    _doubt_older_rescan(scan)
     VaultScan.objects.filter(pk=scan.pk).update(
+        rescan_first=from_block,
         rescan_next=from_block,
+        rescan_reaches_head=last == cursor.head_number,
         rescan_last=last,
         rescan_at=now,
         rescan_error="",
-        extended_at=None,
         check_at=now,
         check_index=0,
     )
@@ -64,6 +69,41 @@ def start_rescan(
     actor.record_audit_event("vault.rescan_started", f"vault:{vault.pk}", detail, vault.organisation_id)
     scan.refresh_from_db()
     return scan
+
+
+@transaction.atomic
+def cancel_rescan(*, actor: Actor, vault: Vault, chain_id: int) -> None:
+    """End the vault's unfinished rescan. What it has recorded stays. Raises ServiceError 2029."""
+    rows = VaultScan.objects.filter(vault=vault, chain_id=chain_id, rescan_at__isnull=False)
+    if (scan := rows.select_for_update(no_key=True).first()) is None:
+        raise wrong_state(f"The vault has no unfinished rescan of chain {chain_id}.", "chain_id")
+    if scan.lost_since:
+        raise wrong_state(
+            "The rescan cannot be cancelled, because a restore needs the blocks since"
+            f" {scan.lost_since:%Y-%m-%d %H:%M} UTC. To correct it, start it again before that time."
+        )
+    _doubt_older_rescan(scan)
+    rows.update(rescan_at=None, rescan_first=None, rescan_error="")
+    detail = {"chain_id": chain_id, "block": scan.rescan_next}
+    actor.record_audit_event("vault.rescan_cancelled", f"vault:{vault.pk}", detail, vault.organisation_id)
+
+
+def _doubt_older_rescan(scan: VaultScan) -> None:
+    """Take back the coverage that older releases have granted at the start of a rescan."""
+    if scan.rescan_at and scan.rescan_first is None:
+        VaultScan.objects.filter(pk=scan.pk).update(extended_at=db_clock.now_for_write())
+
+
+def find_coverage(scan: VaultScan, read_time: Callable[[int], datetime]) -> dict[str, datetime | None]:
+    """Return the columns that change when a rescan ends. `read_time` asks for the time of a block."""
+    if scan.extended_at is None or scan.rescan_first is None:
+        return {"rescan_first": None}
+    if not scan.rescan_reaches_head and read_time(scan.rescan_last + 1) < scan.extended_at:
+        return {"rescan_first": None}
+    since = read_time(scan.rescan_first - 1) if scan.rescan_first > 1 else scan.vault.created_at
+    if since <= max(scan.vault.created_at, scan.lost_since or scan.vault.created_at):
+        return dict.fromkeys(("rescan_first", "extended_at", "lost_since"))
+    return {"rescan_first": None, "extended_at": min(since, scan.extended_at)}
 
 
 @transaction.atomic
@@ -81,7 +121,22 @@ def watch_address(*, actor: Actor, vault: Vault, index: int) -> None:
     )
 
 
-def note_extension(vault_id: UUID) -> None:
-    """Record that the vault's scans now cover addresses whose past they lack, unless a rescan reads it."""
-    scans = VaultScan.objects.filter(vault=vault_id, rescan_at=None).exclude(tokens=[])
-    scans.update(extended_at=db_clock.now_for_write())
+def note_extension(vault_id: UUID, *, is_skipped: bool = False) -> None:
+    """Record that the vault's scans cover new addresses. `is_skipped` ones may be those of a restore."""
+    scans = VaultScan.objects.filter(vault=vault_id).exclude(tokens=[])
+    if is_skipped and (restore := VaultRestore.objects.filter(vault=vault_id).order_by("pk").last()):
+        scans.filter(lost_since=None).update(lost_since=restore.complete_until)
+    extend_scans(scans)
+
+
+def extend_scans(scans: "QuerySet[VaultScan]") -> None:
+    """Record that the scans lack the past of an address or a token, and start their rescans again."""
+    now = db_clock.now_for_write()
+    head = Subquery(ChainCursor.objects.filter(chain_id=OuterRef("chain_id")).values("head_number"))
+    with transaction.atomic():
+        scans.update(extended_at=now)
+        scans.filter(rescan_at__isnull=False, rescan_first__isnull=False).update(
+            rescan_at=now,
+            rescan_next=F("rescan_first"),
+            rescan_last=Case(When(rescan_reaches_head=True, then=head), default="rescan_last"),
+        )

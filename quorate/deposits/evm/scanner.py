@@ -12,7 +12,7 @@ from itertools import pairwise
 from uuid import UUID
 
 from foundation.runtime import db_clock
-from quorate.deposits.evm import differences, evidence, retries
+from quorate.deposits.evm import differences, evidence, rescans, retries
 from quorate.deposits.evm.confirmation import hold_unreadable
 from quorate.deposits.evm.corrections import correct_balances
 from quorate.deposits.evm.delegations import may_change_delegation
@@ -139,17 +139,17 @@ class Scanner:
         is_final = scan.rescan_next <= final
         # Only the full reading returns to every block when it is final.
         last = min(scan.rescan_last, self._cursor.tip[0] if self._is_selective else final)
-        if scan.rescan_next > last:
-            row.update(rescan_at=None)
-            return True
+        finish = partial(rescans.find_coverage, scan, lambda number: self._header(number).time)
         try:
+            if scan.rescan_next > last:
+                row.update(rescan_at=None, **finish())
+                return True
             blocks = self._read(scan.rescan_next, min(last, final) if is_final else last, self._read_block)
             end = blocks[-1].header
             self._check_canonical(end)
+            changes = {"rescan_at": now} if end.number < last else {"rescan_at": None, **finish()}
             with self._recording(blocks, is_final=is_final, vault_id=scan.vault_id):
-                row.update(
-                    rescan_next=end.number + 1, rescan_at=now if end.number < last else None, rescan_error=""
-                )
+                row.update(rescan_next=end.number + 1, rescan_error="", **changes)
         except ProviderUnavailable as error:
             row.update(rescan_at=now + _RESCAN_RETRY, rescan_error=error.message)
             return False

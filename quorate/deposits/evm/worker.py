@@ -135,7 +135,7 @@ class _Pass:
             VaultScan.objects.bulk_create(rows, batch_size=500, ignore_conflicts=True)
         while vault_id := addresses.watch_next_addresses():
             # Only a rescan may report what these addresses have received before.
-            note_extension(vault_id)
+            note_extension(vault_id, is_skipped=True)
             VaultScan.objects.filter(vault=vault_id).update(
                 check_at=now, check_index=0, checked_at=None, compared={}
             )

@@ -85,6 +85,9 @@ class EvmSource(CachedSource):
         may_lack_addresses = scan.vault.restores.exists() and addresses.read_state(scan.vault).problem
         warnings = {
             "After a restore, you must state the first free index and rescan.": may_lack_addresses,
+            "After a restore, you must rescan from a block before the backup.": (
+                scan.lost_since and not may_lack_addresses
+            ),
             "The figures include movements that are not final yet.": is_open,
             "The receipts include held deposits.": is_open and unconfirmed.filter(IS_HELD).exists(),
             "Some balances have not been compared with the chain, so money may be missing.": not is_checked,

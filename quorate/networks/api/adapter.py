@@ -64,6 +64,9 @@ class ApiAdapter(ABC):
     def start_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> Any: ...
 
     @abstractmethod
+    def cancel_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> None: ...
+
+    @abstractmethod
     def prepare_transfer(self, vault: Vault) -> Callable[[], tuple[Any, bool]]:
         """Ask the provider. The result creates the transfer, and says whether that copy is current."""
 

@@ -1,9 +1,10 @@
 """API views for deposits, rescans and recorded balances."""
 
+from django.db import transaction
 from django.db.models import Q
 
 from quorate.deposits import responses
-from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS, NEW_RESCAN
+from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS, NEW_RESCAN, RESCAN_TO_CANCEL
 from quorate.deposits.models import DepositState
 from quorate.networks.api import adapter
 from quorate.networks.api.adapter import on_all_networks
@@ -54,12 +55,44 @@ class RescanView(ApiView):
         "Scan past blocks for a vault's deposits",
         _TAG,
         body=NEW_RESCAN,
-        description="This replaces an unfinished rescan. The vault's total balances show the progress.",
+        description="This moves an unfinished rescan. The vault's total balances show the progress.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Rescan:
         vault = require_vault(request, ids["vault_id"])
         kind = adapter.choose_by_body(request)
         return kind.start_rescan(vault, kind.read_body(request.body(), NEW_RESCAN))
+
+
+class RescanEstimateView(ApiView):
+    @on_all_networks()
+    @ApiOperation(
+        "mpc_vault.update",
+        "Get the size of a rescan without starting it",
+        _TAG,
+        body=NEW_RESCAN,
+        description="This gives the response or the error that starting the rescan would give.",
+    )
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.Rescan:
+        with transaction.atomic():
+            rescan = RescanView().handle_post(request, **ids)
+            transaction.set_rollback(True)
+        return rescan
+
+
+class RescanCancelView(ApiView):
+    @on_all_networks()
+    @ApiOperation(
+        "mpc_vault.update",
+        "Cancel a vault's unfinished rescan",
+        _TAG,
+        body=RESCAN_TO_CANCEL,
+        description="The deposits that it has reported stay. A rescan that a restore needs is not cancelled.",
+    )
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.RescanCancellation:
+        vault = require_vault(request, ids["vault_id"])
+        kind = adapter.choose_by_body(request)
+        kind.cancel_rescan(vault, kind.read_body(request.body(), RESCAN_TO_CANCEL))
+        return {"cancelled": True}
 
 
 class TotalsView(ApiView):

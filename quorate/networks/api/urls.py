@@ -19,6 +19,8 @@ urlpatterns = [
     path("deposits/<id:deposit_id>", deposit_views.DepositDetailView.as_view()),
     path("vaults/<id:vault_id>/deposits", deposit_views.VaultDepositListView.as_view()),
     path("vaults/<id:vault_id>/deposits/rescan", deposit_views.RescanView.as_view()),
+    path("vaults/<id:vault_id>/deposits/rescan/estimate", deposit_views.RescanEstimateView.as_view()),
+    path("vaults/<id:vault_id>/deposits/rescan/cancel", deposit_views.RescanCancelView.as_view()),
     path("vaults/<id:vault_id>/balances/total", deposit_views.TotalsView.as_view()),
     path("vaults/<id:vault_id>/balances/addresses", deposit_views.AddressBalanceListView.as_view()),
     path("vaults/<id:vault_id>/statement", statement_views.StatementView.as_view()),

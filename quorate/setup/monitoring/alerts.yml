@@ -241,6 +241,13 @@ groups:
         annotations:
           summary: A reorganisation has removed a final Bitcoin block. Deposits and transfers have stopped.
           runbook_url: docs/operators/alerts.md#quoratebitcoinhalted
+      - alert: QuorateBitcoinDeepReorg
+        expr: quorate_bitcoin_deep_reorg > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A reorganisation has replaced final Bitcoin blocks without recorded transactions. The scan goes on.
+          runbook_url: docs/operators/alerts.md#quoratebitcoindeepreorg
       - alert: QuorateBitcoinScanBehind
         expr: quorate_bitcoin_scan_delay_seconds > 600 or quorate_bitcoin_block_age_seconds > 10800
         for: 5m

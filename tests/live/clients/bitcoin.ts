@@ -22,4 +22,6 @@ const [transfer] = await account.transfers({ external_id: "a" });
 await assert.rejects(transfer.speedUp({ fee_rate: "9" }), /not signed yet/);
 await assert.rejects((await transfer.cancel()).wait(), TransferNotPaid);
 assert.deepEqual([await vault.transfers(), await vault.deposits()], [[], []]);
+assert.equal((await account.estimateRescan({ from_block: 3 })).next_block, 3);
+await assert.rejects(account.cancelRescan(), /no unfinished rescan/);
 assert.equal((await account.rescan({ from_block: 2 })).next_block, 2);

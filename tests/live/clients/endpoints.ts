@@ -21,6 +21,8 @@ assert.equal(await quorate.saveRates([{ date, asset: "ETH", currency: "EUR", rat
 assert.equal(await quorate.deleteRates({ asset: "ETH", currency: "GBP", first_day: date, last_day: date }), 0);
 assert.equal((await vault.statement(period)).networks[0].assets[0].asset, "ETH");
 assert.equal((await vault.statementMovements(period)).find((each) => each.address === own.address)?.value, "3");
+assert.equal((await vault.estimateRescan({ chain_id: 1, from_block: 1, to_block: 1 })).remaining_blocks, 1);
+await assert.rejects(vault.cancelRescan({ chain_id: 1 }), /no unfinished rescan/);
 assert.equal((await vault.rescan({ chain_id: 1, from_block: 1, to_block: 1 })).next_block, 1);
 assert.equal((await vault.balances({ index: 6000 }))[0].assets[0].balance, "100");
 

@@ -165,9 +165,10 @@ def test_a_rescan_shows_progress_and_offers_no_coin_that_a_later_block_has_spent
     worker.JOB.run_next(NETWORK)
     assert bitcoin.total("balance", "rescan") == (
         "0.4",
-        {"network": NETWORK, "next_block": 11, "last_block": 27, "error": None},
+        {"network": NETWORK, "next_block": 11, "last_block": 27, "error": None}
+        | {"remaining_blocks": 17, "remaining_headers": 0},
     )
-    assert (bitcoin.post().status, rescan(bitcoin, 26).status) == (400, 400)
+    assert bitcoin.post().status == 400
     for _ in range(2):
         bitcoin.follow()
         assert bitcoin.total("available", "rescan", "first_block_number") == ("2.4", None, 1)

@@ -7,10 +7,8 @@ import pytest
 
 from quorate.bitcoin import accounts
 from quorate.bitcoin.models import BitcoinAccount, BitcoinAddress, BitcoinDeposit, Coin, NetworkCursor
-from quorate.bitcoin.scanning import rescans, scanner
+from quorate.bitcoin.scanning import scanner
 from tests.quorate.bitcoin.conftest import BTC, NETWORK
-from tests.tss.simulation import SYSTEM
-from vaults.errors import ServiceError
 from vaults.models import Vault
 
 pytestmark = pytest.mark.paired
@@ -38,13 +36,6 @@ def test_a_vault_that_is_watched_on_another_network_is_watched_on_this_one_too(b
     BitcoinAccount.objects.filter(pk=other.pk).update(first_block=0)
     bitcoin.follow()
     assert bitcoin.account.first_block == NetworkCursor.objects.get().tip_number + 1
-
-
-def test_a_rescan_that_has_not_failed_cannot_skip_blocks(bitcoin):
-    bitcoin.mine()
-    rescans.start_rescan(actor=SYSTEM, vault=bitcoin.vault, network=NETWORK, from_block=1)
-    with pytest.raises(ServiceError, match="at most 1 "):
-        rescans.start_rescan(actor=SYSTEM, vault=bitcoin.vault, network=NETWORK, from_block=2)
 
 
 def test_a_rescan_that_a_reorg_has_left_above_the_newest_block_waits(bitcoin):

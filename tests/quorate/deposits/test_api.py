@@ -113,7 +113,11 @@ def test_a_rescan_needs_a_followed_chain_and_a_bounded_range(pipeline, vault, mo
     VaultScan.objects.create(vault=vault, chain_id=1)
     assert rescan().error == rescan(to_block=4).error == (400, 2006, "to_block")
     assert rescan(from_block=2_000_001).error == (400, 2006, "from_block")
+    route, body = f"{pipeline.path}/deposits/rescan", {"chain_id": 1, "from_block": 5, "to_block": 9}
+    assert pipeline.api.post(f"{route}/estimate", body).json["remaining_blocks"] == 5
+    assert pipeline.api.post(f"{route}/cancel", {"chain_id": 1}).error == (400, 2029, "chain_id")
     assert rescan(to_block=1_000_004).json["last_block"] == 1_000_004
+    assert pipeline.api.post(f"{route}/cancel", {"chain_id": 1}).json == {"cancelled": True}
     backlog = next(each for each in metrics.collect() if each.name == "quorate_deposit_scan_backlog_blocks")
     assert backlog.samples[0].value == 10
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_DEPOSITS", (1,))

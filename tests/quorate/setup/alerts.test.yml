@@ -352,6 +352,18 @@ tests:
               runbook_url: docs/operators/alerts.md#quoratebitcoinhalted
   - interval: 1m
     input_series:
+      - {series: 'quorate_bitcoin_deep_reorg{network="btc"}', values: "1x10"}
+      - {series: 'quorate_bitcoin_deep_reorg{network="btc-signet"}', values: "0x10"}
+    alert_rule_test:
+      - alertname: QuorateBitcoinDeepReorg
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {network: btc, severity: warning}
+            exp_annotations:
+              summary: A reorganisation has replaced final Bitcoin blocks without recorded transactions. The scan goes on.
+              runbook_url: docs/operators/alerts.md#quoratebitcoindeepreorg
+  - interval: 1m
+    input_series:
       - {series: 'quorate_bitcoin_scan_delay_seconds{network="btc"}', values: "700x10"}
       - {series: 'quorate_bitcoin_scan_delay_seconds{network="btc-signet"}', values: "0x10"}
     alert_rule_test:

@@ -167,6 +167,8 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
         "/requests/{tss_request_id}/replace",
         "/vaults/{vault_id}/addresses",
         "/vaults/{vault_id}/deposits/rescan",
+        "/vaults/{vault_id}/deposits/rescan/cancel",
+        "/vaults/{vault_id}/deposits/rescan/estimate",
         "/vaults/{vault_id}/sweeps",
         "/vaults/{vault_id}/transfers",
         "/vaults/{vault_id}/transfers/batch",

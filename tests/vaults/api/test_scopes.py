@@ -37,6 +37,8 @@ CALLS = {
     "mpc_vault.update": (
         "POST /vaults/{vault_id}/addresses",
         "POST /vaults/{vault_id}/deposits/rescan",
+        "POST /vaults/{vault_id}/deposits/rescan/cancel",
+        "POST /vaults/{vault_id}/deposits/rescan/estimate",
         "POST /rates",
         "POST /rates/delete",
         "PUT /vaults/{vault_id}/policy",

@@ -199,7 +199,10 @@ OTHERWISE = {
     ),
     ("POST /vaults/{vault_id}/addresses", "external_id"),
     ("GET /vaults/{vault_id}/addresses/allocated", "external_id"),
-    ("POST /vaults/{vault_id}/deposits/rescan", "chain_id"),
+    *(
+        (f"POST /vaults/{{vault_id}}/deposits/rescan{end}", "chain_id")
+        for end in ("", "/cancel", "/estimate")
+    ),
     *((f"GET /vaults/{{vault_id}}/statement{path}", "chain_id") for path in ("", "/movements")),
     # tests/quorate/cobo/test_wallets.py sends another organisation's requests for a vault that has a key.
     *itertools.product(["GET /wallets", "POST /wallets", "GET /transactions"], ["vault_id"]),

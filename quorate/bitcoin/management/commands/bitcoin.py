@@ -9,7 +9,7 @@ from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX, LAST_INDEX, NETWORKS
 from foundation.runtime.commands import QuorateCommand
 from quorate.bitcoin import addresses
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, NetworkCursor, ScannedBlock
-from quorate.bitcoin.scanning.scanner import MAX_FINAL_REORG
+from quorate.bitcoin.scanning.deep_reorgs import MAX_FINAL_REORG
 from quorate.deposits.models import DepositState
 from quorate.payments.models import OPEN_STATES, TransferState
 from vaults.management.command_helpers import (

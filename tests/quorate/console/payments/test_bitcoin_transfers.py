@@ -75,7 +75,14 @@ def test_a_deposit_appears_on_every_page(bitcoin, olga, monkeypatch):
     (row,) = exported(olga, bitcoin.pipeline.coordinator)
     assert (row["amount deposited"], row["address"], row["address id"]) == ("1.5", address, "c-7")
     assert post(bitcoin, olga, "first_free_index", index=2000).status_code == 403
-    assert "A rescan is at block 3 of 9" in words(olga.get(post(bitcoin, olga, "rescan", from_block=3).url))
+    for reviewed in ("", "[4]"):
+        review = post(bitcoin, olga, "rescan", from_block=3, act=reviewed)
+        assert "will read 7 blocks, from 3 to 9" in words(review)
+    assert bitcoin.total("rescan") is None
+    shown = words(olga.get(post(bitcoin, olga, "rescan", from_block=3, act=review.context["act"]).url))
+    assert "A rescan is at block 3 of 9. It first fetches 2 more block headers" in shown
+    assert "Cancel the rescan" in shown
+    assert "Cancel the rescan" not in words(olga.get(post(bitcoin, olga, "cancel_rescan").url))
     shown = words(page(olga, "vault_receive", vault, addresses=f"{NETWORK}/p2wpkh", **{"from": 1000}))
     assert f"Bitcoin Regtest {address}" in shown
 
