@@ -1,11 +1,11 @@
-"""A client for the seven methods of Bitcoin Core's RPC that the coordinator needs. None uses a wallet."""
+"""A client for the nine methods of Bitcoin Core's RPC that the coordinator needs. None uses a wallet."""
 
 import math
 import re
 from collections.abc import Callable, Sequence
 from decimal import Decimal
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from chains.bitcoin.transfers import DECIMALS
 from foundation.app_settings import app_settings
@@ -40,6 +40,16 @@ _ALREADY_KNOWN = re.compile("already have transaction|txn-already-(known|in-memp
 # not allow, and the other two codes for an overload (EIP-1474).
 _STARTING, _INVALID_REQUEST, _OVERLOAD_CODES = -28, -32600, (-32005, -32603)
 _OUTPOINTS_PER_REQUEST = 1000
+_NOT_IN_MEMPOOL = -5
+_ABOVE_MAX_RATE = re.compile("Fee exceeds maximum|max-fee-exceeded|absurdly-high-fee")
+
+
+class RelayPolicy(NamedTuple):
+    """The lowest rate that a mempool accepts now, and the rate that a replacement must add."""
+
+    # Since version 30, this is Bitcoin Core's default `minrelaytxfee`.
+    floor: int = 100
+    increment: int = MIN_RATE
 
 
 def configured_networks() -> list[str]:
@@ -121,9 +131,7 @@ class BitcoinProvider(FailoverClient):
                 # A URL that refuses every method, as for a wrong password, is an outage.
                 self._verify_chain(url)
                 result = {}
-            rate: int = parse_result(
-                lambda each: math.ceil(Decimal(each.get("feerate", 0)).scaleb(DECIMALS)), result
-            )
+            rate = parse_result(lambda each: _to_satoshis(each.get("feerate", 0)), result)
             if not 0 < rate <= MAX_ESTIMATE:
                 raise ProviderRefusal(0, "The provider has no estimate.")
             return max(rate, MIN_RATE)
@@ -133,6 +141,24 @@ class BitcoinProvider(FailoverClient):
         except ProviderRefusal:
             # Regtest has no market from which a node could estimate.
             return MIN_RATE if self.network == REGTEST else None
+
+    def read_relay_policy(self) -> RelayPolicy:
+        """Return what the mempool demands now, or the default if no URL tells."""
+        return self._ask_optional("getmempoolinfo", _read_relay_policy) or RelayPolicy()
+
+    def find_replaced_fee(self, hashes: Sequence[str]) -> int | None:
+        """Return the fee of the one of these rivals that the mempool has, with the fees of its descendants.
+
+        The result is 0 if the mempool has none of them, and None if no URL tells.
+        """
+        return self._ask_optional("getmempoolentry", partial(_read_descendant_fee, hashes))
+
+    def _ask_optional(self, method: str, request: Callable[[str], T]) -> T | None:
+        current = [each for each in self._ranked() if not each.is_behind]
+        try:
+            return self._ask(current, method, request, is_optional=True)
+        except (ProviderUnavailable, ProviderRefusal):
+            return None
 
     def broadcast(self, signed: str) -> str:
         """Send a transaction to every URL, and return their refusal or "". Neither says what will be mined.
@@ -182,11 +208,44 @@ def _read_head(endpoint: Endpoint, scanned: int) -> int:
     return head
 
 
-def _send(signed: str, url: str) -> str:
+def _to_satoshis(amount: Any) -> int:
+    if not 0 <= (coins := Decimal(amount)) <= 21_000_000:
+        raise ValueError
+    return math.ceil(coins.scaleb(DECIMALS))
+
+
+def _read_relay_policy(url: str) -> RelayPolicy:
+    def parse(info: Any) -> RelayPolicy:
+        floor, increment = (
+            _to_satoshis(info["mempoolminfee"]),
+            _to_satoshis(info.get("incrementalrelayfee", 0)),
+        )
+        if max(floor, increment) > MAX_ESTIMATE:
+            raise ValueError
+        return RelayPolicy(floor, max(increment, MIN_RATE))
+
+    return parse_result(parse, _post(url, "getmempoolinfo"))
+
+
+def _read_descendant_fee(hashes: Sequence[str], url: str) -> int:
+    for each in hashes:
+        try:
+            entry = _post(url, "getmempoolentry", each)
+            return parse_result(lambda found: _to_satoshis(found["fees"]["descendant"]), entry)
+        except ProviderRefusal as error:
+            if error.rpc_code != _NOT_IN_MEMPOOL:
+                raise
+    return 0
+
+
+def _send(signed: str, url: str, *options: int) -> str:
     """Return one URL's refusal of a transaction, or ""."""
     try:
-        _post(url, "sendrawtransaction", signed)
+        _post(url, "sendrawtransaction", signed, *options)
     except ProviderRefusal as error:
+        if not options and _ABOVE_MAX_RATE.search(error.message):
+            # The holders have approved the fee. Some gateways refuse `maxfeerate`, so it is not always sent.
+            return _send(signed, url, 0)
         code = f"JSON-RPC error {error.rpc_code}"
         if error.rpc_code in _OVERLOAD_CODES:
             raise BadResponse(code) from None

@@ -5,15 +5,14 @@ from uuid import UUID, uuid4
 
 from quorate.bitcoin import accounts
 from quorate.bitcoin.models import BitcoinAccount, BitcoinTransfer
-from quorate.bitcoin.provider import BitcoinProvider
-from quorate.bitcoin.transfers import signing
+from quorate.bitcoin.transfers import mempool_fees, signing
 from quorate.bitcoin.transfers.funding import CoinSelector, Funding, encode_psbt
 from quorate.payments import external_ids, lifecycle
 from quorate.payments.restore.held import release_repeated
 from quorate.payments.restore.state import require_not_restored
 from tss.builders.node_versions import BITCOIN_TRANSFERS, list_outdated_holders
 from vaults.actors import Actor
-from vaults.errors import invalid, wrong_state
+from vaults.errors import wrong_state
 from vaults.models import Vault
 from vaults.text_validation import check_text
 from wire.signing.bitcoin_request import BitcoinTransferRequest
@@ -49,10 +48,7 @@ class BitcoinOrder:
         if existing := self.find_existing():
             return existing.attempts.earliest("id").fee_rate
         require_not_restored(self.vault.pk)
-        rate = self.terms.fees.rate or BitcoinProvider(self.terms.network).estimate_rate()
-        if rate is None:
-            raise invalid("fee_rate", "is required, because the RPC provider has no estimate")
-        return rate
+        return mempool_fees.choose_rate(self.terms.network, self.terms.fees.rate)
 
     def preview(self, rate: int) -> Funding:
         """Return the coins and the fee that a new transfer would get now."""

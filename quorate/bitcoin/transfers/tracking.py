@@ -19,6 +19,7 @@ from quorate.bitcoin.models import (
 )
 from quorate.bitcoin.provider import BitcoinProvider
 from quorate.bitcoin.transfers.driver import DRIVER
+from quorate.bitcoin.transfers.mempool_fees import advise_fee
 from quorate.payments import attempts, lifecycle
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.failover import BROADCASTS
@@ -210,7 +211,7 @@ def _record_broadcast(
         reason = (
             f"The RPC provider refuses the transaction ({refusal}). It may still be mined, and is sent again."
         )
-        lifecycle.change_transfer(transfer, reason=reason, rows=save)
+        lifecycle.change_transfer(transfer, reason=reason + advise_fee(attempt), rows=save)
     elif attempt.cancels:
         lifecycle.change_transfer(
             transfer, reason="A cancellation is broadcast. The transfer may still be paid.", rows=save

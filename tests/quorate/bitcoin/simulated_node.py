@@ -91,6 +91,14 @@ class SimulatedNode(RegtestNode):
     def _getrawmempool(self):
         return list(self.mempool)
 
+    def _getmempoolinfo(self):
+        return {"mempoolminfee": 0.00001, "incrementalrelayfee": 0.00001}
+
+    def _getmempoolentry(self, txid):
+        if txid not in self.mempool:
+            raise RpcError(-5, "Transaction not in mempool")
+        return {"fees": {"descendant": self._fee(self.mempool[txid]) / 10**8}}
+
     def _gettxspendingprevout(self, coins):
         spenders = {
             coin: {"spendingtxid": txid} for txid, each in self.mempool.items() for coin in outpoints(each)
