@@ -86,6 +86,7 @@ nav:
       - operators/failures.md
       - operators/replacing-a-node.md
       - operators/restore.md
+      - operators/after-a-restore.md
       - operators/compromised-coordinator.md
   - Using the web console:
       - console/setup.md

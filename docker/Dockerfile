@@ -18,6 +18,10 @@ RUN .venv-package/bin/python -m hatchling build -t wheel -d /tmp/wheel \
     && .venv/bin/python -m compileall -q .venv/lib
 
 FROM ${PYTHON_IMAGE}
+# `quorate manage restored load` runs pg_restore and psql. Debian's archive keeps only a package's newest version.
+# hadolint ignore=DL3008
+RUN command -v pg_restore || { apt-get update \
+    && apt-get install --yes --no-install-recommends postgresql-client && rm -rf /var/lib/apt/lists/*; }
 RUN groupadd --gid 10001 quorate \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin quorate \
     && install --directory --owner 10001 --group 10001 --mode 700 /var/lib/quorate /demo

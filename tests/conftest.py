@@ -22,6 +22,7 @@ from django.urls import reverse
 from hypothesis import HealthCheck
 from hypothesis import settings as hypothesis_settings
 
+from config.middleware import access_gate
 from config.middleware.static_files import AsyncStaticFilesMiddleware, StaticFile, WhiteNoiseMiddleware
 from foundation.events import renumbering
 from foundation.runtime import rate_limiter
@@ -38,6 +39,7 @@ from tests.run_plugin import is_collected
 from tests.scheduling import Scheduling, sort_key
 from tests.services import migrated_database
 from tests.services.databases import temporary_database
+from vaults.withdrawals import record
 from wire.ceremonies import ceremony_context
 
 # pytest shows the values in a failed assert only for test files, unless a helper's package is listed here.
@@ -182,6 +184,9 @@ def isolated_restores(django_db_blocker: Any) -> Iterator[None]:
     """Undo what outlives a test's rows: the marks outside the database, and a jump of the event numbers."""
     with (
         patch.object(restore_guard, "_NAME", secrets.token_hex(8)),
+        patch.object(record, "_NAME", f"withdrawn-{secrets.token_hex(8)}"),
+        # The gate queries the database by the clock, which would disturb the tests that count queries.
+        patch.object(access_gate, "_open_until", float("inf")),
         patch.object(renumbering, "set_last_number", wraps=renumbering.set_last_number) as jump,
     ):
         yield

@@ -16,6 +16,7 @@ from vaults import services
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import (
+    AccessChange,
     ApiKey,
     EnrolmentCode,
     Group,
@@ -92,6 +93,7 @@ register_table(
     ("name", "id", "member", "expires_at", "revoked_at"),
     exclude=("secret_hash",),
 )
+register_table(AccessChange, SUPERUSERS_ONLY, ("entry", "time"))
 
 
 @admin.register(SignedRequest)

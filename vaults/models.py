@@ -107,6 +107,16 @@ class ReadToken(models.Model):
         return self.expires_at <= timezone.now()
 
 
+class AccessChange(models.Model):
+    """An entry of the record of withdrawn access that this database reflects (`vaults.withdrawals`)."""
+
+    entry = models.CharField(max_length=200, unique=True)
+    time = models.BigIntegerField(db_index=True)  # Unix microseconds
+
+    def __str__(self) -> str:
+        return self.entry
+
+
 class SignedRequest(models.Model):
     """An executed API request and its stored response, which a replay of the request gets again.
 

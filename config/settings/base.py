@@ -41,6 +41,7 @@ INSTALLED_APPS = [
 # The entries below it never see these requests: put middleware that must see them above it.
 MIDDLEWARE = [
     "config.middleware.csp.content_security_policy",
+    "config.middleware.access_gate.access_gate",
     "config.middleware.api_fast_path.api_fast_path",
     "django.middleware.security.SecurityMiddleware",
     "config.middleware.static_files.AsyncStaticFilesMiddleware",

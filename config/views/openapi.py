@@ -210,6 +210,8 @@ def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Sc
         result["parameters"] = parameters
     for error in _error_statuses(path, method, operation, scope=scope, public=public):
         responses[str(error)] = {"$ref": f"#/components/responses/{error}"}
+    if not operation.uses_provider:
+        responses["503"]["description"] = "`error_code` 90001: The operator must finish a database restore."
     result["responses"] = responses
     result["security"] = [] if public else [{name: [] for name in _SECURITY}]
     if is_open_to_tokens(method, path.removeprefix("/")):
@@ -238,8 +240,7 @@ def _error_statuses(
             yield 422
         yield 429
     yield 500
-    if operation.uses_provider:
-        yield 503
+    yield 503
 
 
 def _success_response(method: str, operation: ApiOperation, schemas: dict[Any, Schema]) -> dict[str, Any]:

@@ -9,7 +9,9 @@ class AccountsConfig(AppConfig):
 
     def ready(self) -> None:
         from quorate.accounts.services.invitations import revoke_all_links
+        from quorate.accounts.services.withdrawals import register_kinds
         from vaults.signals import superuser_granted
 
+        register_kinds()
         # The administrator who has such a link has no rights in other organisations.
         superuser_granted.connect(revoke_all_links)

@@ -129,6 +129,7 @@ urlpatterns = [
     path(f"{_VAULT}pay/", pay_form.pay, name="pay"),
     path(f"{_VAULT}payout/", payout_form.pay_batch, name="payout"),
     path(f"{_VAULT}restore/", restore_pages.restore_page, name="restore"),
+    path(f"{_VAULT}restore/access/", restore_pages.review_access, name="review_access"),
     path(f"{_VAULT}sweep/", sweep_form.sweep, name="sweep"),
     path(f"{_VAULT}sweep/<str:sweep_id>/", sweep_form.sweep_progress, name="sweep_progress"),
     path(f"{_VAULT}addresses/new/", address_forms.allocate, name="new_address"),

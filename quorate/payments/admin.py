@@ -2,6 +2,7 @@
 
 from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table
 from quorate.payments.models import (
+    AccessCheck,
     Account,
     AddressCounter,
     Attempt,
@@ -55,6 +56,7 @@ register_table(
     exclude=("signed_call",),
 )
 register_table(SweepSender, "sweep__vault__organisation", ("address", "sweep", "transfer", "skip_reason"))
+register_table(AccessCheck, SUPERUSERS_ONLY, ("instance", "awaits_operator"))
 register_table(CommitCounter, SUPERUSERS_ONLY, ("count", "counted_at", "restored_at"))
 register_table(VaultRestore, "vault__organisation", ("vault", "cause", "entered_at", "ended_at", "waits_for"))
 register_table(NodeAnswer, "node__organisation", ("node", "question", "complete_since"))

@@ -513,6 +513,18 @@ class CommitCounter(models.Model):
         return str(self.count)
 
 
+class AccessCheck(models.Model):
+    """The single row that says whether withdrawn access may be back (`restore.access`)."""
+
+    # This names the running database that was last compared with the record of withdrawn access.
+    instance = models.CharField(max_length=200, blank=True)
+    # No request is served until the operator has reviewed access.
+    awaits_operator = models.BooleanField(default=False)
+
+    def __str__(self) -> str:
+        return self.instance
+
+
 class RestoreCause(models.TextChoices):
     """The reason why a vault entered the state Restored."""
 
@@ -535,6 +547,8 @@ class VaultRestore(models.Model):
     ended_at = models.DateTimeField(null=True, blank=True)
     # An administrator has ended the state, so transfers may still be missing.
     is_incomplete = models.BooleanField(default=False)
+    # The record of withdrawn access was lost too, and no administrator has confirmed a review yet.
+    needs_access_review = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         constraints: ClassVar = [

@@ -17,6 +17,8 @@ from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
 from quorate.payments.models import AddressCounter
 
+# `restored load` keeps the previous tables in this schema until it has succeeded.
+PREVIOUS_SCHEMA = "quorate_before_restore"
 _NAME, _TIMEOUT_S = "next-address-index", 1.0
 _RAISE = """
 if tonumber(redis.call('HGET', KEYS[1], ARGV[1]) or 0) < tonumber(ARGV[2]) then
@@ -45,6 +47,15 @@ def copy_identity(identity: str = "") -> str:
     """Return this or the current identity without the timeline, so that a failover does not change it."""
     cluster, *rest = (identity or database_identity()).split("/")
     return "/".join([cluster, *rest[1:]])
+
+
+def is_loading() -> bool:
+    """Return whether `restored load` has replaced the tables, and has not finished yet."""
+    if connection.vendor != "postgresql":
+        return False
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT to_regnamespace(%s) IS NOT NULL", [PREVIOUS_SCHEMA])
+        return bool(cursor.fetchone()[0])
 
 
 def read_mark(key: UUID) -> int:

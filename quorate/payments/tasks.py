@@ -8,7 +8,7 @@ from quorate.payments.evm import balance_cache
 from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.evm.tracking import worker
 from quorate.payments.evm.wakeups import TRACK
-from quorate.payments.restore import detection, ending, state
+from quorate.payments.restore import access, detection, ending, state
 
 # Importing a job registers it.
 __all__ = ["ending"]
@@ -39,4 +39,6 @@ def poll_due_chains() -> None:
     """Run the due jobs of the queue `chains`, and check whether the database was restored."""
     # This has no task of its own, because a restored backup may be from before the upgrade was finished.
     state.notice_evidence()
-    jobs.poll(Queue.CHAINS, {detection.count_on_commit: [detection.select_due_counter()]})
+    # The comparison refills a record of withdrawn access that Redis has lost, even if no request arrives.
+    each_minute = [detection.select_due_counter()]
+    jobs.poll(Queue.CHAINS, {access.find_obstacle: each_minute, detection.count_on_commit: each_minute})

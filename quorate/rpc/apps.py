@@ -8,5 +8,8 @@ class RpcConfig(AppConfig):
     def ready(self) -> None:
         from quorate.payments.evm.restore.rebuild import transfer_rebuilt
         from quorate.rpc.deduplication import record_rebuilt_payment
+        from quorate.rpc.models import RpcKey
+        from vaults.withdrawals import kinds
 
         transfer_rebuilt.connect(record_rebuilt_payment)
+        kinds.register_key("rpc_key", RpcKey.objects.all(), "vault__name")

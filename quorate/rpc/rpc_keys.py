@@ -21,6 +21,7 @@ from vaults.errors import invalid, wrong_state
 from vaults.models import GroupType, Member, Role, Vault
 from vaults.selectors import parse_id
 from vaults.text_validation import validate_name
+from vaults.withdrawals import changes
 
 _SECRET_BYTES = 32
 
@@ -98,6 +99,7 @@ def revoke_key(*, actor: Actor, key: RpcKey) -> None:
     with transaction.atomic():
         if not RpcKey.objects.filter(pk=key.pk, revoked_at=None).update(revoked_at=timezone.now()):
             raise wrong_state("The RPC key is already revoked.")
+        changes.note("rpc_key", key.pk)
         actor.record_audit_event(
             "rpc_key.revoked", _audit_subject(key), {"name": key.name}, key.vault.organisation_id
         )

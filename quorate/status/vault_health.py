@@ -78,6 +78,12 @@ NO_ALLOCATION = Health(
     "The database was restored, and no deposit address is allocated until you state the first free index.",
     *_RESTORE_PAGE,
 )
+UNREVIEWED = Health(
+    "bad",
+    "Review access",
+    "The database was restored, and keys or users that were revoked after the backup may work again.",
+    *_RESTORE_PAGE,
+)
 OFFLINE = Health("bad", "Cannot sign now", "Too few key holders are online to sign a payment.", *_HOLDERS_TAB)
 PARTLY = Health("warn", "A group cannot sign", "Only some of the Signing groups can sign now.", *_HOLDERS_TAB)
 NEEDS_REFRESH = Health(
@@ -169,7 +175,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_BOOK
         if not vault.root_keys.all():
             return NO_KEY
-        if restored.get(vault.pk) in (RESTORED, HELD):
+        if restored.get(vault.pk) in (RESTORED, HELD, UNREVIEWED):
             return restored[vault.pk]
         if exported_at(vault):
             return EXPORTED
@@ -216,10 +222,15 @@ def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     counters = (rows for each in list_readers() for rows in each.select_counters(vaults))
     stopped = (Exists(each.filter(own, database_identity="")) for each in counters)
     rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=held).order_by("pk")
-    return {
-        each.vault_id: (HELD if each.has_held else NO_ALLOCATION) if each.ended_at else RESTORED
-        for each in rows.filter(Q(Q(ended_at=None), Q(has_held=True), *stopped, _connector=Q.OR))
-    }
+    is_open = Q(ended_at=None) | Q(has_held=True) | Q(needs_access_review=True)
+    found = list(rows.filter(Q(is_open, *stopped, _connector=Q.OR)))
+    # Each line overrides the lines before it.
+    return (
+        {each.vault_id: NO_ALLOCATION for each in found}
+        | {each.vault_id: UNREVIEWED for each in found if each.needs_access_review}
+        | {each.vault_id: HELD for each in found if each.has_held}
+        | {each.vault_id: RESTORED for each in found if not each.ended_at}
+    )
 
 
 def _list_absent(holders: Sequence[Holder]) -> set[str]:

@@ -38,7 +38,7 @@ def restore_older_dump(stack: Stack) -> str:
 
     for name in COORDINATOR_PROCESSES:
         stack.kill(name)
-    stack.shell(_documented_commands("pg_restore"))
+    stack.shell(_documented_commands("restored load quorate.dump\n"))
     assert stack.sql("SELECT count(*) FROM tss_shareset") == [(1,)]
     began = time.monotonic()
     for name in ("worker", "sweeper", "site"):

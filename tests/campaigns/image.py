@@ -31,8 +31,9 @@ from tests.docker.docker_files import DOCKER, ROOT
 from tests.services import ServiceError, programs, provide_postgres
 
 IMAGE = f"quorate:{VERSION}"
-# The Dockerfile expects a base image that has `python` and its venv module.
-_BASE_PACKAGES = "python3-venv,python-is-python3"
+# The Dockerfile expects a base image that has `python` and its venv module. This base has no package sources,
+# so it also needs what the Dockerfile would install from them.
+_BASE_PACKAGES = "python3-venv,python-is-python3,postgresql-client"
 # The pip settings that are needed to reach the package index.
 _PIP_SETTINGS = ("index-url", "extra-index-url", "trusted-host", "proxy", "cert")
 _PUBLIC = {"deb.debian.org", "pypi.org", "files.pythonhosted.org"}

@@ -25,6 +25,7 @@ from product import VERSION
 from quickstart.processes import ROOT, ProcessSupervisor, coordinator_command
 from quickstart.wallets import USER, DemoWalletUser
 from tests.services import provide_postgres, provide_redis
+from tests.services.migrated_database import client_environment, run_client
 from tests.waiting import wait_for
 from wire.intents.intent import PROVED_HISTORY_SINCE
 from wire.software_version import parse_version
@@ -255,6 +256,18 @@ class Installation:
         # Releases from 0.3.0 on run on every later schema.
         expected = (now if parse_version(before.version) >= parse_version("0.3.0") else before).migrations()
         assert applied == expected, sorted(applied ^ expected)
+
+    def dump(self) -> None:
+        file = self.folder / "quorate.dump"
+        file.write_bytes(run_client("pg_dump", "--format=custom", self.environment["DATABASE_URL"]))
+
+    def load(self, file: Path) -> None:
+        """Stop the coordinator, restore a backup, and review access as the runbook says."""
+        for name in ("site", "worker", "beat"):
+            self._end(name)
+        self.environment |= client_environment()
+        self._manage("restored", "load", str(file))
+        self._manage("restored", "access", "--reviewed")
 
     def sql(self, query: str, *parameters: Any) -> list[tuple[Any, ...]]:
         with psycopg.connect(self.environment["DATABASE_URL"]) as connection:

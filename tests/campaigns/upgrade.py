@@ -109,6 +109,7 @@ class Upgrade:
             *[self.the_nodes_go_first] * self._is_previous,
             self.everything_is_upgraded_again,
             self.histories_are_proved,
+            self.the_first_dump_is_restored,
         ):
             began = time.monotonic()
             step()
@@ -127,6 +128,7 @@ class Upgrade:
         at.sign(self._vault_id)
         if parse_version(self._before.version) >= parse_version("0.3.0"):
             self._pay_as_listed_requester(TODAY)
+        at.dump()
 
     def upgrade_the_coordinator_first(self) -> None:
         """today's coordinator, old nodes, old client: new key, PolicyChange, Refresh, signatures"""
@@ -261,6 +263,17 @@ class Upgrade:
             assert at.signer(TODAY, name, "changes", "list").count("history: proved") == proved
         with pytest.raises(AssertionError, match="proved"):
             at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen", "--back-to", "0.4.0")
+
+    def the_first_dump_is_restored(self) -> None:
+        """`restored load` with the release's dump: the nodes hand back the newer shares, signatures"""
+        at, query = self._at, "SELECT epoch FROM vaults_group WHERE id = %s"
+        epoch = at.sql(query, self._group_id)
+        at.load(at.folder / "quorate.dump")
+        at.start_coordinator(TODAY)
+        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
+        at.wait_for("the newer shares", lambda: at.sql(query, self._group_id) == epoch)
+        assert at.root_keys(self._vault_id) == self._root_keys
+        at.sign(self._vault_id)
 
     def _all_of_it(self, name: str, ecdsa: str) -> None:
         self._at.key_gen(name, HOLDERS, 2)

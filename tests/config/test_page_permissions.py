@@ -170,12 +170,12 @@ SITE = {
     "accounts": "onetimecodes passkey provideraccount providersession recoverycode",
     "bitcoin": "networkcursor scannedblock",
     "deposits": "chaincursor",
-    "payments": "chainfinality commitcounter",
+    "payments": "accesscheck chainfinality commitcounter",
     "audit": "auditcheckpoint checkpointwitness pendingevent",
     "auth": "user",
     "dashboard": "policydraft searchprogress searchterm",
     "tss": "compactionprogress sharedtext",
-    "vaults": "releaseupgrade rowcount signedrequest upgrade",
+    "vaults": "accesschange releaseupgrade rowcount signedrequest upgrade",
     "webhooks": "eventtemplate nodepresence",
 }
 

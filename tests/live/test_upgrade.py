@@ -4,6 +4,7 @@
 """
 
 import json
+import shutil
 import sqlite3
 from contextlib import closing
 from pathlib import Path
@@ -53,3 +54,23 @@ def test_a_demo_created_by_an_earlier_release_resumes_after_the_upgrade(archive:
     demo = ("-P", "-m", "quickstart", "--exit", "--port", "0", "--state", str(tmp_path / "state"))
     assert "steps are not repeated" in TODAY.run(*demo)
     check_demo(tmp_path / "state")
+
+
+@pytest.mark.story
+@pytest.mark.parametrize("archive", DEMOS)
+def test_a_backup_of_an_earlier_release_is_restored_over_a_current_database(
+    archive: str, tmp_path: Path
+) -> None:
+    extract(require(f"released/{archive}"), tmp_path)
+    record = json.loads((tmp_path / "state" / "quickstart.json").read_text())
+    shutil.copytree(tmp_path / "state" / "site", tmp_path / "backup")
+    with closing(Installation(tmp_path / "state")) as at:
+        at.run_on_coordinator(TODAY, "manage.py", "migrate", "--no-input")
+        at.run_on_coordinator(
+            TODAY, "manage.py", "create_organisation", "--name", "Later", "--admin-username", "zoe"
+        )
+        at.load(tmp_path / "backup" / "coordinator.sqlite3")
+        assert "zoe" not in at.run_on_coordinator(TODAY, "manage.py", "restored", "access")
+        at.start_coordinator(TODAY)
+        at.start_nodes(TODAY, "alice", "carol", "dave", "service")
+        at.sign(record["vault_id"], target_group_id=record["signing_group_id"])

@@ -79,3 +79,10 @@ def run_client(program: str, *arguments: str, stdin: bytes = b"") -> bytes:
     done = subprocess.run(command, input=stdin, capture_output=True, check=False)
     assert done.returncode == 0, done.stderr.decode()
     return done.stdout
+
+
+def client_environment() -> dict[str, str]:
+    """Return the environment variables with which the product finds Postgres's client programs."""
+    found = programs.postgres()
+    libraries = {name: value for name, value in found.environment().items() if name == "LD_LIBRARY_PATH"}
+    return libraries | {"PATH": f"{found.folder}{os.pathsep}{os.environ['PATH']}"}

@@ -17,6 +17,7 @@ from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
 from vaults.scopes import ALL_SCOPES
 from vaults.text_validation import validate_name
+from vaults.withdrawals import changes
 
 _MAX_VALID_IPS = 100
 _HEX_DIGITS = {64: KeyCurve.ED25519, 66: KeyCurve.SECP256K1}
@@ -117,6 +118,7 @@ def revoke_api_key(*, actor: Actor, api_key: ApiKey) -> ApiKey:
         revoked = ApiKey.objects.filter(pk=api_key.pk, revoked_at=None).update(revoked_at=now, updated_at=now)
         if revoked != 1:
             raise wrong_state("The API key has already been revoked.")
+        changes.note("api_key", api_key.pk)
         _record_audit_event(actor, "api_key.revoked", api_key, {"public_key": api_key.public_key})
     api_key.revoked_at = api_key.updated_at = now
     return api_key

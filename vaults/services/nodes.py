@@ -12,6 +12,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Node, NodeKind, Organisation
 from vaults.text_validation import validate_name
+from vaults.withdrawals import changes
 from wire.codec.canonical_json import Json
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard
@@ -67,9 +68,17 @@ def create_enrolment_code(
     return code
 
 
-def expire_enrolment_codes(owner: Member) -> None:
-    """Invalidate the member's unused enrolment codes. The caller records the reason in the audit log."""
-    EnrolmentCode.objects.filter(owner=owner, used_at=None).update(expires_at=timezone.now())
+def expire_enrolment_codes(*owners: Member) -> None:
+    """Invalidate the members' unused enrolment codes. The caller records the reason in the audit log."""
+    codes = EnrolmentCode.objects.filter(owner__in=owners, used_at=None)
+    for code in codes.filter(expires_at__gt=timezone.now()):
+        _note_spent(code)
+    codes.update(expires_at=timezone.now())
+
+
+def _note_spent(code: EnrolmentCode) -> None:
+    # A restored database gives the id out again, and this part of the hash is too short to test a guess.
+    changes.note("enrolment_code", code.code_hash[:12])
 
 
 def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
@@ -110,6 +119,7 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
         unused = EnrolmentCode.objects.filter(pk=row.pk, used_at=None)
         if unused.update(used_at=node.enrolled_at, node=node) != 1:
             raise _code_rejected("was used by another node")
+        _note_spent(row)
         if row.organisation is not None:
             outbox.emit(
                 organisation_id=str(row.organisation.pk),

@@ -9,14 +9,15 @@ from django.contrib.auth.models import AbstractBaseUser, User
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 from django.db import IntegrityError, transaction
-from django.utils import timezone
 
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
-from vaults.models import EnrolmentCode, Member, Organisation, Role
+from vaults.models import Member, Organisation, Role
+from vaults.services.nodes import expire_enrolment_codes
 from vaults.signals import superuser_granted
 from vaults.text_validation import validate_name
 from vaults.time_zones import check_time_zone
+from vaults.withdrawals import changes, kinds
 
 
 class GeneratedPassword:
@@ -149,7 +150,8 @@ def set_email(*, actor: Actor, user: User, email: str) -> User:
         User.objects.filter(pk=user.pk).update(email=email)
         if user.last_login is None and user.email not in ("", email):
             # An invitation contains an enrolment code, and the old address may have been somebody else's.
-            EnrolmentCode.objects.filter(owner__user=user, used_at=None).update(expires_at=timezone.now())
+            expire_enrolment_codes(*user.memberships.all())
+        changes.note("user.email", user, kinds.fingerprint(email))
         actor.record_audit_event("user.email_set", f"user:{user.pk}", {"set": bool(email)})
     user.email = email
     return user
@@ -164,7 +166,8 @@ def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
     with transaction.atomic():
         User.objects.filter(pk=user.pk).update(is_active=enabled)
         if not enabled:
-            EnrolmentCode.objects.filter(owner__user=user, used_at=None).update(expires_at=timezone.now())
+            expire_enrolment_codes(*user.memberships.all())
+        changes.note("user.enabled", user, kinds.GRANTED if enabled else kinds.NOTHING)
         actor.record_audit_event("user.enabled" if enabled else "user.disabled", f"user:{user.pk}", {})
     user.is_active = enabled
     return user
@@ -176,6 +179,7 @@ def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
         changed = User.objects.filter(pk=user.pk, is_superuser=not enabled).update(is_superuser=enabled)
         if changed and enabled:
             superuser_granted.send(User, actor=actor, user=user)
+        changes.note("user.site_administrator", user, kinds.GRANTED if enabled else kinds.NOTHING)
         actor.record_audit_event("user.site_administrator_set", f"user:{user.pk}", {"enabled": enabled})
     user.is_superuser = enabled
     return user
@@ -211,6 +215,7 @@ def complete_member(*, actor: Actor, member: Member, role: str, name: str, passw
         _check_role(role)
         member.name, member.role = name, role
         member.save(update_fields=["name", "role"])
+        changes.note("member.role", member.pk, role)
         actor.record_audit_event(
             "member.added", f"member:{member.id}", {"name": name, "role": role}, member.organisation_id
         )
@@ -226,6 +231,7 @@ def change_role(*, actor: Actor, member: Member, role: str) -> Member:
             raise wrong_state(
                 "The member's role was just changed by someone else. Reload and try again.", "role"
             )
+        changes.note("member.role", member.pk, role)
         detail = {"from": member.role, "to": role}
         actor.record_audit_event("member.role_changed", f"member:{member.id}", detail, member.organisation_id)
     member.role = role

@@ -14,6 +14,7 @@ from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Member, ReadToken, Vault
 from vaults.text_validation import validate_name
+from vaults.withdrawals import changes
 
 DEFAULT_DAYS, MAX_DAYS = 90, 365
 
@@ -64,6 +65,7 @@ def revoke_read_token(*, actor: Actor, token: ReadToken) -> None:
     with transaction.atomic():
         if not ReadToken.objects.filter(pk=token.pk, revoked_at=None).update(revoked_at=timezone.now()):
             raise wrong_state("The token has already been revoked.")
+        changes.note("read_token", token.pk)
         actor.record_audit_event(
             "read_token.revoked", f"read_token:{token.pk}", {"name": token.name}, token.member.organisation_id
         )

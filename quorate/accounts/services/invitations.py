@@ -24,6 +24,7 @@ from vaults.errors import ErrorCode, ServiceError, wrong_state
 from vaults.models import EnrolmentCode, Member, Organisation
 from vaults.scopes import VOTING_ROLES
 from vaults.services.nodes import expire_enrolment_codes
+from vaults.withdrawals import changes
 
 LIFETIME = timedelta(days=7)
 _NODE_FIELD = "node="
@@ -82,6 +83,7 @@ def revoke(*, actor: Actor, member: Member) -> None:
         unused = RecoveryCode.objects.filter(invitation__member=member, used_at=None)
         if unused.update(used_at=timezone.now()):
             Invitation.objects.filter(member=member).update(sealed_code=b"")
+            changes.note("user.links", member.user)
             expire_enrolment_codes(member)
             actor.record_audit_event(
                 "member.invitation_revoked", f"member:{member.pk}", {}, member.organisation_id

@@ -12,6 +12,7 @@ from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import challenges, webauthn
 from quorate.accounts.services.audit_events import record_account_event
+from vaults.withdrawals import changes, kinds
 from wire.codec.canonical_json import Json
 
 MAX_PASSKEYS = 10
@@ -62,6 +63,7 @@ def register(*, user: User, label: str, credential_json: Json) -> Passkey:
                 )
         except IntegrityError:
             raise AccountError(409, "This passkey is already registered.") from None
+        changes.note("passkey", kinds.fingerprint(passkey.credential_id), kinds.GRANTED)
         record_account_event(
             user, "passkey.added", credential_id=passkey.credential_id, label=credential.label
         )
@@ -78,6 +80,7 @@ def remove(*, user: User, passkey_id: int) -> None:
         if passkey is None:
             raise AccountError(404, "This passkey was not found in your account.")
         passkey.delete()
+        changes.note("passkey", kinds.fingerprint(passkey.credential_id))
         record_account_event(user, "passkey.removed", credential_id=passkey.credential_id)
 
 

@@ -10,6 +10,7 @@ from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.services import lockout
 from quorate.accounts.services.audit_events import record_account_event
 from vaults.actors import Actor
+from vaults.withdrawals import changes
 
 
 def validate_new_password(user: User, password: str) -> None:
@@ -38,6 +39,7 @@ def change(*, user: User, current_password: str, password: str, address: str) ->
     user.set_password(password)
     with transaction.atomic():
         user.save(update_fields=["password"])
+        changes.note("user.password", user)
         record_account_event(user, "password.changed", address=address)
 
 
@@ -47,4 +49,5 @@ def reset(*, actor: Actor, user: User, password: str) -> None:
     user.set_password(password)
     with transaction.atomic():
         user.save(update_fields=["password"])
+        changes.note("user.password", user)
         actor.record_audit_event("password.reset", f"user:{user.pk}", {})

@@ -18,6 +18,7 @@ from quorate.accounts.models import Invitation, OneTimeCodes, Passkey, ProviderA
 from quorate.accounts.services import lockout, passwords
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from vaults.actors import Actor
+from vaults.withdrawals import changes, kinds
 
 LIFETIME = timedelta(hours=1)
 
@@ -42,7 +43,8 @@ def issue_code(user: User, lifetime: timedelta) -> tuple[RecoveryCode, str]:
 
 def invalidate_codes(user: User) -> None:
     """Invalidate the user's unused recovery and invitation links."""
-    RecoveryCode.objects.filter(user=user, used_at=None).update(used_at=timezone.now())
+    if RecoveryCode.objects.filter(user=user, used_at=None).update(used_at=timezone.now()):
+        changes.note("user.links", user)
 
 
 def lock_user(user_id: int) -> User:
@@ -104,6 +106,10 @@ def redeem_code(code_id: int, *, password_hash: str | None, address: str) -> Use
         user = row.user
         user.password = password_hash or make_password(None)
         user.save(update_fields=["password"])
+        for kind in ("user.links", "user.password", "user.totp", "user.single_sign_on", "user.sessions"):
+            changes.note(kind, user)
+        for passkey in user.passkeys.all():
+            changes.note("passkey", kinds.fingerprint(passkey.credential_id))
         Passkey.objects.filter(user=user).delete()
         OneTimeCodes.objects.filter(user=user).delete()
         ProviderAccount.objects.filter(user=user).delete()

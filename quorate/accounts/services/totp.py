@@ -16,6 +16,7 @@ from foundation.runtime import encryption
 from quorate.accounts.errors import field_error
 from quorate.accounts.models import OneTimeCodes
 from quorate.accounts.services.audit_events import record_account_event
+from vaults.withdrawals import changes
 
 _STEP_S = 30
 _SEPARATORS = re.compile(r"[\W_]+")
@@ -58,7 +59,8 @@ def confirm_setup(*, user: User, sealed: str, code: str) -> OneTimeCodes:
     try:
         with transaction.atomic():
             # Create a new row instead of updating, so that sessions opened with the previous app end.
-            OneTimeCodes.objects.filter(user=user).delete()
+            if OneTimeCodes.objects.filter(user=user).delete()[0]:
+                changes.note("user.totp", user)
             now = timezone.now()
             row = OneTimeCodes.objects.create(user=user, sealed=secret, last_step=step, confirmed_at=now)
             record_account_event(user, "one_time_codes.added")
@@ -72,6 +74,7 @@ def remove(*, user: User) -> None:
     with transaction.atomic():
         deleted, _ = OneTimeCodes.objects.filter(user=user).delete()
         if deleted:
+            changes.note("user.totp", user)
             record_account_event(user, "one_time_codes.removed")
 
 

@@ -21,6 +21,7 @@ from quorate.accounts.views.base import (
     require_login,
     safe_next_url,
 )
+from vaults.withdrawals import changes
 
 
 @html_view
@@ -69,6 +70,7 @@ def passkey(request: HttpRequest) -> HttpResponse:
 def logout(request: HttpRequest) -> HttpResponse:
     if isinstance(request.user, auth.get_user_model()):
         record_account_event(request.user, "logout")
+        changes.note("user.sessions", request.user)
     auth.logout(request)
     return HttpResponseRedirect("/account/login")
 

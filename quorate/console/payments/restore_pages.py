@@ -18,7 +18,7 @@ from quorate.console.payments.transfer_pages import get_transfer_or_404
 from quorate.console.permissions import get_viewer
 from quorate.networks.reader import list_readers
 from quorate.payments.drivers import get_driver
-from quorate.payments.restore import ending, progress, rebuild
+from quorate.payments.restore import access, ending, progress, rebuild
 from quorate.payments.restore.held import can_be_released
 from vaults import policies
 from vaults.errors import wrong_state
@@ -32,6 +32,12 @@ class EndForm(forms.Form):
         label="How have you checked the payments?",
         help_text="For example, against a block explorer and your own records. The audit log keeps this.",
         max_length=ending.MAX_REASON,
+    )
+
+
+class AccessReviewForm(forms.Form):
+    is_reviewed = forms.BooleanField(
+        label="I have withdrawn again all access that was withdrawn after the backup"
     )
 
 
@@ -80,8 +86,30 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
         ),
         deposits=[row for each in deposits for row in each[:_SHOWN_ROWS]],
         is_allocation_stopped=any(state.problem for each in readers for state in each.read_allocation(vault)),
+        needs_review=access.select_unreviewed().filter(vault=vault).exists(),
         can_end=ctx.member.role == Role.ADMIN,
         button="End the state",
+        needs_recent=True,
+    )
+
+
+@form_view
+def review_access(request: HttpRequest, vault_id: str) -> HttpResponse:
+    vault = get_or_404(Vault.objects.all(), vault_id, "vault")
+    ctx = require_member(request, vault.organisation_id, "")
+    form, page = AccessReviewForm(ctx.post_data), reverse("desk:restore", args=[vault.pk])
+    if form.is_valid() and check_recent_login(request, form):
+        with as_form_errors(form):
+            access.confirm_review(actor=ctx.actor, organisation=vault.organisation)
+            return HttpResponseRedirect(page)
+    return ctx.render_form(
+        form,
+        "access_review",
+        title="Review access",
+        organisation_id=vault.organisation_id,
+        vaults=vault.organisation.vaults.order_by("name"),
+        button="Confirm the review",
+        back=page,
         needs_recent=True,
     )
 

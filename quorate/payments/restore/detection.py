@@ -34,7 +34,7 @@ def find_evidence() -> RestoreCause | None:
     if mark > counter.count and mark > load_counter().count:
         return RestoreCause.LOST_COMMITS
     if counter.database_identity != (identity := restore_guard.copy_identity()):
-        if not mark or mark < counter.count or counter.is_behind:
+        if not mark or mark < counter.count or counter.is_behind or restore_guard.is_loading():
             return RestoreCause.MOVED
         CommitCounter.objects.update(database_identity=identity)
     return None

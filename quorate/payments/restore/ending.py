@@ -82,6 +82,7 @@ def dismiss_move(actor: Actor) -> None:
             raise wrong_state(f"The database has lost signatures of the vault {restore.vault_id}.")
         CommitCounter.objects.update(restored_at=None)
         _close(actor, restore, "The move of the database has lost no commit.")
+    VaultRestore.objects.filter(cause=RestoreCause.MOVED).update(needs_access_review=False)
 
 
 def _end(actor: Actor, restore: VaultRestore, finding: RestoreFinding, reason: str = "") -> None:
@@ -89,6 +90,9 @@ def _end(actor: Actor, restore: VaultRestore, finding: RestoreFinding, reason: s
     vault, restore.is_incomplete = restore.vault, finding != RestoreFinding.UNSIGNED
     try:
         with transaction.atomic():
+            # The reports are deleted below, and the operator must not dismiss what they have shown.
+            if restore.cause == RestoreCause.MOVED and rebuild.select_reported(vault).exists():
+                state.apply_cause(VaultRestore.objects.filter(pk=restore.pk), RestoreCause.LOST_COMMITS)
             # Workers lock their orders and sweeps before the vault.
             restore_ending.send(VaultRestore, restore=restore)
             sweeps = Sweep.objects.filter(vault=vault, look_at__isnull=False)

@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID, uuid4
 
 from django.db import transaction
-from django.db.models import F, QuerySet
+from django.db.models import F, Min, Q, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -18,7 +18,7 @@ from quorate.payments import restore_guard
 from quorate.payments.drivers import list_drivers
 from quorate.payments.errors import VaultRestored
 from quorate.payments.models import CommitCounter, RestoreCause, VaultRestore
-from quorate.payments.restore import detection
+from quorate.payments.restore import access, detection
 from tss.ceremonies.supervisor import fail_ceremony
 from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.representation import milliseconds
@@ -74,7 +74,7 @@ def notice_evidence() -> None:
     """Enter the state if the coordinator has its own evidence. Workers call this before they emit events."""
     if detection.find_evidence():
         with transaction.atomic():
-            _lock_counter()
+            lock_counter()
             if cause := detection.find_evidence():
                 enter_all(ACTOR, cause)
 
@@ -88,22 +88,49 @@ def notice_evidence_on_any_queue(**_: Any) -> None:
 @transaction.atomic
 def notice_lost_commit(time: datetime, **_: Any) -> None:
     """Enter the state because a node has proved a lost commit of this time. This receives a Django signal."""
-    counter = _lock_counter()
+    counter = lock_counter()
     # Otherwise a node could stop all transfers again and again with what an earlier restore has lost.
     if counter.restored_at is None or time > counter.restored_at:
         enter_all(ACTOR, RestoreCause.LOST_COMMITS)
-    # Nodes keep uploading the plain Sign requests that an earlier restore has lost.
-    earlier = VaultRestore.objects.filter(ended_at__isnull=False, entered_at__gt=time).values("vault")
-    affected = select_open().exclude(vault__in=earlier)
-    affected.filter(complete_until__gt=time).update(complete_until=time)
-    affected.filter(cause=RestoreCause.MOVED).update(cause=RestoreCause.LOST_COMMITS)
+    # The first restore after the commit has lost it. Nodes keep uploading lost Sign requests for a long time.
+    later = VaultRestore.objects.filter(Q(entered_at__gt=time) | Q(ended_at=None))
+    affected = VaultRestore.objects.filter(
+        pk__in=later.values("vault").annotate(first=Min("pk")).values("first")
+    )
+    unsettled = affected.filter(Q(ended_at=None) | Q(cause=RestoreCause.MOVED), complete_until__gt=time)
+    unsettled.update(complete_until=time)
+    if (moves := affected.filter(cause=RestoreCause.MOVED)).exists():
+        apply_cause(moves, RestoreCause.LOST_COMMITS)
 
 
 @transaction.atomic
-def enter_all(actor: Actor, cause: RestoreCause) -> int:
-    """Put all vaults into the state, and return their number."""
-    counter = _lock_counter()
-    count = enter(actor, cause, Vault.objects.all(), counter.counted_at)
+def apply_cause(
+    restores: "QuerySet[VaultRestore]", cause: RestoreCause, *, needs_review: bool = True
+) -> None:
+    """Give open or ended restores a cause, with all its effects. Nothing else may change a cause.
+
+    A move is the weakest cause, and the only one that is replaced or that the operator can dismiss. Any other
+    cause stops allocation until an administrator states the first free index.
+    """
+    lock_counter()
+    rows = VaultRestore.objects.filter(pk__in=list(restores.values_list("pk", flat=True)))
+    rows.filter(cause=RestoreCause.MOVED).update(cause=cause)
+    if needs_review:
+        rows.update(needs_access_review=True)
+    for driver in list_drivers():
+        driver.stop_allocation(Vault.objects.filter(pk__in=rows.values("vault")), cause)
+
+
+@transaction.atomic
+def enter_all(actor: Actor, cause: RestoreCause, *, needs_review: bool | None = None) -> int:
+    """Put all vaults into the state, and return their number.
+
+    A caller that passes `needs_review` has applied the record of withdrawn access itself.
+    """
+    counter = lock_counter()
+    if needs_review is None:
+        needs_review = not access.catch_up_after_restore()[1]
+    count = enter(actor, cause, Vault.objects.all(), counter.counted_at, needs_review=needs_review)
     # The new key starts a new mark. The old mark stays as evidence against all older backups.
     restore_guard.raise_mark(counter.key, counter.count + 1)
     counter.key, counter.count = uuid4(), 0
@@ -114,21 +141,25 @@ def enter_all(actor: Actor, cause: RestoreCause) -> int:
 
 
 @transaction.atomic
-def enter(actor: Actor, cause: RestoreCause, vaults: "QuerySet[Vault]", complete_until: datetime) -> int:
+def enter(
+    actor: Actor,
+    cause: RestoreCause,
+    vaults: "QuerySet[Vault]",
+    complete_until: datetime,
+    *,
+    needs_review: bool = True,
+) -> int:
     """Put these vaults into the state, and return their number. Earlier answers of nodes no longer count."""
-    _lock_counter()
+    lock_counter()
     renumbering.skip_lost_numbers()
     values = {"entered_at": timezone.now(), "look_at": db_clock.now()}
-    # A move is the weakest cause, and the only one that the operator can dismiss.
-    select_open().filter(vault__in=vaults, cause=RestoreCause.MOVED).update(cause=cause)
     for vault in (rows := list(vaults.order_by("pk"))):
         if not select_open().filter(vault=vault).update(**values):
             VaultRestore.objects.create(vault=vault, cause=cause, complete_until=complete_until, **values)
         actor.record_audit_event(
             "vault.restored", f"vault:{vault.pk}", {"cause": cause.value}, vault.organisation_id
         )
-    for driver in list_drivers():
-        driver.stop_allocation(vaults, cause)
+    apply_cause(select_open().filter(vault__in=vaults), cause, needs_review=needs_review)
     transaction.on_commit(lambda: _stop_ceremonies(), robust=True)
     logger.warning(
         "%d vaults are Restored, and their transfers wait for the nodes. %s", len(rows), cause.label
@@ -142,7 +173,7 @@ def ask_nodes(nodes: "QuerySet[Node]") -> None:
     wake_nodes(ids)
 
 
-def _lock_counter() -> CommitCounter:
+def lock_counter() -> CommitCounter:
     detection.load_counter()
     return CommitCounter.objects.select_for_update().get()
 

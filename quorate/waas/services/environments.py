@@ -10,6 +10,7 @@ from vaults.errors import invalid
 from vaults.models import Node, Organisation
 from vaults.selectors import parse_id, retired_nodes
 from vaults.text_validation import validate_name
+from vaults.withdrawals import changes, kinds
 from wire.wallets.user_token import Issuer, TokenError
 
 
@@ -56,6 +57,7 @@ def add_issuer(*, actor: Actor, environment: Environment, issuer: Issuer) -> Iss
             public_key=issuer.public_key,
             audience=issuer.audience,
         )
+        changes.note("issuer_key", _fingerprint(key), kinds.GRANTED)
         detail = {"issuer": issuer.name, "key": key.pk}
         _audit(actor, "wallet_environment.issuer_added", environment, detail)
     return key
@@ -66,7 +68,24 @@ def remove_issuer(*, actor: Actor, key: IssuerKey) -> None:
     with transaction.atomic():
         detail = {"issuer": key.issuer, "key": key.pk}
         key.delete()
+        if not _find_issuer_keys(_fingerprint(key)):
+            changes.note("issuer_key", _fingerprint(key))
         _audit(actor, "wallet_environment.issuer_removed", key.environment, detail)
+
+
+def remove_issuer_again(subject: str, value: str) -> IssuerKey | None:
+    """Delete an issuer key that a restore of the database has brought back (`vaults.withdrawals`)."""
+    keys = _find_issuer_keys(subject) if value != kinds.GRANTED else []
+    IssuerKey.objects.filter(pk__in=[each.pk for each in keys]).delete()
+    return next(iter(keys), None)
+
+
+def _find_issuer_keys(fingerprint: str) -> list[IssuerKey]:
+    return [each for each in IssuerKey.objects.all() if _fingerprint(each) == fingerprint]
+
+
+def _fingerprint(key: IssuerKey) -> str:
+    return kinds.fingerprint(str(key.environment_id), key.issuer, key.public_key, key.audience)
 
 
 def parse_issuer(name: str, algorithm: str, public_key: str, audience: str = "") -> Issuer:

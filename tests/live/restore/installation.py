@@ -14,6 +14,7 @@ from django.core.management import call_command
 from django.db import connection
 from django.utils import timezone
 
+from config.middleware import access_gate
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import task_queue
@@ -32,6 +33,7 @@ from quorate.webhooks.representation import event_fields
 from signers.store.tables.requests import ASK
 from tests.due_jobs import run_lane
 from tests.provider_notes import forget_providers
+from tests.quorate.payments.restore.dumps import load
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -43,6 +45,7 @@ from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.nodes import handlers
 from vaults.models import Node
 from vaults.services import set_first_policy
+from vaults.withdrawals import record
 
 OWN_ADDRESSES = 3
 SERVICE = "Service"
@@ -156,17 +159,28 @@ class Installation:
         if SERVICE in self.names:
             copy_node_folder(self._coordinator, SERVICE, SERVICE, "snapshot")
 
-    def restore(self, *, loses_redis):
+    def restore(self, *, loses_redis, runs_command):
+        """Restore the dump, and return the result of `restored load`, or None if it is not used."""
         dump, self._delivered = self._backup
         _forget_process_state()
-        run_client("pg_restore", "--clean", "--if-exists", "--no-owner", "--dbname", self._url, stdin=dump)
+        if loses_redis:
+            for module in (restore_guard, record):
+                self._patch.setattr(module, "_NAME", secrets.token_hex(8))
+        if not runs_command:
+            run_client(
+                "pg_restore", "--clean", "--if-exists", "--no-owner", "--dbname", self._url, stdin=dump
+            )
+        elif loses_redis:
+            # A new server lacks the previous data too, from which the command would refill Redis.
+            run_client("psql", "-c", "DROP SCHEMA public CASCADE; CREATE SCHEMA public", self._url)
+        result = load(self._folder / "dump", dump, "--ignore-sessions") if runs_command else None
         if SERVICE in self.names:
             copy_node_folder(self._coordinator, SERVICE, "snapshot", SERVICE)
         self._syncs_in_round.clear()
         for node in self._nodes.values():
             node.restore_uploader.note_connection_failure()
-        if loses_redis:
-            self._patch.setattr(restore_guard, "_NAME", secrets.token_hex(8))
+        self._patch.setattr(access_gate, "_open_until", 0)
+        return result
 
     def describe_nodes(self):
         for name, node in self._nodes.items():

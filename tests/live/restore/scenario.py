@@ -1,6 +1,7 @@
 """One run of the campaign: random business, a dump, more business, a restore, and the work after it."""
 
 import itertools
+import json
 import random
 from dataclasses import dataclass
 from datetime import timedelta
@@ -18,6 +19,10 @@ from tests.live.restore.books import REFUNDED
 from tests.live.restore.chain import CONFIRMATIONS, Movement
 from tests.live.restore.installation import OWN_ADDRESSES
 from tests.quorate.cobo.backend import succeeded
+from tests.tss.simulation import SYSTEM
+from tests.vaults.client import Client
+from vaults.scopes import ALL_SCOPES
+from vaults.services import generate_api_key
 
 _MAX_SYNCS, _MAX_FINAL_ROUNDS = 25, 10
 _FIRST_SERVICE_SEED = 31
@@ -58,7 +63,10 @@ class Scenario:
         self._installation, self._chain, self._log = installation, chain, log
         self._backend = backend = self.backend_class(installation, chain, log)
         self._serials, self._signed = itertools.count(1), {}
-        keys = [backend.native.public_key, backend.cobo.public_key]
+        organisation = installation.vault.organisation
+        leaked = generate_api_key(actor=SYSTEM, organisation=organisation, name="leaked", scopes=ALL_SCOPES)
+        self._leaked = Client(leaked.secret)
+        keys = [self._leaked.public_key, backend.native.public_key, backend.cobo.public_key]
         installation.write_rules(keys if self._conditions.has_requesters else [], chain.limits)
         if self._conditions.has_callback:
             installation.manage("cobo", "callback", "--url", callback_url)
@@ -74,6 +82,7 @@ class Scenario:
         unsigned = self._withdraw()
         self._log("DUMP")
         installation.dump()
+        self._revoke_leaked_key()
         # A node that sleeps through a cancellation cannot refuse the payment afterwards. While two nodes
         # sleep, nothing is signed.
         self._put_to_sleep(rng.choices((0, 1, 2), weights=(3, 3, 1))[0], instead="Bob")
@@ -88,6 +97,8 @@ class Scenario:
         self._do_business(rng.randint(1, 3))
         self._settle()
         assert not is_restored(installation.vault.pk), "Two of the three nodes cover every signing quorum."
+        if self._conditions.loses_redis:
+            assert json.loads(installation.manage("restored", "status"))["access_to_review"]
         # Neither a node that wakes up late nor an old signature may change a final status.
         self._put_to_sleep(0)
         self._broadcast_old_signatures()
@@ -117,11 +128,12 @@ class Scenario:
         backend, installation, conditions = self._backend, self._installation, self._conditions
         self._collect_signatures()
         self._log("RESTORE")
-        installation.restore(loses_redis=conditions.loses_redis)
+        result = installation.restore(
+            loses_redis=conditions.loses_redis, runs_command=conditions.runs_command
+        )
+        self._check_leaked_key(result)
         if conditions.loses_mempool:
             self._chain.empty_mempool()
-        if conditions.runs_command:
-            installation.manage("restored", "enter")
         self._put_to_sleep(conditions.sleepers, instead="Alice")
         # The backend, the workers and the nodes come back in any order.
         steps = [self._repeat_ids, backend.add_customer, self._mine, self._mine, installation.sync_nodes]
@@ -144,6 +156,22 @@ class Scenario:
         self._pass_time()
         self._repair_addresses()
         self._repeat_ids()
+
+    def _revoke_leaked_key(self):
+        assert self._leaked.get(self._backend.path).status in (200, 503)
+        self._installation.manage("access", "revoke-key", "--public-key", self._leaked.public_key)
+
+    def _check_leaked_key(self, result):
+        """Check that the revoked key is refused, unless Redis is lost and the command is forgotten."""
+        installation, path = self._installation, self._backend.path
+        if self._conditions.loses_redis:
+            if result is None:
+                return
+            assert self._leaked.public_key in str(result["access"])
+            assert self._leaked.get(path).status == 503
+            self._revoke_leaked_key()
+            installation.manage("restored", "access", "--reviewed")
+        assert self._leaked.get(path).error[:2] == (401, 2024)
 
     def _repair_addresses(self):
         backend, installation = self._backend, self._installation

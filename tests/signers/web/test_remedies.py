@@ -46,7 +46,7 @@ def list_advice():
         "concepts/*.md",
         "console/*.md",
         "**/failures.md",
-        "**/restore.md",
+        "**/*restore.md",
         "**/security.md",
         "**/compromised-coordinator.md",
         "**/replacing-a-node.md",

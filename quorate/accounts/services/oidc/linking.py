@@ -14,6 +14,7 @@ from quorate.accounts.services import recovery
 from quorate.accounts.services.audit_events import record_account_event
 from quorate.accounts.services.oidc.emails import USE_A_LINK
 from quorate.accounts.services.oidc.transport import quoted
+from vaults.withdrawals import changes, kinds
 from wire.user_input import normalize
 
 
@@ -84,6 +85,10 @@ def _create_link(user: User, subject: str, proof: str) -> ProviderAccount:
             "Your user at the identity provider is already linked to another account here. Log in to that "
             "account, or switch the user at the identity provider and try again.",
         ) from None
+    changes.note("user.single_sign_on", user, kinds.fingerprint(account.issuer, subject))
+    if user.last_login is None:
+        # The first login ends the user's invitation.
+        changes.note("user.links", user)
     # The audit log accepts only normalised text.
     detail = {"subject": normalize("NFC", subject), "issuer": account.issuer, "proof": proof}
     record_account_event(user, "provider.linked", **detail)

@@ -5,6 +5,8 @@ from datetime import timedelta
 
 from django.conf import settings
 from django.contrib.auth.models import User
+from django.db import transaction
+from django.db.models import QuerySet
 from django.utils import timezone
 from nacl.secret import SecretBox
 
@@ -15,6 +17,7 @@ from quorate.accounts.models import ProviderAccount, ProviderSession
 from quorate.accounts.services.oidc import endpoints, tokens
 from quorate.accounts.services.oidc.discovery import current_provider
 from quorate.accounts.services.oidc.transport import ProviderRefusal, ProviderUnavailable
+from vaults.withdrawals import changes
 
 logger = logging.getLogger(__name__)
 
@@ -57,7 +60,7 @@ def is_valid(session_id: int, user: User) -> bool:
         logger.info("The SSO session of user %s has ended. %s", user.pk, error.message)
     else:
         return True
-    row.delete()
+    _end(ProviderSession.objects.filter(pk=row.pk))
     return False
 
 
@@ -80,6 +83,13 @@ def handle_backchannel_logout(token: str) -> None:
     if sid:
         # A session of this user whose ID token had no `sid` may be the one that is meant.
         rows = rows.filter(sid__in=[sid, ""] if subject else [sid])
+    _end(rows)
+
+
+@transaction.atomic
+def _end(rows: "QuerySet[ProviderSession]") -> None:
+    for user in User.objects.filter(pk__in=rows.values("account__user")):
+        changes.note("user.sessions", user)
     rows.delete()
 
 

@@ -3,6 +3,7 @@
 from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
+from django.db import transaction
 
 from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
@@ -44,7 +45,10 @@ class Command(QuorateCommand):
         if options["action"] == "start":
             self._start(options["vault"], options["index"])
         elif options["action"] == "resume":
-            self._resume(list(started.exclude(database_identity=restore_guard.database_identity())))
+            with transaction.atomic():
+                # Proof of a loss that arrives meanwhile must stop the counters before or after this block.
+                state.lock_counter()
+                self._resume(list(started.exclude(database_identity=restore_guard.database_identity())))
         else:
             for counter in started:
                 addresses.stop_allocation(actor=shell_actor(), vault=counter.vault)
@@ -69,4 +73,5 @@ class Command(QuorateCommand):
             for each in counters:
                 addresses.state_first_free_index(actor=shell_actor(), vault=each.vault, index=each.next_index)
             allocation_resumed.send(None, actor=shell_actor())
-        print_json(self.stdout, resumed=len(counters))
+        stopped = AddressCounter.objects.filter(database_identity="").values_list("vault", flat=True)
+        print_json(self.stdout, resumed=len(counters), needs_first_free_index=sorted(map(str, stopped)))

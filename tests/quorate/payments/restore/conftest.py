@@ -11,7 +11,7 @@ from foundation.events.models import OutboxEvent
 from foundation.runtime import polling
 from quorate.payments import restore_guard
 from quorate.payments.models import Transfer
-from quorate.payments.restore import detection, ending, state
+from quorate.payments.restore import access, detection, ending, state
 from quorate.webhooks.representation import event_fields
 from tests import fixture_cache
 from tests.due_jobs import run_due
@@ -58,6 +58,7 @@ class Site:
 
     def back_up(self):
         detection.load_counter()
+        access.catch_up()
         polling.poll({detection.count_on_commit: [detection.select_due_counter()]})
         self._dump = fixture_cache.dump_rows()
 

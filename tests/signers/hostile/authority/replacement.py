@@ -124,7 +124,7 @@ def _accept_switches(site: CoordinatorWithRealNodes) -> bool:
 def _accept_rival_main_sets(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
     """Accept the Main group's unproved shares as the operator, if other shares have taken the group's id.
 
-    See "Uploaded requests that wait for a confirmation" in docs/operators/restore.md.
+    See "Uploaded requests that wait for a confirmation" in docs/operators/after-a-restore.md.
     """
     true = [each.digest for each in scene.view.requests]
     waiting = UnconfirmedUpload.objects.filter(
@@ -140,7 +140,7 @@ def _accept_rival_main_sets(scene: Scene, site: CoordinatorWithRealNodes) -> boo
 def _accept_unproved_erases(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
     """Accept the true Erases of a former Main group as the operator, and return whether there were any.
 
-    See "Uploaded requests that wait for a confirmation" in docs/operators/restore.md.
+    See "Uploaded requests that wait for a confirmation" in docs/operators/after-a-restore.md.
     """
     true = [each.digest for each in scene.oracle.completed if each.type == "Erase"]
     digests = {each.digest for each in UnconfirmedUpload.objects.filter(digest__in=true)}

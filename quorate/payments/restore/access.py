@@ -1,0 +1,146 @@
+"""The comparison of the database with the record of withdrawn access, and the review if that is lost.
+
+The record gets a marker when it begins, and after each gap. It is complete for a backup that has its newest
+marker.
+"""
+
+from contextlib import suppress
+from typing import Any
+from uuid import uuid4
+
+from django.db import ProgrammingError, connection, transaction
+from django.db.models import QuerySet
+
+from quorate.payments import restore_guard
+from quorate.payments.models import AccessCheck, VaultRestore
+from quorate.payments.restore import detection
+from vaults import upgrades
+from vaults.actors import Actor
+from vaults.errors import wrong_state
+from vaults.models import AccessChange, Organisation
+from vaults.withdrawals import changes, record
+
+_ACTOR, _MARKER = Actor.system("restore"), "marker "
+# Every restore changes this: a dump creates new tables, and restored files need a start of the server.
+_INSTANCE = f"""concat_ws(
+    '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
+    'payments_accesscheck'::regclass::oid, to_regnamespace('{restore_guard.PREVIOUS_SCHEMA}')::oid
+)"""
+_STATUS = """
+SELECT {}, (SELECT instance FROM payments_accesscheck), (SELECT awaits_operator FROM payments_accesscheck),
+    count(*), coalesce(max(time), 0)
+FROM vaults_accesschange
+"""
+UNFINISHED = "A restore of the database is unfinished. The operator must repeat `restored load`, or undo it."
+UNREVIEWED = "The database was restored. The operator must review access with `restored access` first."
+UNREADABLE = (
+    "The database was restarted or restored, and the record of withdrawn access cannot be read. The operator"
+    " must start Redis, or review access with `restored access`."
+)
+
+
+def find_obstacle() -> str:
+    """Apply the withdrawals that the database lacks, and return why no request may be served, or ""."""
+    try:
+        instance, compared, awaits_operator, *summary = _read_status()
+    except ProgrammingError:
+        # The dump of an older release lacks the tables until it is migrated.
+        if not restore_guard.is_loading():
+            raise
+        return UNFINISHED
+    if instance != compared and restore_guard.is_loading():
+        return UNFINISHED
+    try:
+        if instance != compared or tuple(summary) != record.summarise():
+            catch_up()
+    except record.RecordUnavailable:
+        # A database without the row is new, and one that has run since the last comparison has lost nothing.
+        if compared not in (None, instance):
+            return UNREADABLE
+    return UNREVIEWED if awaits_operator else ""
+
+
+def catch_up() -> list[str]:
+    """Apply the withdrawals that the database lacks, and describe them. Raises RecordUnavailable."""
+    recorded = record.read()
+    # A record that is refilled from a backup must not count as complete for that backup.
+    return _catch_up(recorded, has_gap=_is_copy() and _find_marker_time(recorded) is None)
+
+
+def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
+    """Do the same before the commit counter is reset, and also return whether the record is complete."""
+    counter = detection.load_counter()
+    try:
+        recorded = record.read()
+    except record.RecordUnavailable:
+        AccessCheck.objects.update_or_create(pk=1, defaults={"instance": ""})
+        mark_gap()
+        return [], False
+    # Only the commit mark can show that the record has not gone back together with the database's files.
+    is_current = restore_guard.read_mark(counter.key) >= counter.count + (not is_copy and not _is_copy())
+    since = _find_marker_time(recorded)
+    covers_backup = since is not None and since <= counter.counted_at.timestamp() * 10**6
+    # Processes of older releases record nothing.
+    is_complete = is_current and covers_backup and upgrades.is_finished("0.7.0")
+    return _catch_up(recorded, has_gap=not is_complete), is_complete
+
+
+@transaction.atomic
+def _catch_up(recorded: dict[str, int], *, has_gap: bool) -> list[str]:
+    # The migration creates the row in a database whose earlier withdrawals were not recorded.
+    _, is_new = AccessCheck.objects.select_for_update().get_or_create(pk=1)
+    if is_new and not has_gap and not _select_markers().exists():
+        changes.store({f"{_MARKER}{uuid4()} -": 1})
+    elif has_gap or not _select_markers().exists():
+        mark_gap()
+    withdrawn = changes.catch_up(_ACTOR, recorded)
+    AccessCheck.objects.update(instance=_read_status()[0])
+    return withdrawn
+
+
+def mark_gap() -> None:
+    """Note that the record may lack withdrawals from before this moment."""
+    changes.note(_MARKER.strip(), uuid4())
+
+
+def _find_marker_time(recorded: dict[str, int]) -> int | None:
+    """Return the time of the database's newest marker, if that is the record's newest too."""
+    own = _select_markers().order_by("time").last()
+    newest = max((time for entry, time in recorded.items() if entry.startswith(_MARKER)), default=0)
+    return newest if own and recorded.get(own.entry) == newest else None
+
+
+def _is_copy() -> bool:
+    return detection.load_counter().database_identity != restore_guard.copy_identity()
+
+
+@transaction.atomic
+def record_operator_review(actor: Actor) -> None:
+    """Let the coordinator serve requests, on the operator's word that no withdrawn access is back."""
+    with suppress(record.RecordUnavailable):
+        catch_up()
+    values = {"awaits_operator": False, "instance": _read_status()[0]}
+    AccessCheck.objects.update_or_create(pk=1, defaults=values)
+    actor.record_audit_event("access.reviewed", "coordinator", {})
+
+
+@transaction.atomic
+def confirm_review(*, actor: Actor, organisation: Organisation) -> None:
+    """Close the review. The actor must be an administrator. Raises ServiceError 2029 if none is open."""
+    if not select_unreviewed().filter(vault__organisation=organisation).update(needs_access_review=False):
+        raise wrong_state("The organisation has no open review of access.")
+    actor.record_audit_event("access.reviewed", f"organisation:{organisation.pk}", {}, organisation.pk)
+
+
+def select_unreviewed() -> "QuerySet[VaultRestore]":
+    return VaultRestore.objects.filter(needs_access_review=True)
+
+
+def _select_markers() -> "QuerySet[AccessChange]":
+    return AccessChange.objects.filter(entry__startswith=_MARKER)
+
+
+def _read_status() -> tuple[Any, ...]:
+    with connection.cursor() as cursor:
+        cursor.execute(_STATUS.format(_INSTANCE if connection.vendor == "postgresql" else "'sqlite'"))
+        return tuple(cursor.fetchone())

@@ -1,0 +1,65 @@
+"""Helpers for `restored load`: a database whose role has only the rights that `quorate setup` gives it."""
+
+import json
+import os
+import secrets
+from contextlib import contextmanager
+from io import StringIO
+from unittest.mock import patch
+from urllib.parse import urlsplit
+
+import psycopg
+from django.core.management import call_command
+from django.db import connection
+
+from quorate.payments import restore_guard
+from quorate.setup.database import create_database, plan_database
+from tests.services.migrated_database import client_environment, run_client
+from vaults.withdrawals import record
+
+
+def manage(*arguments):
+    call_command(*map(str, arguments), stdout=(output := StringIO()))
+    return json.loads(output.getvalue())
+
+
+def load(file, dump, *options):
+    file.write_bytes(dump)
+    with patch.dict(os.environ, client_environment()):
+        return manage("restored", "load", file, *options)
+
+
+def lose_redis(monkeypatch):
+    for module in (restore_guard, record):
+        monkeypatch.setattr(module, "_NAME", secrets.token_hex(8))
+
+
+def disconnect():
+    connection.close()
+    connection.close_pool()
+
+
+@contextmanager
+def own_database():
+    """Let Django use a copy of the test database, and yield its URL."""
+    admin, name = os.environ["DATABASE_URL"], f"own_{secrets.token_hex(8)}"
+    shared = urlsplit(admin)._replace(path=connection.settings_dict["NAME"]).geturl()
+    create_database(plan := plan_database(admin, name))
+    try:
+        dump = run_client("pg_dump", "--format=custom", shared)
+        run_client("pg_restore", "--single-transaction", "--no-owner", "--dbname", plan.url, stdin=dump)
+        disconnect()
+        with patch.dict(connection.settings_dict, NAME=name, USER=name, PASSWORD=urlsplit(plan.url).password):
+            # Commands run without a pool (`config.command_line`).
+            options = {
+                key: value for key, value in connection.settings_dict["OPTIONS"].items() if key != "pool"
+            }
+            with patch.dict(connection.settings_dict, OPTIONS=options):
+                try:
+                    yield plan.url
+                finally:
+                    disconnect()
+    finally:
+        with psycopg.connect(admin, autocommit=True) as server:
+            server.execute(f"DROP DATABASE {name} WITH (FORCE)")
+            server.execute(f"DROP ROLE {name}")

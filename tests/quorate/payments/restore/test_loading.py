@@ -1,0 +1,236 @@
+"""`restored load` replaces the data with a dump, or else keeps it."""
+
+import os
+import subprocess
+import sys
+
+import psycopg
+import pytest
+from django.contrib.sessions.backends.db import SessionStore
+from django.contrib.sessions.models import Session
+from django.core.management import CommandError
+from django.db import connection
+
+from foundation.events import event_feed, renumbering
+from quickstart.processes import ROOT
+from quorate.payments import restore_guard
+from quorate.payments.evm import addresses
+from quorate.payments.models import AddressCounter, VaultRestore
+from quorate.payments.restore import access, detection, loading, state
+from tests.quorate.payments.restore.dumps import disconnect, load, lose_redis, manage, own_database
+from tests.services.migrated_database import client_environment, run_client
+from tests.tss.simulation import SYSTEM
+from tests.waiting import wait_for
+from vaults import services, upgrades
+from vaults.errors import ServiceError
+from vaults.models import ApiKey, Organisation
+from vaults.withdrawals import record
+
+# This program is killed when it calls a function, or when pg_restore has written its script.
+_KILLED = """
+import os, pkgutil, signal, sys, django
+django.setup()
+from config.command_line import main
+from quorate.payments.restore import postgres_dump
+module, _, name = sys.argv[1].rpartition(".")
+original = postgres_dump._run_pg_restore
+def die(*arguments, **options):
+    if name == "_run_pg_restore":
+        result = original(*arguments, **options)
+        if "--list" in arguments:
+            return result
+    os.kill(os.getpid(), signal.SIGKILL)
+setattr(pkgutil.resolve_name(module), name, die)
+main(["manage.py", "restored", "load", sys.argv[2]])
+"""
+
+
+class Database:
+    """A database with the organisation Before, a dump of it, and then the organisation After."""
+
+    def __init__(self, url, file):
+        self.url, self.file = url, file
+        self.organisation = services.create_organisation(actor=SYSTEM, name="Before")
+        self.vault = services.create_vault(
+            actor=SYSTEM, organisation=self.organisation, name="Treasury", type="Org-Controlled"
+        )
+        addresses.start_allocation(self.vault.pk)
+        self.key = services.generate_api_key(
+            actor=SYSTEM, organisation=self.organisation, name="leaked", scopes=[]
+        )
+        assert not access.find_obstacle()
+        detection.count_on_commit()
+        self.back_up()
+        services.create_organisation(actor=SYSTEM, name="After")
+
+    def back_up(self):
+        self.dump = run_client("pg_dump", "--format=custom", self.url)
+
+    def load(self, *options):
+        return load(self.file, self.dump, *options)
+
+    def run(self, query):
+        with psycopg.connect(self.url) as own:
+            cursor = own.execute(query)
+            return [value for (value,) in cursor] if cursor.description else None
+
+    def lose_everything(self, monkeypatch):
+        self.run("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+        lose_redis(monkeypatch)
+
+
+@pytest.fixture
+def database(transactional_db, tmp_path):
+    with own_database() as url:
+        yield Database(url, tmp_path / "quorate.dump")
+
+
+def names():
+    return sorted(Organisation.objects.values_list("name", flat=True))
+
+
+@pytest.mark.core
+def test_a_dump_replaces_the_data_and_revives_no_key_although_redis_is_empty(database, monkeypatch):
+    services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key)
+    AddressCounter.objects.update(next_index=140)
+    lose_redis(monkeypatch)
+    result = database.load()
+    assert (names(), result["restored"], result["withdrawn_again"]) == (["Before"], 1, ["api_key: leaked"])
+    assert "access" not in result
+    assert any("first free index" in each for each in result["next_steps"])
+    assert ApiKey.objects.get().revoked_at
+    assert state.is_restored(database.vault.pk)
+    assert addresses.read_state(database.vault).lowest_free == 140
+    assert (access.find_obstacle(), restore_guard.is_loading()) == ("", False)
+
+
+@pytest.mark.security
+def test_without_the_record_nothing_is_served_until_the_operator_has_reviewed_access(database, monkeypatch):
+    SessionStore().create()
+    database.back_up()
+    database.lose_everything(monkeypatch)
+    for _ in range(2):
+        result = database.load()
+        assert [each["name"] for each in result["access"]["api_keys"]] == ["leaked"]
+        assert manage("restored", "access")["obstacle"] == access.UNREVIEWED
+        assert not Session.objects.exists()
+        reviewed = manage("restored", "access", "--reviewed")
+        assert (reviewed["obstacle"], reviewed["access_to_review"]) == ("", [str(database.organisation.pk)])
+    assert not manage("restored", "access", "--confirm", database.organisation.pk)["access_to_review"]
+
+
+def test_a_move_keeps_event_numbers_allocation_and_the_rollback(database, monkeypatch):
+    database.lose_everything(monkeypatch)
+    assert database.load("--move")["next_steps"] == ["Start the coordinator."]
+    state.notice_evidence()
+    assert not VaultRestore.objects.exists()
+    assert not renumbering.set_last_number.called
+    assert event_feed.newest_sequence() < renumbering.FIRST_RENUMBERED
+    assert not addresses.read_state(database.vault).problem
+    assert not access.find_obstacle()
+    assert "access" not in database.load(), "the move has refilled the record"
+    database.lose_everything(monkeypatch)
+    database.load("--move")
+    upgrades.reopen(SYSTEM, "0.5.0")
+    assert "access" in database.load(), "older releases record nothing"
+    with pytest.raises(ServiceError, match="restored access"):
+        upgrades.reopen(SYSTEM, "0.6.0")
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("loss", ["commit", "address"])
+def test_a_move_is_refused_if_the_previous_data_proves_a_loss(database, monkeypatch, loss):
+    detection.count_on_commit() if loss == "commit" else AddressCounter.objects.update(next_index=101)
+    lose_redis(monkeypatch)
+    with pytest.raises(CommandError, match="without --move"):
+        database.load("--move")
+    assert names() == ["After", "Before"]
+    assert not state.is_restored(database.vault.pk)
+    assert not addresses.read_state(database.vault).problem
+
+
+def test_other_programs_keep_their_current_tables(database):
+    database.run("CREATE TABLE audit_statements (id serial PRIMARY KEY); CREATE SCHEMA reports")
+    database.run("CREATE TABLE reports.vaults_vault (id int)")
+    database.back_up()
+    database.run("INSERT INTO audit_statements VALUES (7)")
+    assert database.load()["skipped_tables"] == ["public.audit_statements", "reports.vaults_vault"]
+    assert database.run("SELECT id FROM audit_statements") == [7]
+
+
+def test_a_refused_load_says_why_and_changes_nothing(database, monkeypatch):
+    def refuses(reason, dump=database.dump):
+        with pytest.raises(CommandError, match=reason):
+            load(database.file, dump)
+        assert (names(), restore_guard.is_loading()) == (["After", "Before"], False)
+
+    refuses("no readable dump", b"-- PostgreSQL database dump\n")
+    refuses("no readable dump", database.dump[:-200])
+    refuses("no complete dump", run_client("pg_dump", "--format=custom", "--schema-only", database.url))
+    refuses("was not loaded", run_client("pg_dump", "--format=custom", "-T", "vaults_vault", database.url))
+    with psycopg.connect(database.url):
+        refuses("other sessions")
+    with monkeypatch.context() as patch:
+        patch.setattr(record, "_redis", lambda: record.redis_client("redis://127.0.0.1:1", 1.0))
+        refuses("Start Redis")
+    with monkeypatch.context() as patch:
+        patch.setattr("shutil.which", lambda _: None)
+        refuses("postgresql-client")
+    database.run("CREATE VIEW report AS SELECT name FROM vaults_vault")
+    refuses("view report depends")
+    database.run(
+        "DROP VIEW report; INSERT INTO django_migrations VALUES (9999, 'vaults', '0999_later', now())"
+    )
+    refuses("newer release", run_client("pg_dump", "--format=custom", database.url))
+    database.run(f"REVOKE CREATE ON DATABASE {connection.settings_dict['NAME']} FROM CURRENT_USER")
+    refuses("privilege CREATE")
+
+
+@pytest.mark.security
+def test_an_interrupted_load_serves_nothing_and_can_be_undone(database, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(loading, "_migrate", sys.exit)
+        with pytest.raises(SystemExit):
+            database.load()
+    assert access.find_obstacle() == access.UNFINISHED
+    assert state.is_restored(database.vault.pk)
+    with pytest.raises(CommandError, match="unfinished"):
+        manage("restored", "access", "--reviewed")
+    manage("restored", "undo")
+    assert (names(), access.find_obstacle()) == (["After", "Before"], "")
+    assert not state.is_restored(database.vault.pk)
+
+
+@pytest.mark.story
+@pytest.mark.timeout(600)
+def test_a_command_that_is_killed_at_any_step_keeps_the_previous_data_and_can_be_repeated(database):
+    database.file.write_bytes(database.dump)
+    env = os.environ | client_environment() | {"DATABASE_URL": database.url}
+    others = "SELECT pid FROM pg_stat_activity WHERE usename = current_user AND pid <> pg_backend_pid()"
+    disconnect()
+    for step, schema in (
+        ("postgres_dump._run_pg_restore", "public"),
+        ("loading._migrate", restore_guard.PREVIOUS_SCHEMA),
+        ("postgres_dump._run_pg_restore", restore_guard.PREVIOUS_SCHEMA),
+        ("state.ask_nodes", restore_guard.PREVIOUS_SCHEMA),
+        ("postgres_dump.discard_previous", restore_guard.PREVIOUS_SCHEMA),
+    ):
+        command = [sys.executable, "-c", _KILLED, f"quorate.payments.restore.{step}", database.file]
+        done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+        assert done.returncode == -9, done.stderr
+        wait_for(lambda: not database.run(others), "the end of the killed command's sessions")
+        query = f"SET search_path = {schema}; TABLE vaults_organisation"
+        assert b"After" in run_client("psql", "-c", query, database.url)
+    assert (database.load()["restored"], names(), restore_guard.is_loading()) == (1, ["Before"], False)
+
+
+@pytest.mark.security
+def test_an_unannounced_restore_is_not_served_until_the_record_is_readable(database, monkeypatch):
+    services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key)
+    with monkeypatch.context() as patch:
+        patch.setattr(record, "_redis", lambda: record.redis_client("redis://127.0.0.1:1", 1.0))
+        assert not access.find_obstacle(), "an outage of Redis alone stops nothing"
+        run_client("pg_restore", "--clean", "--no-owner", "--dbname", database.url, stdin=database.dump)
+        assert access.find_obstacle() == access.UNREADABLE
+    assert not access.find_obstacle()
+    assert ApiKey.objects.get().revoked_at

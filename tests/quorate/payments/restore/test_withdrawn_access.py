@@ -1,0 +1,253 @@
+"""A restore brings back no access that was withdrawn after the backup."""
+
+from datetime import timedelta
+from unittest.mock import patch
+
+import pytest
+from django.contrib.auth.models import User
+from django.contrib.sessions.backends.db import SessionStore
+from django.core.management import call_command
+from django.db import transaction
+from django.test import Client as Browser
+from django.urls import reverse
+from django.utils import timezone
+
+from config.middleware import access_gate
+from quorate.accounts.models import OneTimeCodes, Passkey, ProviderAccount, ProviderSession, RecoveryCode
+from quorate.accounts.services import invitations, passkeys, passwords, recovery, totp
+from quorate.accounts.services.oidc import linking, provider_sessions
+from quorate.payments.models import AccessCheck
+from quorate.payments.restore import access, detection
+from quorate.rpc import rpc_keys
+from quorate.rpc.models import RpcKey
+from quorate.waas.models import Environment, IssuerKey
+from quorate.waas.services import environments
+from tests import fixture_cache
+from tests.quorate.console.conftest import recently_logged_in
+from tests.quorate.payments.restore.dumps import lose_redis, manage
+from tests.tss.simulation import SYSTEM
+from tests.vaults.client import Client
+from vaults import services
+from vaults.models import AccessChange, ApiKey, EnrolmentCode, Member, Node, ReadToken
+from vaults.scopes import ALL_SCOPES
+from vaults.services.nodes import expire_enrolment_codes
+from vaults.withdrawals import kinds, record
+
+pytestmark = [pytest.mark.security, pytest.mark.embedded]
+PASSWORD, ISSUER = "correct horse battery", "https://sso.example.com"
+
+
+class Team:
+    """An administrator with every kind of access, and a backup of that."""
+
+    def __init__(self):
+        self.organisation = own = services.create_organisation(actor=SYSTEM, name="Acme")
+        self.user = user = services.create_user(
+            actor=SYSTEM, username="ada", password=PASSWORD, site_admin=True
+        )
+        services.set_email(actor=SYSTEM, user=user, email="ada@example.com")
+        self.member = services.add_member(actor=SYSTEM, organisation=own, user=user, role="admin", name="Ada")
+        self.vault = services.create_vault(
+            actor=SYSTEM, organisation=own, name="Treasury", type="Org-Controlled"
+        )
+        key = services.generate_api_key(actor=SYSTEM, organisation=own, name="backend", scopes=ALL_SCOPES)
+        self.api = Client(key.secret)
+        services.create_read_token(actor=SYSTEM, member=self.member, name="Grafana")
+        RpcKey.objects.create(vault=self.vault, name="Foundry", secret_hash="00")
+        node = Node.objects.create(tss_node_id="signer", signing_key="00", holder_card={})
+        environment = Environment.objects.create(organisation=own, name="App", signer=node)
+        IssuerKey.objects.create(environment=environment, issuer="app", algorithm="ES256", public_key="PEM")
+        tomorrow = timezone.now() + timedelta(days=1)
+        EnrolmentCode.objects.create(owner=self.member, code_hash="ab" * 32, expires_at=tomorrow)
+        invitations.invite(actor=SYSTEM, member=self.member, by_email=False, may_add_node=False)
+        Passkey.objects.create(user=user, credential_id="01", credential={})
+        OneTimeCodes.objects.create(user=user, sealed=b"")
+        account = ProviderAccount.objects.create(user=user, issuer=ISSUER, subject="old")
+        ProviderSession.objects.create(account=account, refresh_token=b"")
+        self.browser = Browser()
+        self.browser.force_login(user)
+        User.objects.update(last_login=None)
+        user.refresh_from_db()
+        self.cookie = self.browser.session.session_key
+        assert not access.find_obstacle()
+        detection.count_on_commit()
+        self.back_up()
+
+    def back_up(self):
+        self._rows = fixture_cache.dump_rows()
+
+    def restore(self):
+        call_command("flush", interactive=False)
+        fixture_cache.load_rows(self._rows)
+
+    def list_access(self):
+        user, now = User.objects.get(username="ada"), timezone.now()
+        held = {
+            "api_key": ApiKey.objects.filter(revoked_at=None),
+            "token": ReadToken.objects.filter(revoked_at=None),
+            "rpc_key": RpcKey.objects.filter(revoked_at=None),
+            "issuer": IssuerKey.objects.all(),
+            "code": EnrolmentCode.objects.filter(expires_at__gt=now),
+            "link": RecoveryCode.objects.filter(used_at=None),
+            "passkey": user.passkeys.all(),
+            "totp": OneTimeCodes.objects.all(),
+            "sso": user.provider_accounts.all(),
+            "session": SessionStore().exists(self.cookie),
+            "password": user.check_password(PASSWORD),
+            "email": user.email,
+            "enabled": user.is_active,
+            "superuser": user.is_superuser,
+            "role": Member.objects.filter(user=user, role="admin"),
+        }
+        return {name for name, value in held.items() if value}
+
+
+@pytest.fixture
+def team(transactional_db, settings, monkeypatch):
+    settings.OIDC = settings.OIDC | {"ISSUER": ISSUER}
+    monkeypatch.setattr(access_gate, "_open_until", 0)
+    monkeypatch.setattr(access_gate, "_VALID_S", 0)
+    return Team()
+
+
+WITHDRAWALS = {
+    "api_key": lambda _: services.revoke_api_key(actor=SYSTEM, api_key=ApiKey.objects.get()),
+    "token": lambda _: services.revoke_read_token(actor=SYSTEM, token=ReadToken.objects.get()),
+    "rpc_key": lambda _: rpc_keys.revoke_key(actor=SYSTEM, key=RpcKey.objects.get()),
+    "issuer": lambda _: environments.remove_issuer(actor=SYSTEM, key=IssuerKey.objects.get()),
+    "code": lambda team: expire_enrolment_codes(team.member),
+    "link code": lambda team: invitations.revoke(actor=SYSTEM, member=team.member),
+    "link": lambda team: recovery.create_recovery_code(actor=SYSTEM, user=team.user),
+    "passkey": lambda team: passkeys.remove(user=team.user, passkey_id=Passkey.objects.get().pk),
+    "totp": lambda team: totp.remove(user=team.user),
+    "sso email link": lambda team: linking.link_to_user("new", team.user),
+    "session": lambda team: team.browser.post("/account/logout"),
+    "session ": lambda _: provider_sessions._end(ProviderSession.objects.all()),
+    "password": lambda team: passwords.reset(actor=SYSTEM, user=team.user, password=PASSWORD[::-1]),
+    "password ": lambda team: passwords.change(
+        user=team.user, current_password=PASSWORD, password=PASSWORD[::-1], address="127.0.0.1"
+    ),
+    "link password passkey totp sso email session": lambda _: recovery.redeem_code(
+        RecoveryCode.objects.get().pk, password_hash=None, address="127.0.0.1"
+    ),
+    "email code": lambda team: services.set_email(actor=SYSTEM, user=team.user, email="new@example.com"),
+    "enabled code": lambda team: services.set_enabled(actor=SYSTEM, user=team.user, enabled=False),
+    "superuser": lambda team: services.set_site_administrator(actor=SYSTEM, user=team.user, enabled=False),
+    "role": lambda team: services.change_role(actor=SYSTEM, member=team.member, role="approver"),
+}
+
+
+@pytest.mark.parametrize("withdrawn", WITHDRAWALS)
+def test_each_withdrawal_is_applied_again_and_takes_nothing_else(team, withdrawn):
+    everything = team.list_access()
+    WITHDRAWALS[withdrawn](team)
+    team.restore()
+    assert len(everything) == 15
+    assert team.list_access() == everything
+    assert not access.find_obstacle()
+    assert everything - team.list_access() == set(withdrawn.split())
+
+
+@pytest.mark.core
+def test_the_first_request_after_an_unannounced_restore_finds_the_key_revoked(team):
+    assert team.api.get("/vaults").status == 200
+    WITHDRAWALS["api_key"](team)
+    team.restore()
+    assert team.api.get("/vaults").error[:2] == (401, 2024)
+
+
+def test_a_later_grant_supersedes_the_record_and_is_not_restored_itself(team):
+    for enabled, role in ((False, "auditor"), (True, "operator")):
+        services.set_enabled(actor=SYSTEM, user=team.user, enabled=enabled)
+        services.change_role(actor=SYSTEM, member=team.member, role=role)
+    team.restore()
+    access.find_obstacle()
+    assert (User.objects.get().is_active, Member.objects.get().role) == (True, "operator")
+    services.change_role(actor=SYSTEM, member=team.member, role="approver")
+    team.back_up()
+    services.change_role(actor=SYSTEM, member=team.member, role="admin")
+    team.restore()
+    access.find_obstacle()
+    assert Member.objects.get().role == "approver"
+
+
+def test_an_entry_is_applied_only_once_and_only_to_its_own_user(team):
+    WITHDRAWALS["password"](team)
+    team.restore()
+    access.find_obstacle()
+    passwords.reset(actor=SYSTEM, user=team.user, password=PASSWORD)
+    access.catch_up()
+    assert "password" in team.list_access()
+    team.restore()
+    User.objects.update(date_joined=timezone.now())
+    access.find_obstacle()
+    assert "password" in team.list_access()
+
+
+def test_a_forged_record_grants_nothing_and_stops_nothing(team):
+    for name in ("enabled code", "superuser", "role", "api_key"):
+        WITHDRAWALS[name](team)
+    before, future = team.list_access(), 2**52
+    subjects = (kinds.identify_user(team.user), team.member.pk, ApiKey.objects.get().pk, "x", "9" * 40)
+    values = (kinds.GRANTED, "admin", "root")
+    record.add({f"{k} {s} {v}": future for k in (*kinds.APPLY, "other") for s in subjects for v in values})
+    record.add({"\0": 5, "api_key " + "x" * 500 + " -": 5, "api_key x -": 2**60})
+    assert not access.find_obstacle()
+    assert team.list_access() <= before
+
+
+def test_a_lost_record_is_refilled_and_has_no_secret(team, monkeypatch):
+    hashes = [team.user.password, ReadToken.objects.get().secret_hash, team.cookie, "ab" * 32, "example.com"]
+    for name in ("session", "token", "password", "email code"):
+        WITHDRAWALS[name](team)
+    lose_redis(monkeypatch)
+    access.find_obstacle()
+    assert record.read() == dict(AccessChange.objects.values_list("entry", "time"))
+    assert not [each for each in hashes if each in str(record.read())]
+
+
+def test_a_withdrawal_that_is_rolled_back_is_not_recorded(team):
+    with transaction.atomic():
+        WITHDRAWALS["api_key"](team)
+        transaction.set_rollback(True)
+    assert team.api.get("/vaults").status == 200
+
+
+def test_no_entrance_is_served_before_the_review(team):
+    AccessCheck.objects.update(awaits_operator=True)
+    assert team.api.get("/vaults").error[:2] == (503, 90001)
+    for path in ("/admin/", "/account/login", "/node/v1/enrol", "/api/v0/sdk", f"/rpc/{team.vault.pk}/1"):
+        response = team.browser.get(path)
+        assert (response.status_code, "review access" in response.text) == (503, True)
+    assert team.browser.get("/livez").status_code == 200
+
+
+def test_requests_share_one_comparison(team, monkeypatch):
+    monkeypatch.setattr(access_gate, "_VALID_S", 3600)
+    with patch.object(access, "find_obstacle", return_value="") as comparison:
+        assert [team.api.get("/vaults").status for _ in range(3)] == [200] * 3
+    assert comparison.call_count == 1
+
+
+@pytest.mark.parametrize("record_is", ["newer", "restored too", "lost"])
+def test_the_review_opens_unless_the_record_is_newer_than_the_database(team, monkeypatch, record_is):
+    if record_is == "newer":
+        detection.count_on_commit()
+    team.restore()
+    if record_is == "lost":
+        lose_redis(monkeypatch)
+    assert team.api.get("/vaults").status == 200
+    assert bool(manage("restored", "enter")["access_to_review"]) == (record_is != "newer")
+
+
+def test_only_an_administrator_confirms_the_review(team):
+    user = services.create_user(actor=SYSTEM, username="olga", password=None)
+    services.add_member(actor=SYSTEM, organisation=team.organisation, user=user, role="operator", name="Olga")
+    manage("restored", "enter")
+    ada, olga = map(recently_logged_in, ("ada", "olga"))
+    page, url = (reverse(f"desk:{name}", args=[team.vault.pk]) for name in ("restore", "review_access"))
+    assert url in ada.get(page).text
+    assert reverse("desk:tools", args=[team.vault.pk]) in ada.get(url).text
+    assert olga.post(url, {"is_reviewed": "on"}).status_code == 403
+    assert [ada.post(url, {"is_reviewed": each}).status_code for each in ("", "on", "on")] == [400, 302, 400]
+    assert url not in ada.get(page).text

@@ -1,0 +1,58 @@
+"""Noting a change of access, and applying the changes that a restore has lost."""
+
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+
+from django.contrib.auth.models import User
+from django.core.exceptions import ValidationError
+from django.db import transaction
+from django.db.models import Max
+
+from vaults.actors import Actor
+from vaults.models import AccessChange
+from vaults.withdrawals import kinds, record
+
+
+def note(kind: str, subject: object, value: str = kinds.NOTHING) -> None:
+    """Note in the caller's transaction that the subject has at most the access that `value` names.
+
+    Neither argument may be a secret. A later note with the same kind and subject supersedes this one.
+    """
+    name = kinds.identify_user(subject) if isinstance(subject, User) else subject
+    # The clocks of two machines may differ.
+    latest = AccessChange.objects.aggregate(latest=Max("time", default=0))["latest"]
+    entries = {f"{kind} {name} {value}": max(time.time_ns() // 1000, latest + 1)}
+    store(entries)
+    transaction.on_commit(lambda: record.add(entries), robust=True)
+
+
+def store(entries: Mapping[str, int]) -> None:
+    rows = [AccessChange(entry=entry, time=time) for entry, time in entries.items()]
+    AccessChange.objects.bulk_create(
+        rows, batch_size=400, update_conflicts=True, update_fields=["time"], unique_fields=["entry"]
+    )
+
+
+def catch_up(actor: Actor, recorded: Mapping[str, int]) -> list[str]:
+    """Give the database and the record each other's entries, and describe the access that this withdraws.
+
+    The record must have been read before this call, or a change that has just been made would look lost.
+    """
+    stored = dict(AccessChange.objects.values_list("entry", "time"))
+    lost = {entry: time for entry, time in recorded.items() if time > stored.get(entry, 0)}
+    if unrecorded := {entry: time for entry, time in stored.items() if time > recorded.get(entry, 0)}:
+        transaction.on_commit(lambda: record.add(unrecorded), robust=True)
+    store(lost)
+    merged = stored | lost
+    newest = {entry.rpartition(" ")[0]: entry for entry in sorted(merged, key=merged.__getitem__)}
+    withdrawn = []
+    for kind, subject, value in (entry.split() for entry in newest.values() if entry in lost):
+        # A forged entry may have any subject and value.
+        with suppress(ValidationError, ValueError):
+            if kind in kinds.APPLY and (row := kinds.APPLY[kind](subject, value)):
+                target = f"{kind.partition('.')[0]}:{row.pk}"
+                organisation_id = getattr(row, "organisation_id", None)
+                actor.record_audit_event("access.withdrawn_again", target, {"kind": kind}, organisation_id)
+                withdrawn.append(f"{kind}: {row}")
+    return withdrawn

@@ -1,0 +1,89 @@
+"""The functions that apply each kind of entry again. An entry may be forged, so none may grant access."""
+
+from collections.abc import Callable
+from hashlib import sha256
+from typing import Any
+
+from django.contrib.auth.models import User
+from django.db.models import Model, QuerySet
+from django.utils import timezone
+
+from vaults.models import ApiKey, EnrolmentCode, Member, ReadToken, Role
+
+NOTHING, GRANTED = "-", "granted"
+# A function gets the subject and the value, and returns the row that has lost access, if any.
+APPLY: dict[str, Callable[[str, str], Model | None]] = {}
+# A function selects the current access of one kind, for the operator's review.
+LIST: dict[str, Callable[[], "QuerySet[Any, Any]"]] = {}
+# A function ends access that nobody can review, such as sessions, if the record is lost.
+END: list[Callable[[], object]] = []
+# Each role may do everything that the roles before it may.
+_ROLES: list[str] = [Role.AUDITOR, Role.APPROVER, Role.OPERATOR, Role.ADMIN]
+
+
+def fingerprint(*texts: str) -> str:
+    return sha256(repr(texts).encode()).hexdigest()[:32]
+
+
+def identify_user(user: User) -> str:
+    """Return a user's subject. The id alone is not enough, because a restored database gives it out again."""
+    return f"{user.pk}@{user.date_joined.timestamp():.6f}"
+
+
+def register_key(kind: str, rows: "QuerySet[Any]", *shown: str) -> None:
+    """Register a kind of key whose model has `revoked_at` and `expires_at`."""
+    live = rows.filter(revoked_at=None).order_by("created_at")
+    LIST[f"{kind}s"] = lambda: live.exclude(expires_at__lte=timezone.now()).values("id", "name", *shown)
+    APPLY[kind] = lambda pk, _: _update(live.filter(pk=pk), revoked_at=timezone.now())
+
+
+def register_for_user(kind: str, withdraw: Callable[[User, str], object]) -> None:
+    """Register a function that gets the user and the value, and returns whether it has changed anything."""
+
+    def apply(subject: str, value: str) -> User | None:
+        user = User.objects.filter(pk=int(subject.partition("@")[0])).first()
+        return user if user and identify_user(user) == subject and withdraw(user, value) else None
+
+    APPLY[kind] = apply
+
+
+def clear_email(user: User, allowed: str = NOTHING) -> object:
+    """Remove the address unless it has this fingerprint. Single sign-on gives an account to its owner."""
+    rows = User.objects.filter(pk=user.pk).exclude(email="")
+    return allowed != fingerprint(user.email) and rows.update(email="")
+
+
+def _update(rows: "QuerySet[Any]", **values: object) -> Model | None:
+    row: Model | None = rows.first()
+    return row if rows.update(**values) else None
+
+
+def _lower_role(pk: str, role: str) -> Model | None:
+    return _update(Member.objects.filter(pk=pk, role__in=_ROLES[_ROLES.index(role) + 1 :]), role=role)
+
+
+def _expire_enrolment_code(hash_prefix: str, _: str) -> Model | None:
+    rows = EnrolmentCode.objects.filter(code_hash__startswith=hash_prefix, used_at=None)
+    return _update(rows.filter(expires_at__gt=timezone.now()), expires_at=timezone.now())
+
+
+def _register_flag(kind: str, field: str) -> None:
+    rows = User.objects.filter(**{field: True})
+    register_for_user(
+        kind, lambda user, value: value != GRANTED and rows.filter(pk=user.pk).update(**{field: False})
+    )
+
+
+APPLY |= {"member.role": _lower_role, "enrolment_code": _expire_enrolment_code}
+register_key("api_key", ApiKey.objects.all(), "public_key", "organisation__name")
+register_key("read_token", ReadToken.objects.all(), "member__user__username")
+register_for_user("user.email", clear_email)
+_register_flag("user.enabled", "is_active")
+_register_flag("user.site_administrator", "is_superuser")
+LIST["users"] = lambda: User.objects.filter(is_active=True).values("username", "email", "is_superuser")
+LIST["members"] = lambda: Member.objects.filter(user__is_active=True).values(
+    "user__username", "organisation__name", "role"
+)
+LIST["enrolment_codes"] = lambda: EnrolmentCode.objects.filter(
+    used_at=None, expires_at__gt=timezone.now()
+).values("name", "expires_at")
