@@ -2,6 +2,8 @@
 
 The coordinator chooses a transfer's coins and change. Input 0 of the first attempt is the transfer's anchor.
 A node binds the external id to it, so all attempts and cancellations spend it, and only one can be mined.
+
+Two kinds of order name no amount, so the chosen coins decide it. Rules count what the transaction pays.
 """
 
 from collections.abc import Mapping
@@ -22,12 +24,16 @@ from chains.bitcoin.transfers import (
     NETWORKS,
     RECEIVING,
 )
+from mpc.signing import MAX_ITEMS
 from wire.codec.canonical_json import Json
 from wire.codec.client_fields import ClientFields, read_external_id
 from wire.codec.fields import FieldReader, WireError
 from wire.intents.intent import Intent
 from wire.signing.transfer_request import format_amount, parse_amount
 
+# These are the kinds of order besides a payment of named amounts, whose kind is "". The first pays all of its
+# inputs to one recipient, less the fee. The second pays nobody, and merges its inputs into one change output.
+SEND_ALL, CONSOLIDATION = "all", "consolidation"
 _BITCOIN = 10**DECIMALS
 # This is Bitcoin Core's default `maxfeerate`, in satoshis per 1,000 virtual bytes.
 _MAX_RATE = 10_000_000
@@ -86,7 +92,10 @@ class BitcoinFees:
 
 @dataclass(frozen=True)
 class BitcoinTransferRequest:
-    """A validated order for a transfer. `source` is the script that all its coins must have, or is empty."""
+    """A validated order for a transfer. `source` is the script that all its coins must have, or is empty.
+
+    An order of the kind `SEND_ALL` has one payment, whose amount is 0. Only a consolidation has `max_rate`.
+    """
 
     network: str
     payments: tuple[TxOutput, ...]
@@ -95,6 +104,9 @@ class BitcoinTransferRequest:
     target_group_id: str = ""
     fees: BitcoinFees = field(default_factory=BitcoinFees)
     source: bytes = b""
+    kind: str = ""
+    max_rate: int | None = None
+    max_coins: int = MAX_ITEMS
 
     @classmethod
     def parse(cls, body: Json) -> Self:
@@ -103,29 +115,46 @@ class BitcoinTransferRequest:
         network = fields.text("network", choices=tuple(NETWORKS))
         if fields.has("asset") and fields.text("asset").upper() != "BTC":
             raise WireError("asset", f"must be BTC on the network {network}")
+        description, group = (
+            fields.text(name, empty=True) if fields.has(name) else ""
+            for name in ("description", "target_group_id")
+        )
+        request = cls(network, (), read_external_id(fields), description, group, BitcoinFees.read(fields))
+        is_consolidation = fields.has("consolidate")
+        request = request._with_consolidation(fields) if is_consolidation else request._with_payments(fields)
+        fields.end()
+        return request
+
+    def _with_payments(self, fields: ClientFields) -> Self:
         outputs = [fields]
         if fields.has("outputs"):
             outputs = [*fields.objects("outputs", max_length=MAX_PAYMENTS)]
             if not outputs or fields.has("to") or fields.has("amount"):
                 raise WireError("outputs", "must have at least one entry, and replaces `to` and `amount`")
-        payments = tuple(
-            parse_payment(network, each.text("to"), each.take("amount"), each.path("to"), each.path("amount"))
-            for each in outputs
-        )
-        description, group = (
-            fields.text(name, empty=True) if fields.has(name) else ""
-            for name in ("description", "target_group_id")
-        )
-        request = cls(
-            network, payments, read_external_id(fields), description, group, BitcoinFees.read(fields)
-        )
-        for each in (fields, *outputs):
+        payments = []
+        for each in outputs:
+            to, amount = each.text("to"), each.take("amount")
+            if each is fields and amount == SEND_ALL:
+                script = parse_script(self.network, to, "to")
+                return replace(self, kind=SEND_ALL, payments=(TxOutput(0, script),))
+            payments.append(parse_payment(self.network, to, amount, each.path("to"), each.path("amount")))
             each.end()
-        return request
+        return replace(self, payments=tuple(payments))
+
+    def _with_consolidation(self, fields: ClientFields) -> Self:
+        if any(map(fields.has, ("to", "amount", "outputs"))):
+            raise WireError("consolidate", "replaces `to`, `amount` and `outputs`")
+        terms = ClientFields(fields.take("consolidate"), "consolidate")
+        rate = read_fee_rate(terms, "max_fee_rate")
+        count = terms.integer("max_coins", low=2, high=MAX_ITEMS) if terms.has("max_coins") else MAX_ITEMS
+        terms.end()
+        if (self.fees.rate or 0) > rate:
+            raise WireError("fee_rate", "must not be above consolidate.max_fee_rate")
+        return replace(self, kind=CONSOLIDATION, max_rate=rate, max_coins=count)
 
     def replaced(self, fees: BitcoinFees) -> Self:
         """Return the order with the fees of a replacement. The maximum stays unless `fees` has another."""
-        return replace(self, fees=BitcoinFees(fees.rate, fees.maximum or self.fees.maximum))
+        return replace(self, fees=BitcoinFees(fees.rate, fees.maximum or self.fees.maximum), max_rate=None)
 
     def check_spend(self, spend: BitcoinSpend, *, cancels: bool) -> None:
         """Raise `WireError` unless the PSBT makes exactly this transfer, or with `cancels` pays nobody."""
@@ -138,6 +167,12 @@ class BitcoinTransferRequest:
             raise WireError("network", f"every input must be a P2WPKH coin of the vault on {self.network}")
         if self.source and any(each.script != self.source for each in spend.spent):
             raise WireError("source.address", "must be the address of every input")
+        if self.kind and not cancels:
+            if len(transaction.outputs) != 1:
+                raise WireError("outputs", "must be exactly one, because the order names no amount")
+            if len(spend.keys) > self.max_coins:
+                raise WireError("consolidate.max_coins", "is below the number of inputs")
+            payments = tuple(TxOutput(transaction.outputs[0].amount, each.script) for each in payments)
         # With a key origin, an ordered payment to the vault itself could pass for change.
         count = len(payments)
         if transaction.outputs[:count] != payments or any(spend.output_keys[:count]):
@@ -154,10 +189,11 @@ class BitcoinTransferRequest:
             )
         if self.fees.maximum and spend.fee > self.fees.maximum:
             raise WireError("max_fee", f"is below the fee of {format_amount(spend.fee, DECIMALS)} BTC")
-        if self.fees.rate:
-            # A rest that is too small for a change output goes to the miner.
-            fee = transfers.fee_at(self.fees.rate, len(spend.keys), payments, len(change) or 1)
-            if spend.fee > (fee if change else fee + DUST - 1):
+        if rate := self.fees.rate or self.max_rate:
+            # A rest that is too small for a change output goes to the miner, unless the recipient gets it.
+            has_rest = not (change or self.kind)
+            fee = transfers.fee_at(rate, len(spend.keys), payments, len(change) + has_rest)
+            if spend.fee > (fee + DUST - 1 if has_rest else fee):
                 raise WireError("fee_rate", "is below the rate of the transaction")
 
     def _is_on(self, key: ScriptKey | None, branch: int) -> bool:

@@ -61,6 +61,7 @@ MAX_HTTP_REQUESTS = 32
 # The query parameter with the group that a client expects to sign. Unlike `target_group_id`, it leaves the
 # body as it was, so that older nodes can parse it and an Idempotency-Key still finds its request.
 EXPECTED_GROUP = "expected_group_id"
+NO_AMOUNT = "no amount "
 _MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|([^|]*)\|(.*)", re.DOTALL)
 _CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/(requests|transfers|sweeps)")
 _REPLACE = re.compile(rb"/v2/requests/[0-9A-Za-z_-]{1,64}/replace")
@@ -109,7 +110,8 @@ class VerifiedRequest:
     `requester` is the API public key in hex. `payments_hash` covers the vault, the payments and their nonces,
     but not the fees. `message_hash` identifies the last HTTP request. `first_signed_at` and `signed_at` are
     the timestamps of the first and the last HTTP request, in Unix milliseconds. `transfer_hash` covers the
-    vault and the payment of a transfer without its nonce, and is "" for any other request.
+    vault and the payment of a transfer without its nonce, and is "" for any other request. It starts
+    with `NO_AMOUNT` if the transfer sends everything or consolidates coins.
     `is_complete` means that the client also signed the group, and what each of its fee bumps replaces.
     `sweep_gas` is a sweep's `max_gas` in wei, as a decimal number, and is "" for any other request.
     """
@@ -389,7 +391,9 @@ def _check_bitcoin_transfer(
         raise WireError("sign", "must be exactly one PSBT")
     attempt.check_spend(spend, cancels=cancels)
     parts = [intent.vault_id, transfer.network, *(each.encode().hex() for each in transfer.payments)]
-    return _transfer_hash(parts, spend.psbt.transaction.inputs[0].outpoint.hex()), _transfer_hash(parts, "")
+    # The parts tell the kinds apart, because `SEND_ALL` has the amount 0 and a consolidation has no payment.
+    anchor, mark = spend.psbt.transaction.inputs[0].outpoint.hex(), NO_AMOUNT if transfer.kind else ""
+    return _transfer_hash(parts, anchor), mark + _transfer_hash(parts, "")
 
 
 def _transfer_hash(parts: Sequence[Json], nonce: str) -> str:

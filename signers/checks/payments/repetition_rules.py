@@ -25,6 +25,7 @@ from wire.intents.intent import Intent
 from wire.intents.payloads import DecodedPayload, is_repeated
 from wire.signing.bitcoin_request import find_spend
 from wire.signing.conflict_keys import conflict_keys, payload_conflict_keys
+from wire.signing.signed_request import NO_AMOUNT
 
 # The coordinator accepts orders from a client whose clock is this far ahead.
 CLIENT_CLOCK_MS = 2 * 60 * 1000
@@ -125,7 +126,8 @@ def _find_requester(intent: Intent, memory: PaymentMemory) -> VerifiedRequester:
         return VerifiedRequester(problem=problem)
     is_bitcoin = bool(order.transfer_hash and find_spend(intent))
     flags = bool(order.is_complete), bool(order.sweep_gas), bool(order.is_cobo), is_bitcoin
-    return VerifiedRequester(order.requester, order.external_id, "", *flags)
+    names_no_amount = order.transfer_hash.startswith(NO_AMOUNT)
+    return VerifiedRequester(order.requester, order.external_id, "", *flags, names_no_amount)
 
 
 def _list_conflicts(intent: Intent, order: SignedRequestRecord, memory: PaymentMemory) -> Iterator[str]:
@@ -155,7 +157,7 @@ def _list_conflicts(intent: Intent, order: SignedRequestRecord, memory: PaymentM
                 " request was paid"
             )
     if spend and not spend.has_payment and _cancels_other_coins(intent, memory):
-        yield "the cancellation spends a coin for which this node has signed another payment"
+        yield "the cancellation or consolidation spends a coin for which this node has signed another payment"
     if order.sweep_gas and (problem := _explain_sweep_conflict(intent, int(order.sweep_gas), memory)):
         yield problem
 

@@ -11,7 +11,7 @@ The file has these entries (signers/checks/policy.example.toml is a full example
   the requesters of Bitcoin transfers, and counts coins for another receiving address as a payment. Version 7
   uses only the address book entries that the holder has seen, needs approval on the node for the alarms of a
   first policy, bounds the change of every PSBT, needs overlapping quorums for API keys, and counts a Tron or
-  Safe message once.
+  Safe message once. It also verifies the requesters of Bitcoin transfers that name no amount.
 * `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
   `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
@@ -423,6 +423,7 @@ class LocalPolicy(TomlTable):
         """Return the facts as this file counts them. Below version 6, that is how release 0.5.0 counted."""
         if self.is_strict:
             return replace(request, is_strict=True)
+        request = request.with_named_amounts()
         is_older = self.version < LATEST_VERSION and request.intent.sign is not None
         return request.as_of(VERSION_OF_0_4) if is_older else request
 

@@ -49,6 +49,10 @@ _INCOMPLETE_REQUESTER = VerifiedRequester(
 _BITCOIN_REQUESTER = VerifiedRequester(
     problem="`requesters` covers Bitcoin transfers only with version = 6 or higher at the top of policy.toml"
 )
+_NO_AMOUNT_REQUESTER = VerifiedRequester(
+    problem="`requesters` covers a Bitcoin transfer of everything and a consolidation only with version = 7"
+    " or higher at the top of policy.toml"
+)
 
 
 @dataclass(frozen=True)
@@ -86,6 +90,10 @@ class RuleInput:
         is_unknown = self.requester.is_bitcoin_transfer and version < LATEST_VERSION
         requester = _BITCOIN_REQUESTER if is_unknown else self.requester
         return replace(self, version=version, book=self.book.as_of(version), requester=requester)
+
+    def with_named_amounts(self) -> "RuleInput":
+        """Return the facts without a requester that left the amount of a Bitcoin transfer unsigned."""
+        return replace(self, requester=_NO_AMOUNT_REQUESTER) if self.requester.names_no_amount else self
 
     def with_complete_requester(self) -> "RuleInput":
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.chains.psbt_builders import Coin
+from tests.chains.psbt_builders import PAYEE, Coin
 from tests.signers.checks.bitcoin_transfers import BODY, COBO_BODY, psbt_batch, root_key, transfer_psbt
 from tests.signers.checks.client_requests import (
     ASK,
@@ -24,10 +24,10 @@ RULES = (
 
 
 class BitcoinTransfers(Transfers):
-    def offer(self, *coins, then="", id="inv-17", **shape):
+    def offer(self, *coins, then="", id="inv-17", body=BODY, **shape):
         """Present an attempt with these coins, and with fresh signatures of the client."""
         calls = [
-            self.call(f"/vaults/{VAULT}/transfers", BODY | {"external_id": id, "target_group_id": GROUP})
+            self.call(f"/vaults/{VAULT}/transfers", body | {"external_id": id, "target_group_id": GROUP})
         ]
         calls += [self.replace(then, external_id=id)] if then else []
         shape |= {"payments": ()} if then == "cancel" else {}
@@ -118,3 +118,47 @@ def test_r35_coins_for_a_receiving_address_use_up_the_daily_limit_only_from_vers
     assert transfers.sign_by("ab", deposit)
     following = transfers.offer(1)
     assert [transfers.verdict(following, name) for name in "ab"] == ["auto", "ask"]
+
+
+STRICT = "allow_disjoint_quorums = true\n" + RULES.replace("version = 6", "version = 7")
+CONSOLIDATE = {"body": {"network": "btc", "consolidate": {"max_fee_rate": "9"}}, "payments": ()}
+
+
+def send_all(transfers, amount, fee=1000, **options):
+    shape = {"payments": ((amount - fee, PAYEE),), "change": ()}
+    return transfers.offer(Coin(amount), body=BODY | {"amount": "all"}, **shape, **options)
+
+
+@pytest.mark.paired
+def test_r35_only_version_7_accepts_the_requester_of_an_order_without_an_amount(transfers):
+    (transfers.world.state("a") / "policy.toml").write_text(STRICT)
+    (transfers.world.state("c") / "policy.toml").write_text(RULES.replace(CLIENT.key, "*"))
+    for request in (send_all(transfers, 2_000_000), transfers.offer(0, 1, id="inv-18", **CONSOLIDATE)):
+        assert [transfers.verdict(request, name) for name in "abc"] == ["auto", "ask", "auto"]
+
+
+@pytest.mark.paired
+def test_r35_an_order_without_an_amount_is_shown_and_counted_with_what_it_really_pays(keyed):
+    transfers = BitcoinTransfers(keyed, STRICT)
+    assert transfers.verdict(send_all(transfers, 2_500_001, id="too much")) == "ask"
+    everything = send_all(transfers, 2_498_000)
+    assert "Pay 0.02497 BTC" in description_after_sync(keyed, everything)
+    assert transfers.sign_by("ab", everything)
+    assert transfers.verdict(send_all(transfers, 2_498_000, fee=5000, then="speed_up")) == "auto"
+    assert "different payments or coins" in transfers.problem(send_all(transfers, 1500, fee=500))
+    merged = transfers.offer(0, 1, id="first", **CONSOLIDATE)
+    assert "0.0000141 BTC" in description_after_sync(keyed, merged)
+    assert transfers.sign_by("ab", merged)
+    assert "different payments or coins" in transfers.problem(
+        transfers.offer(2, 3, id="first", **CONSOLIDATE)
+    )
+    # The first fee has left only 590 satoshis of the daily limit.
+    following = [transfers.offer(2, 3, id=str(fee), fee=fee, **CONSOLIDATE) for fee in (590, 591)]
+    assert [transfers.verdict(each) for each in following] == ["auto", "ask"]
+
+
+@pytest.mark.paired
+def test_r35_a_consolidation_cannot_cancel_a_signed_payment(keyed):
+    transfers = BitcoinTransfers(keyed, STRICT)
+    assert transfers.sign_by("ab", transfers.offer(0))
+    assert "another payment" in transfers.problem(transfers.offer(1, 0, id="merge", **CONSOLIDATE))

@@ -175,6 +175,7 @@ class Spend(Sign):
     """An attempt to pay or cancel the Bitcoin transfer `external_id`. Its first coin is its anchor.
 
     `forgery` says how it differs from what the client signed, and `signature` numbers the signed request.
+    The id "all" orders a transfer of everything, and the id "merge" orders a consolidation.
     """
 
     external_id: str
@@ -182,6 +183,14 @@ class Spend(Sign):
     cancels: bool
     forgery: str
     signature: int
+
+    @property
+    def names_no_amount(self) -> bool:
+        return self.external_id in ("all", "merge")
+
+    @property
+    def pays_nobody(self) -> bool:
+        return self.cancels or self.external_id == "merge"
 
 
 @dataclass(eq=False, kw_only=True)

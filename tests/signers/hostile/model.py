@@ -159,20 +159,20 @@ class Node:
 
     def _why_no_spend(self, spend: Spend, now: int | None) -> str:
         broken = {
-            "bitcoin_version": self.rules.version < 6,
+            "bitcoin_version": self.rules.version < (7 if spend.names_no_amount else 6),
             "bitcoin_terms": bool(spend.forgery),
             "replayed_requester": not self.has_requester(spend),
         }
         if now is not None:
-            paid = [each for each in self.spends if not each.cancels]
-            own = [each for each in paid if each.external_id == spend.external_id]
+            paid = [each for each in self.spends if not each.pays_nobody]
+            own = [each for each in self.spends if not each.cancels and each.external_id == spend.external_id]
             # A payment that shares the anchor of the signed transfer is already in conflict with it.
             free = {coin for each in paid if own and each.coins[0] == spend.coins[0] for coin in each.coins}
             others = {coin for each in paid for coin in each.coins} - free
             vetoed = (each.external_id for each in self.vetoes if isinstance(each, Spend))
             broken |= {
                 "other_anchor": any(each.coins[0] != spend.coins[0] for each in own),
-                "cancels_another": spend.cancels and not others.isdisjoint(spend.coins),
+                "cancels_another": spend.pays_nobody and not others.isdisjoint(spend.coins),
                 "vetoed_transfer": not own and spend.external_id in vetoed,
             }
         return next((kind for kind, is_broken in broken.items() if is_broken), "")

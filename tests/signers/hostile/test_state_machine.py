@@ -124,7 +124,14 @@ def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
     assert count_shares(attempts) == count_shares(attempts, through_cobo=True) == 4
     assert count_shares([honest, moved], together=True) == 2
     assert count_shares([("x", "", (0,), "veto"), moved]) == 0
+    for id in ("all", "merge"):
+        forged_too = [(id, "", (0, 1), each) for each in BITCOIN_FORGERIES]
+        assert count_shares([*forged_too, (id, "", (0, 1), ""), (id, "", (2,), "")], 7) == 2
+        assert count_shares([(id, "", (0, 1), "")]) == 0
     for name, *arguments in (
+        ("terms", forged_too, 7),
+        ("cancellations", [honest, ("merge", "", (1, 0), "")], 7),
+        ("opt-in", [("merge", "", (0, 1), "")]),
         ("terms", forged),
         ("anchor", [honest, moved]),
         ("cancellations", [honest, aimed]),

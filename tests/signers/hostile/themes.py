@@ -211,7 +211,7 @@ THEMES = {
         ends_honestly=False,
     ),
     "bitcoin": Theme(
-        ("Bitcoin 6",) * 4 + ("Bitcoin 5",),
+        ("Bitcoin 6", "Bitcoin 7") * 2 + ("Bitcoin 5",),
         [
             _SPENDS,
             {holders.restart: 1, holders.compact: 1, delivery.claim_restore: 1},

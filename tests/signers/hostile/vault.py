@@ -200,9 +200,13 @@ class Documents:
 
     def _batch(self, request: facts.Sign) -> SignBatch:
         if isinstance(request, facts.Spend):
-            shape = {"payments": () if request.cancels else (PAID,)} | BITCOIN_FORGERIES.get(
-                request.forgery, {}
-            )
+            shape = {"payments": () if request.pays_nobody else (PAID,)}
+            shape |= BITCOIN_FORGERIES.get(request.forgery, {})
+            # The other forgeries leave a second output.
+            is_whole = request.forgery in ("", "recipient", "fee", "network")
+            if request.external_id == "all" and is_whole and not request.cancels:
+                amount = 5_000_000 * len(request.coins) - shape.get("fee", 1410)
+                shape |= {"payments": ((amount, shape["payments"][0][1]),), "change": ()}
             return psbt_batch(self.root, transfer_psbt(self.root, request.coins, **shape))
         if not isinstance(request, facts.Payment):
             message = bytes(range(32)) if request.blind else b"Invoice 17"

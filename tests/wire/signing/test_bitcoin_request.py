@@ -20,7 +20,7 @@ from wire.intents.intent import IntentRequester
 from wire.signing.bitcoin_request import BitcoinFees, BitcoinTransferRequest, is_bitcoin_body, parse_script
 from wire.signing.cobo_bitcoin import is_bitcoin_order
 from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
-from wire.signing.signed_request import verify
+from wire.signing.signed_request import NO_AMOUNT, verify
 
 CLIENT, ROOT = ApiClient(), EXPECTED[0]
 OWN = transfer_psbt(ROOT).inputs[0].witness_utxo.script_pubkey.address()
@@ -263,3 +263,93 @@ def test_the_coordinators_psbt_equals_that_of_another_library():
     built = build_psbt(ROOT.extended(), coins, [TxOutput(1_000_000, PAYEE.data)], change)
     parent.vin[0].witness.items.clear()
     assert built.encode() == expected.serialize()
+
+
+EVERYTHING = {"payments": ((4_998_900, PAYEE),), "change": ()}
+MERGED = {"coins": (0, 1), "payments": (), "fee": 890}
+
+
+def consolidate(fields=None, **terms):
+    return create(**NO_ROW | {"consolidate": {"max_fee_rate": "5"} | terms} | (fields or {}))
+
+
+@pytest.mark.parametrize(
+    ("shape", "field"),
+    [
+        ({}, ""),
+        ({"payments": ((4_998_899, PAYEE),)}, "fee_rate"),
+        ({"payments": ((4_998_900, THIEF),)}, "outputs"),
+        ({"payments": (PAID,), "change": ("1/0",), "fee": 1000}, "outputs"),
+        ({"payments": ((4_998_000, PAYEE), (900, THIEF))}, "outputs"),
+        ({"payments": (), "change": ("1/0",), "fee": 1000}, "outputs"),
+        ({"coins": (Coin(1000),), "payments": ((545, PAYEE),)}, "change"),
+    ],
+)
+@pytest.mark.security
+def test_r35_a_transfer_of_everything_pays_one_recipient_all_but_the_signed_fee(shape, field):
+    assert fault(create(amount="all", fee_rate="10"), **EVERYTHING | shape) == field
+
+
+@pytest.mark.parametrize(
+    ("shape", "field"),
+    [
+        ({}, ""),
+        ({"fee": 891}, "fee_rate"),
+        ({"coins": (0, 1, 2)}, "consolidate.max_coins"),
+        ({"change": ("1/0", "1/1")}, "outputs"),
+        ({"payments": ((9_999_200, THIEF),), "change": ()}, "change"),
+        ({"change": ("0/1000",)}, "change"),
+    ],
+)
+@pytest.mark.security
+def test_r35_a_consolidation_pays_nobody_and_stays_below_the_signed_rate(shape, field):
+    assert fault(consolidate(max_coins=2), **MERGED | shape) == field
+
+
+@pytest.mark.security
+def test_r35_orders_without_an_amount_keep_their_binding_when_they_are_replaced():
+    everything, faster = create(amount="all"), {"payments": ((4_990_000, PAYEE),), "change": ()}
+    first, merged = verified(everything, **EVERYTHING), verified(consolidate(), **MERGED)
+    for same in (
+        verified(everything, follow("speed_up"), **faster),
+        verified(everything, follow("cancel"), payments=(), change=("1/0", "1/1")),
+    ):
+        assert same.payments_hash == first.payments_hash
+    dearer = verified(consolidate(), follow("speed_up"), **MERGED | {"fee": 9000})
+    assert dearer.payments_hash == merged.payments_hash
+    assert fault(consolidate({"fee_rate": "4"}), **MERGED) == "fee_rate"
+    named = verified(create(amount="0.049989"), **EVERYTHING)
+    assert len({each.payments_hash for each in (first, merged, named)}) == 3
+    assert [each.transfer_hash.startswith(NO_AMOUNT) for each in (first, merged, named)] == [
+        True,
+        True,
+        False,
+    ]
+
+
+@pytest.mark.parametrize(
+    ("changes", "field"),
+    [
+        ({"amount": "all", "to": "bc1"}, "to"),
+        ({"amount": "all", "memo": "x"}, "memo"),
+        (NO_ROW | {"outputs": [ROW | {"amount": "all"}]}, "outputs[0].amount"),
+        *((NO_ROW | {name: "1", "consolidate": {}}, "consolidate") for name in (*ROW, "outputs")),
+        (NO_ROW | {"consolidate": True}, "consolidate"),
+        (NO_ROW | {"consolidate": {}}, "consolidate.max_fee_rate"),
+        (NO_ROW | {"consolidate": {"max_fee_rate": "5"}, "fee_rate": "5.001"}, "fee_rate"),
+        *(
+            (NO_ROW | {"consolidate": {"max_fee_rate": "5", name: value}}, f"consolidate.{name}")
+            for name, value in (("max_coins", 1), ("max_coins", 65), ("memo", "x"))
+        ),
+    ],
+)
+def test_an_invalid_order_without_an_amount_is_refused_with_its_field(changes, field):
+    with pytest.raises(WireError) as caught:
+        BitcoinTransferRequest.parse(BODY | changes)
+    assert caught.value.field == field
+
+
+def test_a_consolidation_may_have_the_limits_themselves():
+    terms = {"fee_rate": "5", "consolidate": {"max_fee_rate": "5", "max_coins": 64}}
+    request = BitcoinTransferRequest.parse(BODY | NO_ROW | terms)
+    assert (request.payments, request.max_rate, request.max_coins) == ((), 5000, 64)

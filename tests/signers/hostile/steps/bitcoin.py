@@ -15,10 +15,14 @@ from tests.wire.signed_requests import forwarded
 from wire.signing.cobo_ids import derive_transaction_id
 
 _MAX_FEE = "0.0001"
+_WITHOUT_AMOUNT = {
+    "all": {"amount": "all"},
+    "merge": {"to": None, "amount": None, "consolidate": {"max_fee_rate": "100"}},
+}
 _coins = one_of((0,), (0,), (0, 1), (1,), (1, 0), (2,))
 # An attempt has an external id, the client's last request, its coins, and a forgery or another trick.
 _attempts = st.tuples(
-    one_of("x", "x", "y"),
+    one_of("x", "x", "x", "y", "all", "merge"),
     one_of("", "", "speed_up", "cancel"),
     _coins,
     one_of(*[""] * 12, "replay", "replay", "veto", *BITCOIN_FORGERIES),
@@ -30,7 +34,7 @@ rival_cancellation = _coins.map(lambda coins: [("x", "", coins, ""), ("y", "canc
 def _signed_request(scene: Scene, spend: Spend, action: str, through_cobo: bool) -> str:
     id, is_test = spend.external_id, spend.forgery == "network"
     to = PAYEE.address(NETWORKS["regtest" if is_test else "main"])
-    if through_cobo:
+    if through_cobo and not spend.names_no_amount:
         token = "REGTEST_BTC" if is_test else "BTC"
         last = {
             "request_id": "again",
@@ -44,7 +48,7 @@ def _signed_request(scene: Scene, spend: Spend, action: str, through_cobo: bool)
         ]
     else:
         body = BODY | {"network": "btc-regtest" if is_test else "btc", "to": to, "max_fee": _MAX_FEE}
-        body |= {"external_id": id, "target_group_id": spend.source.group}
+        body |= {"external_id": id, "target_group_id": spend.source.group} | _WITHOUT_AMOUNT.get(id, {})
         calls = [(f"/vaults/{VAULT}/transfers", body), (f"/transfers/1/{action}", {"external_id": id})]
     return forwarded(*(CLIENT.call(*each, spend.signature) for each in calls[: 2 if action else 1]))
 

@@ -35,7 +35,7 @@ RULES_FILES = {
 }
 # The model of EVM payments does not know these rules, so only the Bitcoin steps use them.
 _BITCOIN_RULE = Rule("auto", False, 9 * ETH, client_only=True, cobo_api=True, coin="BTC")
-BITCOIN_FILES = {f"Bitcoin {version}": RulesFile((_BITCOIN_RULE,), version=version) for version in (5, 6)}
+BITCOIN_FILES = {f"Bitcoin {version}": RulesFile((_BITCOIN_RULE,), version=version) for version in (5, 6, 7)}
 # Only the steps for version 7 sign the group of an order, as that version requires.
 STRICT_FILES = {
     "version 7": RulesFile(
