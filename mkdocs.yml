@@ -128,6 +128,7 @@ nav:
       - api/transfers.md
       - api/deposits.md
       - api/bitcoin-transfers.md
+      - api/bitcoin-coins.md
       - api/sweeps.md
       - api/statements.md
       - api/moving-from-cobo.md

@@ -7,7 +7,13 @@ the repository and `quorate_client` when it is installed.
 
 from ._aliases import add_deprecated_aliases
 from .asynchronous import AsyncBitcoinAccount, AsyncQuorate, AsyncRequest, AsyncTransfer, AsyncVault
-from .bitcoin_account import BitcoinAddressBalance, BitcoinBalance, BitcoinDeposit, BitcoinEstimate
+from .bitcoin_account import (
+    BitcoinAddressBalance,
+    BitcoinBalance,
+    BitcoinCoin,
+    BitcoinDeposit,
+    BitcoinEstimate,
+)
 from .blocking import BitcoinAccount, Quorate, Request, Transfer, Vault
 from .deposits import AddressBalance, AllocatedAddress, Deposit, RecordedBalance, TotalBalances
 from .derivation import bitcoin_address, evm_address
@@ -59,6 +65,7 @@ __all__ = [
     "BitcoinAccount",
     "BitcoinAddressBalance",
     "BitcoinBalance",
+    "BitcoinCoin",
     "BitcoinDeposit",
     "BitcoinEstimate",
     "Cancelled",

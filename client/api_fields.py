@@ -17,7 +17,7 @@ _API_NAMES = {
     "group": "target_group_id",
 }
 _DECIMAL_FIELDS = {"amount", "min_amount", "max_gas", "max_fee_per_gas", "max_priority_fee_per_gas", "rate"}
-_DECIMAL_FIELDS |= {"fee_rate", "max_fee"}
+_DECIMAL_FIELDS |= {"fee_rate", "max_fee", "max_fee_rate"}
 # The API sends amounts and prices as strings.
 _NUMBER_TYPES: Mapping[object, Any] = {Decimal: Decimal, Decimal | None: Decimal, int | None: int}
 

@@ -12,11 +12,15 @@ from . import steps, transfers
 from .bitcoin_account import (
     BitcoinAddressBalance,
     BitcoinBalance,
+    BitcoinCoin,
     BitcoinDeposit,
     BitcoinEstimate,
     BitcoinEstimateParams,
     BitcoinSteps,
     BitcoinTransferParams,
+    CoinFilters,
+    ConsolidationParams,
+    SendAllParams,
 )
 from .deposits import (
     AddressBalance,
@@ -278,6 +282,21 @@ class AsyncBitcoinAccount:
 
     async def estimate(self, **params: Unpack[BitcoinEstimateParams]) -> BitcoinEstimate:
         return await self._run(self._steps.estimate(params))
+
+    async def coins(self, *, limit: int | None = None, **filters: Unpack[CoinFilters]) -> list[BitcoinCoin]:
+        return await self._run(self._steps.coins(filters, limit))
+
+    async def freeze_coin(self, outpoint: str, *, reason: str = "") -> None:
+        await self._run(self._steps.change_freeze("freeze", outpoint=outpoint, reason=reason))
+
+    async def unfreeze_coin(self, outpoint: str) -> None:
+        await self._run(self._steps.change_freeze("unfreeze", outpoint=outpoint))
+
+    async def send_all(self, **params: Unpack[SendAllParams]) -> list["AsyncTransfer"]:
+        return await self._run(self._steps.send_all(params))
+
+    async def consolidate(self, **params: Unpack[ConsolidationParams]) -> "AsyncTransfer":
+        return await self._run(self._steps.consolidate(params))
 
     async def transfer(self, **params: Unpack[BitcoinTransferParams]) -> "AsyncTransfer":
         return await self._run(self._steps.transfer(params))

@@ -8,10 +8,13 @@ from typing import Any, Generic, NotRequired, TypedDict
 from .api_fields import fetch_matches, from_api_fields, to_api_fields, without_none
 from .deposits import DepositFilters, DepositSteps
 from .derivation import check_address
-from .errors import QuorateError
+from .errors import ApiError, QuorateError
 from .responses import Refusal, ResponseBody
 from .steps import ExpectedGroups, Steps, fetch_pages, path_id, request_json
 from .transfers import BitcoinFees, T, TransferFilters, TransferSteps
+
+# The coordinator says whether coins are left, and must not get signed orders without end.
+_MAX_PARTS = 20
 
 
 class BitcoinOutput(TypedDict):
@@ -37,6 +40,50 @@ class BitcoinEstimateParams(_Payment):
     external_id: NotRequired[str]
 
 
+class _Order(BitcoinFees):
+    external_id: str
+    note: NotRequired[str]
+    group: NotRequired[str]
+
+
+class SendAllParams(_Order):
+    """The arguments of `BitcoinAccount.send_all`. `max_fee` limits each transfer."""
+
+    to: str
+
+
+class ConsolidationParams(_Order):
+    """The arguments of `BitcoinAccount.consolidate`. It is refused above `max_fee_rate`, in sat/vB."""
+
+    max_fee_rate: str | int | Decimal
+    max_coins: NotRequired[int]
+
+
+class CoinFilters(TypedDict, total=False):
+    """The keyword arguments of `BitcoinAccount.coins`. A list matches any of its elements."""
+
+    state: str | list[str]
+    outpoint: str | list[str]
+
+
+@dataclass(frozen=True)
+class BitcoinCoin:
+    """An unspent output. `state` is "available", "reserved", "frozen", "pending" or "other_types"."""
+
+    outpoint: str
+    amount: Decimal
+    state: str
+    address: str
+    path: str
+    address_index: int
+    address_label: str
+    external_id: str | None
+    is_change: bool
+    block_number: int
+    reserved_for: str | None
+    frozen_reason: str | None
+
+
 @dataclass(frozen=True)
 class BitcoinEstimate:
     """What a transfer would cost now. `transfer_id` names the transfer that already has its external id."""
@@ -45,6 +92,8 @@ class BitcoinEstimate:
     fee_rate: Decimal | None
     transfer_id: str | None
     refusal: Refusal | None
+    amount: Decimal | None = None
+    coins_left: int = 0
 
 
 @dataclass(frozen=True)
@@ -63,6 +112,9 @@ class BitcoinBalance:
     scanned_timestamp: int | None
     rescan: ResponseBody | None
     error: str | None
+    frozen: Decimal = Decimal(0)
+    largest_payment: Decimal | None = None
+    fee_rate: Decimal | None = None
 
 
 @dataclass(frozen=True)
@@ -122,6 +174,35 @@ class BitcoinSteps(Generic[T]):
 
     def transfer(self, params: BitcoinTransferParams) -> Steps[T]:
         return self._transfers.post(self._id, self._build_body(params), {}, self._groups)
+
+    def send_all(self, params: SendAllParams) -> Steps[list[T]]:
+        """Create transfers until no coin is left. The second gets the id "<external_id>:2", and so on."""
+        body = to_api_fields(params, SendAllParams) | {"network": self._network, "amount": "all"}
+        parts = [(yield from self._transfers.post(self._id, body, {}, self._groups))]
+        while parts[-1].answer["coins_left"] and len(parts) < _MAX_PARTS:
+            following = body | {"external_id": f"{params['external_id']}:{len(parts) + 1}"}
+            try:
+                parts.append((yield from self._transfers.post(self._id, following, {}, self._groups)))
+            except ApiError as error:
+                # The last coins may not be worth a transaction, or another transfer has taken them.
+                if "insufficient funds" not in error.body.get("error_message", ""):
+                    raise
+                break
+        return parts
+
+    def consolidate(self, params: ConsolidationParams) -> Steps[T]:
+        body = to_api_fields(params, ConsolidationParams) | {"network": self._network}
+        body["consolidate"] = {name: body.pop(name) for name in ("max_fee_rate", "max_coins") if name in body}
+        return self._transfers.post(self._id, body, {}, self._groups)
+
+    def coins(self, filters: CoinFilters, limit: int | None) -> Steps[list[BitcoinCoin]]:
+        rows = yield from fetch_matches(f"{self._path}/coins", filters, CoinFilters, limit, self._network)
+        return [from_api_fields(BitcoinCoin, row) for row in rows]
+
+    def change_freeze(self, action: str, **fields: str) -> Steps[None]:
+        yield from request_json(
+            "POST", f"{self._path}/coins/{action}", body={"network": self._network, **fields}
+        )
 
     def transfers(self, filters: TransferFilters, limit: int | None) -> Steps[list[T]]:
         return self._transfers.find(self._id, filters, limit, self._network)

@@ -12,11 +12,15 @@ from . import steps, transfers
 from .bitcoin_account import (
     BitcoinAddressBalance,
     BitcoinBalance,
+    BitcoinCoin,
     BitcoinDeposit,
     BitcoinEstimate,
     BitcoinEstimateParams,
     BitcoinSteps,
     BitcoinTransferParams,
+    CoinFilters,
+    ConsolidationParams,
+    SendAllParams,
 )
 from .deposits import (
     AddressBalance,
@@ -346,6 +350,25 @@ class BitcoinAccount:
 
     def estimate(self, **params: Unpack[BitcoinEstimateParams]) -> BitcoinEstimate:
         return self._run(self._steps.estimate(params))
+
+    def coins(self, *, limit: int | None = None, **filters: Unpack[CoinFilters]) -> list[BitcoinCoin]:
+        """Return the unspent coins, newest first."""
+        return self._run(self._steps.coins(filters, limit))
+
+    def freeze_coin(self, outpoint: str, *, reason: str = "") -> None:
+        """Keep transfers and uploaded PSBTs from spending a coin, which is named as TXID:POSITION."""
+        self._run(self._steps.change_freeze("freeze", outpoint=outpoint, reason=reason))
+
+    def unfreeze_coin(self, outpoint: str) -> None:
+        self._run(self._steps.change_freeze("unfreeze", outpoint=outpoint))
+
+    def send_all(self, **params: Unpack[SendAllParams]) -> list["Transfer"]:
+        """Pay all spendable coins to one recipient, in up to 20 transfers. It is safe to repeat the call."""
+        return self._run(self._steps.send_all(params))
+
+    def consolidate(self, **params: Unpack[ConsolidationParams]) -> "Transfer":
+        """Merge the smallest coins into one coin, unless the fee rate is above `max_fee_rate`."""
+        return self._run(self._steps.consolidate(params))
 
     def transfer(self, **params: Unpack[BitcoinTransferParams]) -> "Transfer":
         return self._run(self._steps.transfer(params))

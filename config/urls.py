@@ -19,6 +19,7 @@ urlpatterns = [
     path("v2/", include("quorate.payments.api.urls")),
     path("v2/", include("quorate.deposits.api.urls")),
     path("v2/", include("quorate.networks.api.urls")),
+    path("v2/", include("quorate.bitcoin.api.urls")),
     path("v2/", include("quorate.status.api.urls")),
     path("v2/", include("quorate.cobo.api.urls")),
     path("v2/", include("quorate.webhooks.api.urls")),

@@ -22,6 +22,8 @@ from vaults.models import Curve, Vault
 from vaults.services import lock_vault_shared
 
 SINCE, FOLLOW = "0.6.0", "bitcoin.tasks.follow"
+# Older releases know neither frozen coins nor orders without an amount.
+COIN_CONTROL_SINCE = "0.7.0"
 # Coins are not selected from records that are older than this.
 MAX_SCAN_DELAY = timedelta(minutes=10)
 

@@ -23,6 +23,7 @@ register_table(
     ("transaction_hash", "account", "block_number", "spent", "fee"),
 )
 register_table(models.Coin, "account__vault__organisation", ("outpoint", "account", "amount", "block_number"))
+register_table(models.FrozenCoin, "vault__organisation", ("outpoint", "vault", "reason"))
 register_table(models.PsbtInput, "vault__organisation", ("outpoint", "vault"))
 register_table(
     models.BitcoinDeposit, "organisation", ("mined_at", "network", "transaction_hash", "amount", "state")

@@ -33,6 +33,8 @@ class NetworkCursor(Leased):
     is_halted = models.BooleanField(default=False)
     # This is when the scan last left final blocks by itself, for a chain with more work.
     left_final_at = models.DateTimeField(null=True, blank=True)
+    # This is the provider's estimate at the newest block, in satoshis per 1000 virtual bytes.
+    fee_rate = models.BigIntegerField(null=True, blank=True)
 
     def __str__(self) -> str:
         return self.network
@@ -227,6 +229,22 @@ class PsbtInput(models.Model):
         return self.outpoint
 
 
+class FrozenCoin(models.Model):
+    """A coin that must not be spent. It is named by its outpoint, because a reorg deletes the coin's row."""
+
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)
+    outpoint = models.CharField(max_length=75)
+    reason = models.CharField(max_length=200, blank=True)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault", "outpoint"], name="btc_one_freeze_per_coin")
+        ]
+
+    def __str__(self) -> str:
+        return self.outpoint
+
+
 class BitcoinDeposit(BaseDeposit):
     """An output that a watched address has received, and that is not change."""
 
@@ -256,8 +274,8 @@ class BitcoinTransfer(BaseTransfer):
         BitcoinAccount, on_delete=models.PROTECT, related_name="transfers", db_index=False
     )
     anchor = models.CharField(max_length=75)
-    # This lists the script and the amount of each payment. It is empty if a restore has left only the
-    # transfer's cancellation. `amount` is the sum.
+    # This lists the script and the amount of each payment. It is empty for a consolidation, and if a restore
+    # has left only the transfer's cancellation. `amount` is the sum.
     outputs = models.JSONField()
     amount = models.BigIntegerField()
     max_fee = models.BigIntegerField(null=True, blank=True)
@@ -265,6 +283,10 @@ class BitcoinTransfer(BaseTransfer):
     source = models.CharField(max_length=68, blank=True)
     pool = models.CharField(max_length=36, blank=True)
     fee_paid = models.BigIntegerField(null=True, blank=True)
+    # This is the kind of the order (`wire.signing.bitcoin_request`). A transfer of everything has the amount
+    # of its first transaction until one is mined, and `coins_left` spendable coins did not fit into it.
+    kind = models.CharField(max_length=20, blank=True, default="", db_default="")
+    coins_left = models.IntegerField(default=0, db_default=0)
 
     class Meta:
         constraints: ClassVar = [
@@ -287,6 +309,16 @@ class BitcoinTransfer(BaseTransfer):
     @property
     def payments(self) -> tuple[TxOutput, ...]:
         return tuple(TxOutput(amount, bytes.fromhex(script)) for script, amount in self.outputs)
+
+    @property
+    def ordered_payments(self) -> tuple[TxOutput, ...]:
+        """Return the payments as the order names them, which is without an amount if it has a kind."""
+        return tuple(TxOutput(0 if self.kind else each.amount, each.script) for each in self.payments)
+
+    @property
+    def has_terms(self) -> bool:
+        """Return whether the order is known, and not only its cancellation."""
+        return bool(self.outputs or self.kind)
 
 
 class BitcoinAttempt(BaseAttempt):

@@ -44,12 +44,14 @@ from tss.notes import NO_DETAILS
 from vaults.models import Vault
 from vaults.selectors import parse_id
 from wire.policy.address_book import AddressBook
+from wire.signing.bitcoin_request import CONSOLIDATION
 from wire.typed_input import amount_readings, parse_amount
 from wire.user_input import UserInputError
 
 _BALANCE_PARTS = {
     "reserved": "reserved for waiting payments",
     "pending_change": "of that returns as change",
+    "frozen": "frozen",
     "pending": "awaiting confirmation",
     "other_types": "spendable only with a PSBT",
 }
@@ -94,20 +96,25 @@ class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
             if count == 1
             else (f"{count or 'unknown'} recipients", "", "")
         )
+        title = format_coins(network, transfer.amount)
+        if is_merge := transfer.kind == CONSOLIDATION:
+            title, name = f"Consolidation of {len(attempt.inputs)} coins", "this vault"
         return shown.TransferDescription(
             transfer=transfer,
-            title=(title := format_coins(network, transfer.amount)),
+            title=title,
             chain_key=NETWORK_NAMES[network],
             recipient=address,
             name=name,
             coin=get_coin(network),
             fee=(fee := "" if transfer.fee_paid is None else format_coins(network, transfer.fee_paid)),
             max_fee=format_coins(network, attempt.fee),
-            signed=MINUS + title,
+            signed="" if is_merge else MINUS + title,
             short_fee=fee,
         )
 
     def name_transfer(self, transfer: BitcoinTransfer) -> str:
+        if transfer.kind == CONSOLIDATION:
+            return "the consolidation of coins"
         return f"the transfer of {format_coins(transfer.account.network, transfer.amount)}"
 
     def load_details(self, transfer: BitcoinTransfer, book: AddressBook) -> shown.TransferDetails:
@@ -125,7 +132,7 @@ class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
         return shown.Booking(
             [PaymentEffect(asset, each.amount, format_script(network, each.script)) for each in payments],
             [format_btc(each.amount) for each in payments if transfer.outcome == TransferState.CONFIRMED],
-            "Spend the anchor, and pay only the fee.",
+            f"{'Spend the anchor' if attempt.cancels else 'Merge coins'}, and pay only the fee.",
             {},
         )
 
@@ -210,10 +217,18 @@ def _describe_outputs(transfer: BitcoinTransfer, book: AddressBook) -> Iterator[
 
 def _describe_balance(total: Mapping[str, Any]) -> shown.BalanceLine:
     symbol, name = get_coin(total["network"]).symbol, NETWORK_NAMES[total["network"]]
-    notes = [f"{total[part]} {text}" for part, text in _BALANCE_PARTS.items() if total[part] != "0"]
+    waiting = parse_amount(total["reserved"], DECIMALS, ".") - parse_amount(total["frozen"], DECIMALS, ".")
+    parts = {**total, "reserved": format_btc(waiting)}
+    notes = [f"{parts[part]} {text}" for part, text in _BALANCE_PARTS.items() if parts[part] != "0"]
     sums = {symbol: parse_amount(total["balance"], MAX_DECIMALS, ".")}
     return shown.BalanceLine(
-        symbol, name, total["balance"], available=total["available"], notes=notes, sums=sums
+        symbol,
+        name,
+        total["balance"],
+        available=total["available"],
+        notes=notes,
+        sums=sums,
+        coins_on=total["network"],
     )
 
 

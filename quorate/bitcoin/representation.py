@@ -1,5 +1,8 @@
 """Serialization of Bitcoin's rows, for API responses and webhook payloads."""
 
+from collections.abc import Mapping
+from typing import Any
+
 from chains.addresses import bitcoin_script_address
 from chains.bitcoin.transfers import DECIMALS, NETWORKS
 from mpc.xpub import path_text
@@ -12,6 +15,7 @@ from quorate.bitcoin.models import (
     BitcoinTransfer,
     ScannedBlock,
 )
+from quorate.bitcoin.provider import MIN_RATE
 from quorate.deposits import representation as deposits
 from quorate.payments.models import AttemptState, TransferState
 from quorate.payments.representation import serialize_attempt, serialize_common
@@ -45,6 +49,8 @@ def serialize_transfer(
         "outcome": transfer.outcome or None,
         "network": network,
         "asset": ASSET,
+        "kind": transfer.kind or "payment",
+        "coins_left": transfer.coins_left,
         "to": outputs[0]["to"] if len(outputs) == 1 else None,
         "amount": format_btc(transfer.amount),
         "outputs": outputs,
@@ -84,6 +90,22 @@ def _describe_path(address: BitcoinAddress) -> responses.AtPath:
 def serialize_address_balance(address: BitcoinAddress, balance: int) -> responses.BitcoinAddressBalance:
     place = deposits.serialize_place(address.account.vault_id, address)
     return {**place, **_describe_path(address), "address": address.address, "balance": format_btc(balance)}
+
+
+def serialize_coin(coin: Any, reserved: Mapping[str, str]) -> responses.BitcoinCoin:
+    """Serialize a row of `coins.select_described`."""
+    return {
+        **deposits.serialize_place(coin.address.account.vault_id, coin.address),
+        **_describe_path(coin.address),
+        "outpoint": coin.outpoint,
+        "amount": format_btc(coin.amount),
+        "address": coin.address.address,
+        "state": coin.state,
+        "is_change": coin.is_change,
+        "block_number": coin.block_number,
+        "reserved_for": reserved.get(coin.outpoint),
+        "frozen_reason": coin.frozen_reason,
+    }
 
 
 def find_transfer(deposit: BitcoinDeposit) -> BitcoinTransfer | None:
@@ -132,6 +154,7 @@ def serialize_rescan(account: BitcoinAccount) -> responses.BitcoinRescan:
 def serialize_total(account: BitcoinAccount) -> responses.BitcoinTotal:
     """Serialize an account's balance. Raises `ProviderUnavailable` before the first scan."""
     cursor, balance = accounts.get_cursor(account.network), coins.load_balance(account)
+    rate = cursor.fee_rate or MIN_RATE
     return {
         "network": account.network,
         "asset": ASSET,
@@ -141,6 +164,9 @@ def serialize_total(account: BitcoinAccount) -> responses.BitcoinTotal:
         "pending": format_btc(balance.pending),
         "other_types": format_btc(balance.other_types),
         "pending_change": format_btc(balance.pending_change),
+        "frozen": format_btc(balance.frozen),
+        "largest_payment": format_btc(balance.available and coins.find_largest_payment(account, rate)),
+        "fee_rate": format_rate(rate),
         "first_block_number": cursor.tip_number + 1 if account.first_block is None else account.first_block,
         "block_number": cursor.tip_number,
         "final_block_number": cursor.final_number,

@@ -2,13 +2,16 @@
 
 from typing import Annotated, TypedDict
 
+from quorate.bitcoin.coins import STATES
 from quorate.deposits.models import DepositState
 from quorate.deposits.responses import AtAddress, CommonDeposit
 from quorate.payments.responses import AllocatedAddress, CommonTransfer, TransferAttempt, TransferRefusal
 from vaults.responses import Count, Cursors, Timestamp, doc, one_of
+from wire.signing.bitcoin_request import CONSOLIDATION, SEND_ALL
 
 _Btc = Annotated[str, doc('A decimal number in BTC, such as "0.5"')]
 _Rate = Annotated[str, doc("In satoshis per virtual byte")]
+_CoinsLeft = Annotated[Count, doc("For `all`, the spendable coins that did not fit into the transaction")]
 
 
 class BitcoinOutput(TypedDict):
@@ -29,8 +32,10 @@ class BitcoinTransfer(CommonTransfer):
     ]
     network: str
     asset: str
+    kind: Annotated[str, one_of("payment", SEND_ALL, CONSOLIDATION)]
     to: Annotated[str | None, doc("The recipient, if there is only one output")]
-    amount: Annotated[str, doc("The sum of the outputs, in BTC")]
+    amount: Annotated[str, doc("The sum of the outputs, in BTC. For `all`, it falls if a speed-up is mined.")]
+    coins_left: _CoinsLeft
     outputs: list[BitcoinOutput]
     anchor: Annotated[str, doc("The coin that all attempts spend, as TXID:POSITION")]
     replaced_by_hash: Annotated[str | None, doc("The other transaction that spent the anchor")]
@@ -50,6 +55,7 @@ class BitcoinTransferEstimate(TypedDict):
     amount: _Btc
     fee: _Btc | None
     fee_rate: _Rate | None
+    coins_left: _CoinsLeft
     transfer_id: Annotated[str | None, doc("The transfer that already has the external id")]
     refusal: TransferRefusal | None
 
@@ -103,10 +109,13 @@ class BitcoinTotal(TypedDict):
     asset: str
     balance: _Btc
     available: _Btc
-    reserved: Annotated[_Btc, doc("The coins of open transfers and of uploaded PSBTs")]
+    reserved: Annotated[_Btc, doc("The coins of open transfers and of uploaded PSBTs, and frozen coins")]
     pending: Annotated[_Btc, doc("The coins that are not final yet")]
     other_types: Annotated[_Btc, doc("The coins that are not P2WPKH, which only a PSBT can spend")]
     pending_change: Annotated[_Btc, doc("The part of `reserved` that unmined transfers will give back")]
+    frozen: Annotated[_Btc, doc("The part of `reserved` that is frozen")]
+    largest_payment: Annotated[_Btc, doc("The most that a new transfer can pay one recipient at `fee_rate`")]
+    fee_rate: Annotated[_Rate, doc("The provider's estimate at the newest block in sat/vB, or else 1")]
     first_block_number: Annotated[Count, doc("Coins from earlier blocks are missing until a rescan")]
     block_number: Annotated[Count, doc("The newest block that was scanned")]
     final_block_number: Count
@@ -127,3 +136,27 @@ class BitcoinAddressBalance(AtAddress, AtPath):
 class BitcoinAddressBalancePage(TypedDict):
     data: list[BitcoinAddressBalance]
     pagination: Cursors
+
+
+class BitcoinCoin(AtAddress, AtPath):
+    """An unspent mined output."""
+
+    outpoint: Annotated[str, doc("As TXID:POSITION")]
+    amount: _Btc
+    address: str
+    state: Annotated[str, one_of(*STATES)]
+    is_change: bool
+    block_number: Count
+    reserved_for: Annotated[str | None, doc('"transfer ID", or "request ID" for an uploaded PSBT')]
+    frozen_reason: str | None
+
+
+class BitcoinCoinPage(TypedDict):
+    data: list[BitcoinCoin]
+    pagination: Cursors
+
+
+class BitcoinCoinFreeze(TypedDict):
+    outpoint: str
+    frozen: bool
+    frozen_reason: str | None

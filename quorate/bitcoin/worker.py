@@ -1,5 +1,6 @@
 """The job that follows a network: it scans blocks, and tracks transfers."""
 
+from contextlib import suppress
 from datetime import timedelta
 
 from django.db.models import Q, QuerySet
@@ -11,7 +12,7 @@ from foundation.runtime.task_queue import Queue
 from quorate.bitcoin import addresses, statement
 from quorate.bitcoin.accounts import SINCE
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor
-from quorate.bitcoin.provider import REGTEST, configured_networks
+from quorate.bitcoin.provider import MIN_RATE, REGTEST, BitcoinProvider, configured_networks
 from quorate.bitcoin.scanning import rescans, scanner
 from quorate.bitcoin.transfers import tracking
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
@@ -49,6 +50,7 @@ def _run_steps(lease: Lease[NetworkCursor]) -> bool:
     cursor, error, has_more = lease.row, "", False
     rows = BitcoinAccount.objects.filter(network=cursor.network).select_related("vault")
     state.notice_evidence()
+    earlier_tip = cursor.tip_number
     try:
         has_more = scanner.scan_new_blocks(lease)
     except ProviderUnavailable as outage:
@@ -64,6 +66,11 @@ def _run_steps(lease: Lease[NetworkCursor]) -> bool:
         except ProviderUnavailable as outage:
             error = error or outage.message
     lease.fenced_row().update(error=error)
+    if has_all_blocks and (cursor.tip_number != earlier_tip or cursor.fee_rate is None):
+        # Balances use the estimate, and must be readable while the provider is down.
+        with suppress(ProviderUnavailable):
+            rate = BitcoinProvider(cursor.network).estimate_rate()
+            lease.fenced_row().update(fee_rate=rate or MIN_RATE)
     for account in rows.filter(
         Q(unwatched__isnull=False) | Q(rescan_next__isnull=False), first_block__isnull=False
     ):

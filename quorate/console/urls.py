@@ -24,6 +24,7 @@ from quorate.console.organisation import (
 from quorate.console.overview import treasury
 from quorate.console.payments import (
     bitcoin_form,
+    coin_pages,
     fee_bump_forms,
     nonce_queues,
     pay_form,
@@ -139,6 +140,11 @@ urlpatterns = [
     path(f"{_VAULT}rescan/cancel/", rescan_forms.cancel_rescan, name="cancel_rescan"),
     path(f"{_VAULT}balance/<int:balance_id>/adjust/", settlement_forms.adjust, name="adjust_balance"),
     path(f"{_VAULT}bitcoins/", bitcoin_form.pay_bitcoin, name="bitcoins"),
+    path(f"{_VAULT}coins/", coin_pages.list_coins, name="coins"),
+    path(f"{_VAULT}coins/freeze/", coin_pages.freeze, name="freeze_coin"),
+    path(f"{_VAULT}coins/unfreeze/", coin_pages.unfreeze, name="unfreeze_coin"),
+    path(f"{_VAULT}coins/send/", coin_pages.send_all, name="send_all_coins"),
+    path(f"{_VAULT}coins/consolidate/", coin_pages.consolidate, name="consolidate_coins"),
     path(f"{_VAULT}text/", sign_forms.sign_message, name="message"),
     path(f"{_VAULT}unfreeze/", unfreeze_form.unfreeze, name="unfreeze"),
     path(f"{_VAULT}history/prove/", history_forms.prove_history, name="prove_history"),

@@ -143,6 +143,8 @@ class BalanceLine:
     addresses: tuple[tuple[str, str], ...] = ()
     # These describe the parts of the balance that are not available, in place of `queued`.
     notes: Sequence[str] = ()
+    # This is the id of the network, if its balance consists of coins that can be listed.
+    coins_on: str = ""
     # This has the balance like `Total.sums`, from which the console computes `worth`.
     sums: Mapping[str, int] = field(default_factory=dict)
     worth: object = None

@@ -286,3 +286,41 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
             assert (await other.transfer(to=PAYEE, amount="0.5", external_id="a")).id == paid.id
 
     async_to_sync(compare)()
+
+
+def test_a_bitcoin_account_manages_its_coins(world, bitcoin):
+    account = world.client().vault("Treasury").bitcoin(NETWORK)
+    (frozen,) = bitcoin.fund("1")
+    # The last coin is worth its own fee, but not a transaction.
+    bitcoin.deposit(129, BTC // 1000)
+    bitcoin.deposit(1, 600)
+    account.freeze_coin(frozen, reason="Court order")
+    (coin,) = account.coins(state="frozen")
+    assert (coin.outpoint, coin.amount, coin.frozen_reason, len(account.coins())) == (
+        frozen,
+        1,
+        "Court order",
+        131,
+    )
+    assert (account.balance().frozen, account.balance().largest_payment) == (1, Decimal("0.06391188"))
+    merged = account.consolidate(max_fee_rate=Decimal("2.5"), max_coins=3, external_id="tidy")
+    assert verify_like_a_node(bitcoin.pipeline.newest_request()).external_id == "tidy"
+    assert len(account.coins(state="reserved")) == 3
+    merged.cancel()
+    bitcoin.create(amount="0.0015", fee_rate="1")
+    assert account.estimate(to=PAYEE, amount="all").coins_left == 64
+    parts = account.send_all(to=PAYEE, external_id="cold")
+    assert [each.external_id for each in parts] == ["cold", "cold:2"]
+    assert verify_like_a_node(bitcoin.pipeline.newest_request()).external_id == "cold:2"
+
+    async def repeat():
+        http = httpx2.AsyncClient(transport=httpx2.MockTransport(sync_to_async(world._answer)))
+        async with client.AsyncQuorate("http://127.0.0.1", world.secret, public_key(), http=http) as quorate:
+            other = (await quorate.vault("Treasury")).bitcoin(NETWORK)
+            assert [each.id for each in await other.send_all(to=PAYEE, external_id="cold")] == [
+                each.id for each in parts
+            ]
+            await other.unfreeze_coin(frozen)
+            assert [each.state for each in await other.coins(outpoint=frozen)] == ["available"]
+
+    async_to_sync(repeat)()

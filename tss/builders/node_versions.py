@@ -54,6 +54,8 @@ _DECODING, _FORMER_DECODING = "policy.spending.decoding", "policy.spending.decod
 _NEWEST_DECODING = "policy.spending.decoding.3"
 # Older nodes can sign the PSBT of a Bitcoin transfer, but do not bind its external id to its anchor coin.
 BITCOIN_TRANSFERS, LARGE_PSBT = "signed_request.bitcoin", f"{_PAYLOADS}.psbt.large"
+# Older nodes cannot verify an order to send everything, or to consolidate coins.
+BITCOIN_WITHOUT_AMOUNT = f"{BITCOIN_TRANSFERS}.kind"
 _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
 NAMED_FREEZES, PROVED_HISTORY = "intent.lifts", "intent.history"
@@ -85,6 +87,7 @@ FEATURE_VERSIONS = {
     _NEWEST_DECODING: DECODING_SINCE,
     BITCOIN_TRANSFERS: "0.6.0",
     LARGE_PSBT: "0.6.0",
+    BITCOIN_WITHOUT_AMOUNT: "0.7.0",
     KEY_PROOF: "0.3.0",
     _ERASE: "0.3.0",
     _ATTACHED_BOOK: "0.3.0",
@@ -228,6 +231,19 @@ def list_outdated_holders(vault: Vault, feature: str, without: Group | None = No
     return sorted({f"{each.name} ({each.node.software or 'unknown'})" for each in old})
 
 
+def require_upgraded_holders(vault: Vault, feature: str) -> None:
+    """Raise ServiceError 2029 unless the nodes of all of the vault's groups support a feature."""
+    if outdated := list_outdated_holders(vault, feature):
+        raise _report_too_old(FEATURE_VERSIONS[feature], outdated)
+
+
+def _report_too_old(version: str, holders: Iterable[str], hint: str = "") -> ServiceError:
+    return wrong_state(
+        f"software_too_old: This request needs node version {version} or newer. Upgrade the nodes of "
+        f"these holders: {', '.join(holders)}.{hint}"
+    )
+
+
 def check_all_can_read(vault: Vault, policy: VaultPolicy) -> None:
     """Refuse a new policy with a new feature that a node of any group in use could not read.
 
@@ -305,7 +321,4 @@ class RequestVoters:
             f"{self.names[node_id]} ({self.nodes[node_id].software or 'unknown'})"
             for node_id in self._find_older_nodes(version)
         )
-        return wrong_state(
-            f"software_too_old: This request needs node version {version} or newer. Upgrade the nodes of "
-            f"these holders: {', '.join(holders)}.{hint}"
-        )
+        return _report_too_old(version, holders, hint)

@@ -20,7 +20,7 @@ _ROUTES = """
     requests requests/* requests/*/abilities requests/*/explain requests/*/timeline
     vaults vaults/* vaults/*/addresses/allocated vaults/*/backups vaults/*/deposits vaults/*/policy
     vaults/*/balances vaults/*/balances/addresses vaults/*/balances/total vaults/*/requests vaults/*/transfers
-    vaults/*/statement vaults/*/statement/movements
+    vaults/*/coins vaults/*/statement vaults/*/statement/movements
     wallets/mpc/vaults wallets/mpc/vaults/*
     wallets/mpc/vaults/*/key_share_holder_groups wallets/mpc/vaults/*/key_share_holder_groups/*
     wallets/mpc/vaults/*/key_share_holders wallets/mpc/vaults/*/key_share_holders/*
@@ -52,7 +52,8 @@ _FIELD_NAMES = """
     target_key_share_holder_group_id threshold time time_zone to token_contract total_count transaction_hash
     transfer_id tss_key_share_group_id tss_key_share_groups tss_node_id tss_node_ids tss_request_id type
     unexplained untraced_blocks updated_timestamp url value vault_id vault_name version votes waiting_for
-    waits_for warnings worthless worthless_after helps
+    waits_for warnings worthless worthless_after helps coins_left frozen_reason is_change largest_payment
+    outpoint reserved_for
 """
 _FIELDS = frozenset(_FIELD_NAMES.split())
 # A policy has no signatures, and some of its keys are data.

@@ -2,7 +2,7 @@
 
 import type { Connection, Filters, Query } from "./connection.js";
 import { type Addresses, requireOwner } from "./derivation.js";
-import { NotVerified, QuorateError } from "./errors.js";
+import { ApiError, NotVerified, QuorateError } from "./errors.js";
 import type { ExpectedGroups } from "./groups.js";
 import type * as api from "./schema.js";
 import { listTransfers, Transfer } from "./transfers.js";
@@ -11,6 +11,10 @@ import { pathId } from "./validation.js";
 export type BitcoinNetwork = api.NewBitcoinTransfer["network"];
 export type BitcoinTransfer = Transfer<api.BitcoinTransfer>;
 type Params<T> = Omit<T, "network" | "chain_id" | "from">;
+type Order = Omit<Params<api.NewBitcoinTransfer>, "to" | "amount" | "outputs" | "consolidate">;
+
+// The coordinator says whether coins are left, and must not get signed orders without end.
+const MAX_PARTS = 20;
 
 /** A vault on one network. The methods work like those of `Vault` with the same names. */
 export class BitcoinAccount {
@@ -89,6 +93,46 @@ export class BitcoinAccount {
     const body = structuredClone(params);
     const data = await this.#post<api.BitcoinTransfer>("/transfers", body, await this.#groups.query(body));
     return new Transfer(this.#connection, data, body.external_id);
+  }
+
+  /**
+   * Pay all spendable coins to one recipient, in up to 20 transfers. The second gets the id "<external_id>:2", and so
+   * on. It is safe to repeat the call.
+   */
+  async sendAll({ ...params }: Order & { to: string }): Promise<BitcoinTransfer[]> {
+    if ("amount" in params) throw new TypeError("sendAll takes no amount; use transfer instead");
+    const parts = [await this.transfer({ ...params, amount: "all" })];
+    while (parts.at(-1)!.data.coins_left && parts.length < MAX_PARTS) {
+      const external_id = `${params.external_id}:${parts.length + 1}`;
+      try {
+        parts.push(await this.transfer({ ...params, amount: "all", external_id }));
+      } catch (error) {
+        // The last coins may not be worth a transaction, or another transfer has taken them.
+        if (error instanceof ApiError && error.body.error_message.includes("insufficient funds")) break;
+        throw error;
+      }
+    }
+    return parts;
+  }
+
+  /** Merge the smallest coins into one coin, unless the fee rate is above `max_fee_rate`. */
+  consolidate(params: Order & NonNullable<api.NewBitcoinTransfer["consolidate"]>): Promise<BitcoinTransfer> {
+    const { max_fee_rate, max_coins, ...order } = params;
+    return this.transfer({ ...order, consolidate: { max_fee_rate, max_coins } });
+  }
+
+  /** Return the unspent coins, newest first. */
+  async coins(filters: Params<Filters<"/vaults/{vault_id}/coins">> = {}): Promise<api.BitcoinCoin[]> {
+    return this.#connection.list(`${this.#path}/coins`, this.#onNetwork(filters));
+  }
+
+  /** Keep transfers and uploaded PSBTs from spending a coin. */
+  freezeCoin(body: Params<api.NewBitcoinCoinFreeze>): Promise<api.BitcoinCoinFreeze> {
+    return this.#post("/coins/freeze", body);
+  }
+
+  unfreezeCoin(body: Params<api.BitcoinCoinUnfreeze>): Promise<api.BitcoinCoinFreeze> {
+    return this.#post("/coins/unfreeze", body);
   }
 
   async transfers(filters: Params<Filters<"/vaults/{vault_id}/transfers">> = {}): Promise<BitcoinTransfer[]> {

@@ -193,6 +193,46 @@ export type BitcoinAddressBalancePage = {
   pagination: Cursors;
 };
 
+/** An unspent mined output. */
+export type BitcoinCoin = {
+  address: string;
+  address_index: number;
+  address_label: string;
+  /** A decimal number in BTC, such as "0.5" */
+  amount: string;
+  asset: string;
+  block_number: number;
+  /** Your id of the address; null if it was not allocated */
+  external_id: string | null;
+  frozen_reason: string | null;
+  is_change: boolean;
+  network: string;
+  /** As TXID:POSITION */
+  outpoint: string;
+  path: string;
+  /** "transfer ID", or "request ID" for an uploaded PSBT */
+  reserved_for: string | null;
+  state: "available" | "reserved" | "frozen" | "pending" | "other_types";
+  vault_id: string;
+};
+
+export type BitcoinCoinFreeze = {
+  frozen: boolean;
+  frozen_reason: string | null;
+  outpoint: string;
+};
+
+export type BitcoinCoinPage = {
+  data: Array<BitcoinCoin>;
+  pagination: Cursors;
+};
+
+export type BitcoinCoinUnfreeze = {
+  network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  /** The coin, as TXID:POSITION */
+  outpoint: string;
+};
+
 export type BitcoinDeposit = {
   address_index: number;
   address_label: string;
@@ -270,9 +310,15 @@ export type BitcoinTotal = {
   /** The newest block that was scanned */
   block_number: number;
   error: string | null;
+  /** The provider's estimate at the newest block in sat/vB, or else 1 */
+  fee_rate: string;
   final_block_number: number;
   /** Coins from earlier blocks are missing until a rescan */
   first_block_number: number;
+  /** The part of `reserved` that is frozen */
+  frozen: string;
+  /** The most that a new transfer can pay one recipient at `fee_rate` */
+  largest_payment: string;
   network: string;
   /** The coins that are not P2WPKH, which only a PSBT can spend */
   other_types: string;
@@ -281,7 +327,7 @@ export type BitcoinTotal = {
   /** The part of `reserved` that unmined transfers will give back */
   pending_change: string;
   rescan: BitcoinRescan | null;
-  /** The coins of open transfers and of uploaded PSBTs */
+  /** The coins of open transfers and of uploaded PSBTs, and frozen coins */
   reserved: string;
   /** When the scan last caught up with the provider */
   scanned_timestamp: number | null;
@@ -292,7 +338,7 @@ export type BitcoinTotals = {
 };
 
 export type BitcoinTransfer = {
-  /** The sum of the outputs, in BTC */
+  /** The sum of the outputs, in BTC. For `all`, it falls if a speed-up is mined. */
   amount: string;
   /** The coin that all attempts spend, as TXID:POSITION */
   anchor: string;
@@ -301,6 +347,8 @@ export type BitcoinTransfer = {
   block_hash: string | null;
   /** The block that spent the anchor */
   block_number: number | null;
+  /** For `all`, the spendable coins that did not fit into the transaction */
+  coins_left: number;
   /** Unix milliseconds */
   created_timestamp: number;
   description: string;
@@ -308,6 +356,7 @@ export type BitcoinTransfer = {
   fee_paid: string | null;
   /** After a restore, it waits until you repeat its creation or cancel it */
   held: boolean;
+  kind: "payment" | "all" | "consolidation";
   mined_timestamp: number | null;
   network: string;
   /** The state that it gets when the block that spent its anchor is final */
@@ -357,6 +406,8 @@ export type BitcoinTransferAttempt = {
 export type BitcoinTransferEstimate = {
   /** A decimal number in BTC, such as "0.5" */
   amount: string;
+  /** For `all`, the spendable coins that did not fit into the transaction */
+  coins_left: number;
   fee: string | null;
   fee_rate: string | null;
   refusal: TransferRefusal | null;
@@ -1180,6 +1231,13 @@ export type NewBitcoinAddress = {
   label?: string | null;
 };
 
+export type NewBitcoinCoinFreeze = {
+  network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  /** The coin, as TXID:POSITION */
+  outpoint: string;
+  reason?: string | null;
+};
+
 export type NewBitcoinRescan = {
   network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   from_block: number;
@@ -1196,6 +1254,11 @@ export type NewBitcoinTransfer = {
     /** In BTC, such as "0.5" */
     amount: string;
   }> | null;
+  consolidate?: {
+    /** The order is refused if the rate in sat/vB is above this */
+    max_fee_rate: string;
+    max_coins?: number | null;
+  } | null;
   asset?: "BTC" | null;
   fee_rate?: string | null;
   max_fee?: string | null;
@@ -1213,6 +1276,11 @@ export type NewBitcoinTransferEstimate = {
     /** In BTC, such as "0.5" */
     amount: string;
   }> | null;
+  consolidate?: {
+    /** The order is refused if the rate in sat/vB is above this */
+    max_fee_rate: string;
+    max_coins?: number | null;
+  } | null;
   asset?: "BTC" | null;
   fee_rate?: string | null;
   max_fee?: string | null;
@@ -1881,6 +1949,14 @@ export type Queries = {
   "/vaults/{vault_id}/balances/total": {
     chain_id?: number;
     network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  };
+  "/vaults/{vault_id}/coins": {
+    network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+    state?: "available" | "reserved" | "frozen" | "pending" | "other_types";
+    outpoint?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
   };
   "/vaults/{vault_id}/deposits": {
     state?: "Mined" | "Confirmed" | "Reorged" | "Voided";

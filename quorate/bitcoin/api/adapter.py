@@ -118,7 +118,7 @@ class BitcoinAdapter(ApiAdapter):
             order = BitcoinOrder(vault, replace(terms, external_id=""))
         amount = format_btc(sum(each.amount for each in order.terms.payments))
         estimate = responses.BitcoinTransferEstimate(
-            amount=amount, fee=None, fee_rate=None, transfer_id=None, refusal=None
+            amount=amount, fee=None, fee_rate=None, coins_left=0, transfer_id=None, refusal=None
         )
         try:
             existing, rate = order.find_existing(), order.choose_rate()
@@ -127,9 +127,9 @@ class BitcoinAdapter(ApiAdapter):
                 format_rate(rate),
             )
             with transaction.atomic():
-                estimate["fee"] = format_btc(
-                    (existing or order.create(rate, self.request.actor)).attempts.earliest("id").fee
-                )
+                transfer = existing or order.create(rate, self.request.actor)
+                estimate["fee"] = format_btc(transfer.attempts.earliest("id").fee)
+                estimate["amount"], estimate["coins_left"] = format_btc(transfer.amount), transfer.coins_left
                 transaction.set_rollback(True)
         except ProviderUnavailable:
             raise

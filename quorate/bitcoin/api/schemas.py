@@ -1,6 +1,8 @@
 """The declarations of the request bodies for Bitcoin."""
 
 from chains.bitcoin.transfers import MAX_PAYMENTS, NETWORKS
+from mpc.signing import MAX_ITEMS
+from quorate.bitcoin.freezes import MAX_REASON
 from quorate.payments.api.schemas import (
     ADDRESS_ID,
     ADDRESS_OPTIONS,
@@ -20,17 +22,35 @@ _FEES = {
     "fee_rate": Parsed(_RATE, read_fee_rate),
     "max_fee": Parsed({**_DECIMAL, "description": "The highest fee, in BTC"}, read_max_fee),
 }
+_CONSOLIDATION = strict_object(
+    {"max_fee_rate": {**_DECIMAL, "description": "The order is refused if the rate in sat/vB is above this"}},
+    {"max_coins": {"type": "integer", "minimum": 2, "maximum": MAX_ITEMS}},
+)
 _OPTIONS = {
-    **_OUTPUT,
+    "to": TEXT,
+    "amount": {
+        "type": "string",
+        "pattern": r"^([0-9]+(\.[0-9]+)?|all)$",
+        "description": 'In BTC, such as "0.5", or "all" for the spendable coins less the fee',
+    },
     "outputs": {
         **array(strict_object(_OUTPUT), minItems=1, maxItems=MAX_PAYMENTS),
         "description": "In place of `to` and `amount`",
+    },
+    "consolidate": {
+        **_CONSOLIDATION,
+        "description": "In place of `to` and `amount`: merge the smallest coins",
     },
     "asset": choice("BTC"),
     **_FEES,
     **REQUEST_OPTIONS,
 }
 _RESCAN = _NETWORK | {"from_block": {"type": "integer", "minimum": 0}}
+_COIN = _NETWORK | {"outpoint": {**TEXT, "description": "The coin, as TXID:POSITION"}}
+FREEZE = Component(
+    "NewBitcoinCoinFreeze", strict_object(_COIN, {"reason": {**TEXT, "maxLength": MAX_REASON}})
+)
+UNFREEZE = Component("BitcoinCoinUnfreeze", strict_object(_COIN))
 
 # These take the place of the routes' own bodies, by the names of those.
 BODIES = {

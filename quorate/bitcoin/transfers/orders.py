@@ -1,24 +1,30 @@
 """The two steps from what a caller ordered to its transfer: ask for the fee rate, and then write."""
 
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from uuid import UUID, uuid4
 
 from quorate.bitcoin import accounts
+from quorate.bitcoin.coins import add_up
 from quorate.bitcoin.models import BitcoinAccount, BitcoinTransfer
+from quorate.bitcoin.representation import format_rate
 from quorate.bitcoin.transfers import mempool_fees, signing
-from quorate.bitcoin.transfers.funding import CoinSelector, Funding, encode_psbt
+from quorate.bitcoin.transfers.funding import CoinSelector, Funding, InsufficientCoins, encode_psbt
 from quorate.payments import external_ids, lifecycle
 from quorate.payments.restore.held import release_repeated
 from quorate.payments.restore.state import require_not_restored
-from tss.builders.node_versions import BITCOIN_TRANSFERS, list_outdated_holders
+from tss.builders.node_versions import BITCOIN_TRANSFERS, BITCOIN_WITHOUT_AMOUNT, require_upgraded_holders
+from vaults import upgrades
 from vaults.actors import Actor
-from vaults.errors import wrong_state
+from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Vault
 from vaults.text_validation import check_text
-from wire.signing.bitcoin_request import BitcoinTransferRequest
+from wire.signing.bitcoin_request import CONSOLIDATION, BitcoinTransferRequest
 from wire.signing.signed_request import SignedHttpRequest
 
 _MAX_DESCRIPTION = 1000
+# The account stays locked while all parts are created, and holders approve each of them.
+MAX_PARTS = 20
 
 
 @dataclass(frozen=True)
@@ -37,8 +43,12 @@ class BitcoinOrder:
             return None
         external_ids.check_other_networks(self.vault, BitcoinTransfer, [terms.external_id])
         found = BitcoinTransfer.objects.filter(vault=self.vault, external_id=terms.external_id).first()
-        ordered = terms.network, terms.payments, terms.source.hex(), self.pool
-        if found and (found.account.network, found.payments, found.source, found.pool) != ordered:
+        ordered = terms.network, terms.kind, terms.payments, terms.source.hex(), self.pool
+        if (
+            found
+            and (found.account.network, found.kind, found.ordered_payments, found.source, found.pool)
+            != ordered
+        ):
             raise external_ids.pays_something_else(found)
         return found
 
@@ -48,7 +58,11 @@ class BitcoinOrder:
         if existing := self.find_existing():
             return existing.attempts.earliest("id").fee_rate
         require_not_restored(self.vault.pk)
-        return mempool_fees.choose_rate(self.terms.network, self.terms.fees.rate)
+        rate = mempool_fees.choose_rate(self.terms.network, self.terms.fees.rate)
+        if self.terms.max_rate and rate > self.terms.max_rate:
+            message = f"The current fee rate is {format_rate(rate)} sat/vB. Try again later, or allow more."
+            raise ServiceError(ErrorCode.WRONG_STATE, message, "consolidate.max_fee_rate")
+        return rate
 
     def preview(self, rate: int) -> Funding:
         """Return the coins and the fee that a new transfer would get now."""
@@ -79,14 +93,23 @@ class BitcoinOrder:
             lifecycle.announce(transfer, [attempt], "created", actor)
         return transfer
 
+    def create_in_parts(self, rate: int, actor: Actor) -> list[BitcoinTransfer]:
+        """Create the transfer, and further ones for the coins that a transfer of everything has left."""
+        parts = [self.create(rate, actor)]
+        # The last coins may not be worth a transaction.
+        with suppress(InsufficientCoins):
+            while parts[-1].coins_left and len(parts) < MAX_PARTS:
+                terms = replace(self.terms, external_id=f"{self.terms.external_id}:{len(parts) + 1}")
+                parts.append(replace(self, terms=terms).create(rate, actor))
+        return parts
+
     def _fund(self, account: BitcoinAccount, rate: int) -> tuple[BitcoinTransfer, Funding]:
         terms = self.terms
         require_not_restored(self.vault.pk)
         check_text(terms.description, field="description", max_length=_MAX_DESCRIPTION)
-        if outdated := list_outdated_holders(self.vault, BITCOIN_TRANSFERS):
-            raise wrong_state(
-                f"Bitcoin transfers need nodes of {accounts.SINCE} or newer. Upgrade {', '.join(outdated)}."
-            )
+        if terms.kind:
+            upgrades.require_finished(accounts.COIN_CONTROL_SINCE, "A Bitcoin transfer without an amount")
+        require_upgraded_holders(self.vault, BITCOIN_WITHOUT_AMOUNT if terms.kind else BITCOIN_TRANSFERS)
         transfer = BitcoinTransfer(
             id=self.transfer_id or uuid4(),
             organisation_id=self.vault.organisation_id,
@@ -95,9 +118,16 @@ class BitcoinOrder:
             external_id=terms.external_id,
             description=terms.description,
             outputs=signing.encode_outputs(terms.payments),
-            amount=sum(each.amount for each in terms.payments),
+            kind=terms.kind,
             max_fee=terms.fees.maximum,
             source=terms.source.hex(),
             pool=self.pool,
         )
-        return transfer, CoinSelector(transfer, terms.payments, rate, transfer.max_fee).fund()
+        selector = CoinSelector(transfer, terms.payments, rate, transfer.max_fee)
+        if terms.kind == CONSOLIDATION:
+            funding = selector.consolidate(terms.max_coins)
+        else:
+            funding = selector.send_all() if terms.kind else selector.fund()
+        transfer.outputs, transfer.amount = signing.encode_outputs(funding.payments), add_up(funding.payments)
+        transfer.coins_left = funding.coins_left
+        return transfer, funding

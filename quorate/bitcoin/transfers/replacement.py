@@ -91,18 +91,23 @@ def replace_transfer(
 
 
 def fund_replacement(prepared: PreparedReplacement) -> Funding:
-    """Return a transaction that outbids the earlier ones. The payments never shrink. Raises ServiceError."""
+    """Return a transaction that outbids the earlier ones. Raises ServiceError.
+
+    Payments of named amounts never shrink. An order without an amount keeps its coins, which pay the fee.
+    """
     transfer, named = prepared.transfer, prepared.fees.rate
     dearest = max(attempts.list_replaced(transfer, cancels=prepared.cancels), key=lambda each: each.fee)
     least_rate, replaced_fee = mempool_fees.outbid_rate(dearest), max(dearest.fee, prepared.mempool_fee)
     raised = dearest.fee_rate + fee_increase(dearest.fee_rate, prepared.rise)
-    funding = CoinSelector(
+    selector = CoinSelector(
         transfer,
         () if prepared.cancels else transfer.payments,
         named or max(least_rate, raised, prepared.market_rate),
         transfer.max_fee if prepared.fees.maximum is None else prepared.fees.maximum,
         replaced_fee=replaced_fee,
-    ).fund(_load_unspent_inputs(transfer, dearest))
+    )
+    kept = _load_unspent_inputs(transfer, dearest)
+    funding = selector.spend_whole(kept) if transfer.kind and not prepared.cancels else selector.fund(kept)
     size, increment = funding.virtual_size, prepared.policy.increment
     least_rate = mempool_fees.find_least_rate(dearest, replaced_fee, size, increment)
     others = " and those that spend its outputs" if replaced_fee > dearest.fee else ""

@@ -122,6 +122,8 @@ def rebuild_request(request: TssRequest) -> None:
         max_fee=details.max_fee,
         source=details.source,
         pool=details.pool,
+        kind=details.kind,
+        coins_left=details.coins_left,
         created_at=request.created_at,
         # Receivers of `transfer_changed` may refuse version 0, but this transfer exists whatever they say.
         version=1,
@@ -148,29 +150,31 @@ def _watch_inputs(account: BitcoinAccount, spend: BitcoinSpend, request: TssRequ
 
 
 def _find_transfer(reported: BitcoinTransfer) -> BitcoinTransfer | None:
-    """Return the stored transfer to which a reported transaction belongs. A cancellation has no outputs."""
+    """Return the stored transfer to which a reported transaction belongs. A cancellation has no terms."""
     is_same = Q(pk__in=[reported.pk, *(_derive_spare_id(reported, pays=each) for each in (True, False))])
     if reported.external_id:
         is_same |= Q(external_id=reported.external_id)
+    terms = reported.kind, reported.ordered_payments
     rows = [
         each
         for each in reported.account.transfers.filter(is_same)
-        if reported.outputs in ([], each.outputs) and (each.is_open or each.outcome)
+        if (not reported.has_terms or (each.kind, each.ordered_payments) == terms)
+        and (each.is_open or each.outcome)
     ]
     for transfer in sorted(rows, key=lambda each: each.anchor != reported.anchor):
         if transfer.anchor == reported.anchor:
             return transfer
-        if reported.outputs and rebuild.undo_repetition(transfer, reported.anchor):
+        if reported.has_terms and rebuild.undo_repetition(transfer, reported.anchor):
             return transfer
     return None
 
 
 def _store_transfer(reported: BitcoinTransfer) -> BitcoinTransfer:
     other = (
-        rebuild.find_rival(reported.vault, reported.pk, reported.external_id) if reported.outputs else None
+        rebuild.find_rival(reported.vault, reported.pk, reported.external_id) if reported.has_terms else None
     )
     # If only its cancellation was signed, the transfer was not paid, and its id stays free.
-    if other or not reported.outputs:
+    if other or not reported.has_terms:
         reported.pk, reported.external_id = _derive_spare_id(reported, pays=other is not None), ""
     if other:
         reported.is_duplicate, reported.description = True, rebuild.describe_duplicate(other)

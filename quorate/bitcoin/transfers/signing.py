@@ -5,11 +5,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
+from chains.bitcoin.psbt import Psbt
 from chains.bitcoin.spend import BitcoinSpend
 from chains.bitcoin.transaction import TxOutput
 from chains.bitcoin.transfers import virtual_size
 from chains.schemes import ECDSA
 from quorate.bitcoin import accounts, coins
+from quorate.bitcoin.blocks import format_outpoint
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
 from quorate.payments import lifecycle
 from quorate.payments.restore import detection
@@ -27,8 +29,8 @@ from wire.signing.signed_request import SignedHttpRequest
 class TransferDetails(NamedTuple):
     """What a request's note says about its transfer (`tss.notes`).
 
-    The first `payment_count` outputs of the transaction are the payments. Nodes keep these lists, so a new
-    field must come last and have a default.
+    The first `payment_count` outputs of the transaction are the payments. A cancellation has neither
+    payments nor a `kind`. Nodes keep these lists, so a new field must come last and have a default.
     """
 
     id: str
@@ -37,6 +39,8 @@ class TransferDetails(NamedTuple):
     max_fee: int | None
     source: str
     pool: str
+    kind: str = ""
+    coins_left: int = 0
 
     @classmethod
     def of(cls, request: TssRequest) -> "TransferDetails":
@@ -64,9 +68,19 @@ def request_attempt(
     replaces: TssRequest | None = None,
 ) -> BitcoinAttempt:
     """Request a signature, and reserve the coins in the locked account. Raises like `create_request`."""
-    count = 0 if cancels else len(transfer.outputs)
+    # Selection skips frozen coins, but a transfer that a restore has brought back may have one.
+    inputs = Psbt.parse(psbt).transaction.inputs
+    coins.require_not_frozen(transfer.account, [format_outpoint(each.txid, each.index) for each in inputs])
+    count, kind = (0, "") if cancels else (len(transfer.outputs), transfer.kind)
     details = TransferDetails(
-        str(transfer.pk), transfer.account.network, count, transfer.max_fee, transfer.source, transfer.pool
+        str(transfer.pk),
+        transfer.account.network,
+        count,
+        transfer.max_fee,
+        transfer.source,
+        transfer.pool,
+        kind,
+        transfer.coins_left,
     )
     request = create_request(
         RequestParams(
@@ -91,13 +105,13 @@ def request_attempt(
 
 
 def add_attempt(transfer: BitcoinTransfer, request: TssRequest, **columns: Any) -> BitcoinAttempt:
-    spend, count = get_spend(request), TransferDetails.of(request).payment_count
-    unsigned = spend.psbt.transaction
+    spend, details = get_spend(request), TransferDetails.of(request)
+    unsigned, count = spend.psbt.transaction, details.payment_count
     return BitcoinAttempt.objects.create(
         transfer=transfer,
         request=request,
-        cancels=not count,
-        withheld=transfer.is_duplicate and count > 0,
+        cancels=not (count or details.kind),
+        withheld=transfer.is_duplicate and bool(count or details.kind),
         unsigned=unsigned.encode().hex(),
         transaction_hash=unsigned.txid[::-1].hex(),
         inputs=coins.list_outpoints(spend),

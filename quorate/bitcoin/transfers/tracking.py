@@ -8,6 +8,7 @@ from functools import partial
 from django.db.models import Q
 from django.utils import timezone
 
+from chains.bitcoin.transaction import TxOutput
 from foundation.runtime.leases import Lease
 from quorate.bitcoin import coins
 from quorate.bitcoin.models import (
@@ -20,6 +21,7 @@ from quorate.bitcoin.models import (
 from quorate.bitcoin.provider import BitcoinProvider
 from quorate.bitcoin.transfers.driver import DRIVER
 from quorate.bitcoin.transfers.mempool_fees import advise_fee
+from quorate.bitcoin.transfers.signing import encode_outputs
 from quorate.payments import attempts, lifecycle
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.failover import BROADCASTS
@@ -29,6 +31,7 @@ from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults.errors import ServiceError
 from vaults.models import Vault
+from wire.signing.bitcoin_request import CONSOLIDATION, SEND_ALL
 
 _FIRST_RESEND, _MAX_DOUBLINGS = timedelta(seconds=20), 5
 _HAS_BEGUN = (
@@ -119,6 +122,7 @@ def _record_spender(transfer: BitcoinTransfer, spender: MinedTransaction, own: B
         else TransferState.REPLACED
     )
     reason = _describe(transfer, outcome, spender)
+    payments = _expect_payments(transfer, spender) if is_paid else transfer.payments
     lifecycle.change_transfer(
         transfer,
         to=TransferState.MINED if is_paid else "",
@@ -127,6 +131,8 @@ def _record_spender(transfer: BitcoinTransfer, spender: MinedTransaction, own: B
         outcome=outcome.value,
         transaction_hash=spender.transaction_hash if is_paid else transfer.transaction_hash,
         included_hash=spender.transaction_hash,
+        outputs=encode_outputs(payments),
+        amount=coins.add_up(payments),
         block_number=spender.block_number,
         block_hash=spender.block_hash,
         mined_at=spender.mined_at,
@@ -134,8 +140,17 @@ def _record_spender(transfer: BitcoinTransfer, spender: MinedTransaction, own: B
     )
 
 
+def _expect_payments(transfer: BitcoinTransfer, spender: MinedTransaction) -> tuple[TxOutput, ...]:
+    """Return the payments that the transaction must have. Its fee decides the amount of "everything"."""
+    outputs = spender.transaction.outputs
+    is_whole = [each.script for each in outputs] == [each.script for each in transfer.payments]
+    return outputs if transfer.kind == SEND_ALL and is_whole else transfer.payments
+
+
 def _pays(transfer: BitcoinTransfer, spender: MinedTransaction, *, is_own: bool) -> bool:
     """Return whether the transaction has the transfer's payments, in outputs that pay no other transfer."""
+    if transfer.kind == CONSOLIDATION:
+        return transfer.attempts.filter(transaction_hash=spender.transaction_hash, cancels=False).exists()
     # Another vault may have the same key, and so build the same transaction.
     others = BitcoinTransfer.objects.exclude(pk=transfer.pk)
     owners = set(others.filter(included_hash=spender.transaction_hash, outcome=TransferState.CONFIRMED))
@@ -145,7 +160,8 @@ def _pays(transfer: BitcoinTransfer, spender: MinedTransaction, *, is_own: bool)
         )
         owners.update(others.filter(pk__in=signers.values("transfer"), state__in=OPEN_STATES))
     free = Counter(spender.transaction.outputs) - Counter(each for owner in owners for each in owner.payments)
-    return bool(transfer.payments) and Counter(transfer.payments) <= free
+    payments = _expect_payments(transfer, spender)
+    return bool(payments) and Counter(payments) <= free
 
 
 def _keep_signature(attempt: BitcoinAttempt, spender: MinedTransaction) -> None:

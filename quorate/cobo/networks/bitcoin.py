@@ -125,6 +125,8 @@ class BitcoinCoboAdapter(CoboAdapter):
             network = transfer.account.network
             entry = start_entry(transfer, UUID(pool), format_script(network, bytes.fromhex(transfer.source)))
             entry.chain_id = entry.token_id = BITCOIN_NAMES[network]
+        # The amount of a transfer of everything changes if a speed-up is mined.
+        if transfer.kind or "destination" not in entry.details:
             entry.details["destination"] = describe_outputs(serialize_transfer(transfer)["outputs"])
         entry.bitcoin_transfer = BitcoinTransfer.objects.prefetch_related("attempts").get(pk=transfer.pk)
         return entry
@@ -170,7 +172,8 @@ def get_network(name: str, field: str = "chain_id") -> str:
 def _load_balance(wallet: Wallet, network: str, script: str) -> CoboTokenBalance:
     """Return the balance of the wallet, or of one of its addresses. Raises `ProviderUnavailable`."""
     held = load_balance(get_account(wallet.vault, network), str(wallet.pk), script)
-    amounts = {"total": held.total, "pending": held.reserved, "locked": held.reserved, "frozen": 0}
+    locked = held.reserved - held.frozen
+    amounts = {"total": held.total, "pending": locked, "locked": locked, "frozen": held.frozen}
     shown = {part: format_btc(amount) for part, amount in amounts.items()}
     return {"token_id": BITCOIN_NAMES[network], "balance": shown | {"available": format_btc(held.available)}}
 

@@ -97,6 +97,8 @@ _VAULTS = {
     "database.loaded": "{actor} loaded the database from the dump “{file}”",
     "access.reviewed": "{actor} reviewed access after a database restore",
     "vault.restored": "{actor} put {subject} into the state Restored",
+    "vault.coin_frozen": "{actor} froze the coin {outpoint} of {subject}",
+    "vault.coin_unfrozen": "{actor} unfroze the coin {outpoint} of {subject}",
     "vault.restore_ended": "{actor} ended the state Restored of {subject}",
     "vault.allocation_stopped": "{actor} stopped the allocation of addresses of {subject}",
     "vault.deposit_settled": "{actor} settled a held deposit of {amount} {asset} in {subject} as “{state}”",

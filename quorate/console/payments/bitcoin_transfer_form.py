@@ -1,9 +1,11 @@
 """The Pay form on a connected Bitcoin network, and what the payout and replacement forms share with it."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from types import MappingProxyType
 from typing import Any
 
 from django import forms
+from django.contrib import messages
 from django.http import HttpResponse
 from django.urls import reverse
 
@@ -12,7 +14,7 @@ from chains.bitcoin.transfers import DECIMALS
 from quorate.bitcoin.accounts import get_account
 from quorate.bitcoin.coins import load_balance
 from quorate.bitcoin.models import BitcoinTransfer
-from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
+from quorate.bitcoin.naming import NETWORK_NAMES, format_coins, get_coin
 from quorate.bitcoin.representation import format_btc
 from quorate.bitcoin.transfers.orders import BitcoinOrder
 from quorate.cobo.models import Wallet
@@ -23,6 +25,7 @@ from quorate.console.requests.request_actions import preview_or_submit, redirect
 from quorate.console.requests.sign_forms import PaymentForm
 from quorate.payments.payout_rows import blame_column
 from quorate.payments.recipients import RecipientDirectory
+from tss.models import TssRequest
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Vault
@@ -35,7 +38,7 @@ from wire.signing.bitcoin_request import (
     read_max_fee,
 )
 from wire.signing.transfer_request import format_amount
-from wire.typed_input import parse_amount, parse_payment_link
+from wire.typed_input import PaymentLink, parse_amount, parse_payment_link
 
 
 class BitcoinFeeForm(forms.Form):
@@ -75,10 +78,11 @@ class BitcoinFeeForm(forms.Form):
 
 
 class BitcoinTransferForm(BitcoinFeeForm, PaymentForm):
-    """The base form for one transfer. A subclass's `clean` sets `payments`."""
+    """The base form for one transfer. A subclass's `clean` sets `payments`, or `terms` for another kind."""
 
     folded, folded_title = ("fee_rate", "max_fee"), "Fee"
     payments: Sequence[TxOutput] = ()
+    terms: Mapping[str, Any] = MappingProxyType({})
 
     def __init__(self, post_data: Any, vault: Vault, network: str) -> None:
         super().__init__(post_data)
@@ -91,7 +95,7 @@ class BitcoinTransferForm(BitcoinFeeForm, PaymentForm):
         return BitcoinOrder(
             self.vault,
             BitcoinTransferRequest(
-                self.network, tuple(self.payments), key, values["description"], group, self.fees
+                self.network, tuple(self.payments), key, values["description"], group, self.fees, **self.terms
             ),
         )
 
@@ -115,50 +119,69 @@ class BitcoinPaymentForm(BitcoinTransferForm):
         try:
             with blame_column("to"):
                 link = parse_payment_link(self._recipients.resolve(values["to"], chain), chain)
-            amount = parse_linked_amount(values["amount"], self._coin, link)
-            self.payments = [parse_payment(self.network, link.address, format_btc(amount))]
+            self.payments = [self.build_payment(link)]
         except WireError as error:
             self.add_error(
                 error.field, f"The {'recipient' if error.field == 'to' else 'amount'} {error.message}."
             )
         return values
 
+    def build_payment(self, link: PaymentLink) -> TxOutput:
+        amount = parse_linked_amount(self.cleaned_data["amount"], self._coin, link)
+        return parse_payment(self.network, link.address, format_btc(amount))
 
-def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str) -> HttpResponse:
-    """Handle a form that creates a transfer. The coins and the fee are chosen anew on every POST."""
-    rate, funds, caution, network = 0, [], "", form.network
+
+def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **context: Any) -> HttpResponse:
+    """Handle a form that creates transfers. The coins and the fee are chosen anew on every POST."""
+    rate, funds, cautions, network = 0, [], list[str](), form.network
     if form.is_valid() and ctx.request.POST.get("act") != "change":
         with as_form_errors(form):
             if earlier := _find_earlier(form):
                 return redirect_to_earlier(ctx, earlier.attempts.earliest("id").request)
             rate, held = form.build_order().choose_rate(), load_balance(get_account(form.vault, network))
-            caution = _describe_cautions(network, form.build_order().preview(rate).coins[0].pool)
-            amounts = {
-                "total": sum(each.amount for each in form.payments),
-                "balance": held.total,
-                "queued": held.reserved,
-            }
+            amounts = {"balance": held.total, "queued": held.reserved - held.frozen}
             funds = [
                 {"symbol": get_coin(network).symbol} | {name: format_btc(n) for name, n in amounts.items()}
             ]
-    return preview_or_submit(
-        ctx,
-        form,
-        lambda _: form.build_order().create(rate, ctx.actor).attempts.earliest("id").request,
-        title=title,
-        lead=f"Pay on {NETWORK_NAMES[network]}, in one transaction. Nothing is paid until the holders "
+
+    def create(_: dict[str, Any]) -> TssRequest:
+        parts = form.build_order().create_in_parts(rate, ctx.actor)
+        funds[0]["total"] = format_btc(sum(each.amount for each in parts))
+        cautions.extend(filter(None, (_describe_parts(parts), _describe_cautions(network, parts))))
+        if ctx.request.POST.get("act") == "send" and parts[0].coins_left:
+            messages.info(ctx.request, _describe_parts(parts))
+        request: TssRequest = parts[0].attempts.earliest("id").request
+        return request
+
+    defaults: dict[str, Any] = {
+        "lead": f"Pay on {NETWORK_NAMES[network]}, in one transaction. Nothing is paid until the holders "
         "approve. Its coins are reserved meanwhile, and its change can be spent once it is confirmed.",
-        back=reverse("admin:vault", args=[form.vault.id]),
-        networks=list_networks(),
-        network=network,
-        funds=funds,
-        caution=caution,
+        "back": reverse("admin:vault", args=[form.vault.id]),
+        "networks": list_networks(),
+    }
+    # The template calls `caution`, and so gets what `create` has found.
+    found = {"title": title, "network": network, "funds": funds, "caution": lambda: " ".join(cautions)}
+    return preview_or_submit(ctx, form, create, **defaults | found | context)
+
+
+def _describe_parts(parts: Sequence[BitcoinTransfer]) -> str:
+    """Return the totals of a transfer of everything whose coins do not fit into one transaction, or ""."""
+    if not parts[0].coins_left:
+        return ""
+    network, attempts = parts[0].account.network, [each.attempts.earliest("id") for each in parts]
+    paid, fees = sum(each.amount for each in parts), sum(each.fee for each in attempts)
+    left = f" Coins that remain: {count}." if (count := parts[-1].coins_left) else ""
+    return (
+        f"This is transfer 1 of {len(parts)}, and each needs its own approval. Together they spend"
+        f" {sum(len(each.inputs) for each in attempts):,} coins, and pay {format_coins(network, paid)} with"
+        f" fees of {format_coins(network, fees)}.{left}"
     )
 
 
-def _describe_cautions(network: str, pool: str) -> str:
+def _describe_cautions(network: str, parts: Sequence[BitcoinTransfer]) -> str:
     """Return what the holders' summary cannot say, because the transaction does not show it."""
-    wallets = Wallet.objects.filter(pk=pool) if pool else ()
+    anchors = parts[0].account.coins.filter(outpoint__in=[each.anchor for each in parts]).exclude(pool="")
+    wallets = Wallet.objects.filter(pk__in=list(anchors.values_list("pool", flat=True)))
     sentences = [f"The coins come from the wallet “{each.name}” of Cobo's API." for each in wallets]
     if network == "btc-regtest":
         sentences.append(

@@ -3,13 +3,17 @@
 from decimal import Decimal
 
 import pytest
+from django.urls import reverse
 
-from quorate.bitcoin.models import Coin
+from quorate.bitcoin.models import BitcoinTransfer, Coin
 from quorate.bitcoin.provider import BitcoinProvider
 from tests.bitcoin_nodes import Btcd, Knots, start_node
 from tests.live.bitcoind.watch_only import read_wallet_balance
-from tests.quorate.bitcoin.conftest import BTC, NETWORK, Bitcoin, outside_address
+from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin, consolidation, outside_address
+from tests.quorate.console.browsing import hidden_fields, words
+from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
+from tests.tss.request_helpers import create_member
 
 RULES = """
 version = 6
@@ -99,3 +103,71 @@ def test_two_coins_of_the_largest_parents_pay_200_outputs_and_come_back_after_a_
     site.answer()
     bitcoin.follow()
     assert (bitcoin.state(transfer), len(transfer.outputs), bitcoin.paid()) == ("Confirmed", 200, [0.009])
+
+
+@pytest.mark.timeout(900)
+def test_a_large_coin_is_split_so_that_withdrawals_overlap(bitcoin, site):  # noqa: F811
+    site.write_rules(RULES.format(key=site.pipeline.api.public_key).replace('"10"', '"11"'))
+    group, accepted = str(bitcoin.vault.groups.get().pk), []
+    bitcoin.fund("40")
+    bitcoin.deposit(25, BTC // 100)
+    for _ in range(4):
+        count = 0
+        while count < 8 and bitcoin.post(target_group_id=group).status == 201:
+            bitcoin.sign()
+            count += 1
+        accepted.append((count, len(bitcoin.node.rpc("getrawmempool"))))
+        bitcoin.mine()
+    assert (accepted, bitcoin.paid()) == ([(1, 1), (4, 4), (8, 8), (8, 8)], [0.5] * 21)
+
+
+@pytest.mark.timeout(900)
+def test_rules_of_version_7_sign_a_consolidation_and_a_transfer_of_everything(bitcoin, site):  # noqa: F811
+    site.write_rules(RULES.format(key=site.pipeline.api.public_key).replace("version = 6", "version = 7"))
+    bitcoin.fund("0.01", "0.01", "0.01", "1")
+    for order in (consolidation(), {"amount": "all"}):
+        transfer = bitcoin.send(target_group_id=str(bitcoin.vault.groups.get().pk), **order)
+        faster = bitcoin.replace(transfer, "speed_up", fee_rate="10")
+        assert bitcoin.node.rpc("getrawmempool") == [faster.transaction_hash]
+        bitcoin.mine()
+        assert bitcoin.state(transfer) == "Confirmed"
+    assert (bitcoin.paid(), bitcoin.total("balance")) == ([transfer.amount / BTC], "0")
+
+
+@pytest.mark.timeout(900)
+def test_the_console_empties_300_coins_apart_from_a_frozen_one(bitcoin, site):  # noqa: F811
+    def post(name, query="", **fields):
+        return olga.post(
+            f"{reverse(f'desk:{name}', args=[bitcoin.vault.pk])}?network={NETWORK}{query}", fields
+        )
+
+    site.write_rules(RULES.format(key="*"))
+    create_member(site.holders, "olga", "operator")
+    olga = recently_logged_in("olga")
+    bitcoin.deposit(300, BTC // 1000)
+    frozen = Coin.objects.first()
+    post("freeze_coin", f"&coin={frozen.outpoint}")
+    review = post("send_all_coins", to=PAYEE)
+    assert "transfer 1 of 5, and each needs its own approval. Together they spend 299 coins" in words(review)
+    assert len({post("send_all_coins", **hidden_fields(review), act="send").url for _ in range(2)}) == 1
+    transfers = list(BitcoinTransfer.objects.all())
+    for each in transfers:
+        assert site.holders.run(each.attempts.get().request).state == "Succeeded", site.holders.logs()
+    bitcoin.follow()
+    bitcoin.mine()
+    assert list(map(bitcoin.state, transfers)) == ["Confirmed"] * 5
+    assert len(set(bitcoin.paid())) == 5
+
+    outputs = (bitcoin.node.rpc("gettxout", each.outpoint[:64], each.position) for each in Coin.objects.all())
+    assert [each["value"] for each in outputs if each] == [Decimal("0.001")]
+    assert bitcoin.node.rpc("gettxout", frozen.outpoint[:64], frozen.position)
+    query = f"first_day=2000-01-01&last_day=2999-01-01&network={NETWORK}"
+    (asset,) = bitcoin.api.get(f"{bitcoin.path}/statement", query).json["networks"][0]["assets"]
+    lines = {name: int(each["amount_base_units"]) for name, each in asset.items() if isinstance(each, dict)}
+    paid = sum(round(each * BTC) for each in bitcoin.paid())
+    assert {name: amount for name, amount in lines.items() if amount} == {
+        "receipts": 30_000_000,
+        "payments": -paid,
+        "fees": paid - 29_900_000,
+        "closing": 100_000,
+    }

@@ -41,6 +41,11 @@ def outside_address(number):
 PAYEE = outside_address(1)
 
 
+def consolidation(max_fee_rate="5", **terms):
+    """Return the changes to `Bitcoin.post`'s body that make it a consolidation."""
+    return {"to": None, "amount": None, "consolidate": {"max_fee_rate": max_fee_rate, **terms}}
+
+
 def connect_network(patch, node, confirmations=CONFIRMATIONS, own_addresses=12):
     """Configure the network. Its worker runs only when the test says so."""
     patch.setitem(settings.QUORATE, "BITCOIN_NODES", {NETWORK: node.url})
@@ -100,6 +105,27 @@ class Bitcoin:
         )
         self.mine()
         return [f"{txid}:{position}" for position in range(len(amounts))]
+
+    def fund_alone(self, satoshis):
+        """Give the vault one final coin without mining the mempool, and return its outpoint."""
+        txid = self.node.pay({self.address(): satoshis})
+        self.node.mine_only(self.node.rpc("getrawtransaction", txid))
+        for _ in range(CONFIRMATIONS - 1):
+            self.node.mine_only()
+        self.follow()
+        return f"{txid}:0"
+
+    def deposit(self, count, satoshis):
+        """Give the vault many final coins of one amount, ten from each transaction."""
+        own = [self.address(index) for index in range(10)]
+        for done in range(0, count, 10):
+            self.node.pay(dict.fromkeys(own[: count - done], satoshis))
+        self.mine()
+
+    def freeze(self, outpoint, action="freeze", **body):
+        return self.api.post(
+            f"{self.path}/coins/{action}", {"network": NETWORK, "outpoint": outpoint, **body}
+        )
 
     def post(self, route="transfers", **changes):
         body = {

@@ -5,7 +5,7 @@ import pytest
 from quorate.bitcoin.models import BitcoinTransfer
 from quorate.bitcoin.transfers.restore import explain_unknown_spends
 from quorate.payments.restore import state
-from tests.quorate.bitcoin.conftest import BTC, PAYEE, RULES, Bitcoin
+from tests.quorate.bitcoin.conftest import BTC, PAYEE, RULES, Bitcoin, consolidation
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 from tests.signers.world import DEMO_POLICY
@@ -139,3 +139,44 @@ def test_a_late_report_moves_a_repeated_id_back_to_its_anchor(bitcoin):
     bitcoin.mine()
     assert (bitcoin.state(repeated), repeated.anchor, bitcoin.paid()) == ("Confirmed", original.anchor, [0.5])
     assert BitcoinTransfer.objects.get(is_duplicate=True).state == "Cancelled"
+
+
+@pytest.mark.security
+def test_lost_orders_without_an_amount_come_back_and_are_not_repeated(bitcoin):
+    bitcoin.fund("0.01", "0.01", "1")
+    bitcoin.site.back_up()
+    merged = bitcoin.send(external_id="tidy", **consolidation())
+    bitcoin.node.mempool.clear()
+    everything = bitcoin.send(external_id="cold", amount="all")
+    bitcoin.replace(everything, "speed_up", fee_rate="10")
+    del bitcoin.node.mempool[merged.attempts.get().transaction_hash]
+    bitcoin.fund("5")
+    bitcoin.site.restore()
+    answer(bitcoin)
+    assert [*map(bitcoin.state, (merged, everything)), everything.amount] == ["held", "Confirmed", BTC - 1100]
+    assert bitcoin.create(external_id="cold", amount="all") == everything
+    assert bitcoin.send(external_id="tidy", **consolidation()) == merged
+    bitcoin.mine()
+    assert (bitcoin.state(merged), merged.kind, bitcoin.paid()) == ("Confirmed", "consolidation", [0.999989])
+    assert (BitcoinTransfer.objects.count(), len(bitcoin.read("coins"))) == (2, 2)
+
+
+@pytest.mark.security
+@pytest.mark.embedded
+def test_a_restore_unfreezes_no_coin(bitcoin):
+    earlier, undone = bitcoin.fund("1", "3")
+    bitcoin.freeze(earlier)
+    bitcoin.site.back_up()
+    (later,) = bitcoin.fund("2")
+    bitcoin.freeze(later)
+    bitcoin.freeze(undone)
+    for each in (earlier, undone):
+        bitcoin.freeze(each, "unfreeze")
+    transfer = bitcoin.send(external_id="a")
+    bitcoin.node.mempool.clear()
+    bitcoin.site.restore(command=False)
+    bitcoin.follow()
+    assert {each["outpoint"] for each in bitcoin.read("coins", "state=frozen")} == {earlier, later}
+    answer(bitcoin)
+    assert f"{earlier} is frozen" in bitcoin.post(external_id="a").json["state_reason"]
+    assert bitcoin.state(transfer) == "held"

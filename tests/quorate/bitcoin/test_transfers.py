@@ -159,9 +159,9 @@ def test_no_answer_to_a_broadcast_ends_a_transfer(bitcoin):
 
 
 def test_a_coin_that_is_spent_elsewhere_is_shown_at_once_and_never_replaced_silently(bitcoin):
-    anchor, second, third = bitcoin.fund("0.4", "0.3", "0.2")
+    anchor, second, third = bitcoin.fund("0.4", "0.15", "0.2")
     transfer = bitcoin.create()
-    bitcoin.spend_elsewhere([second], [(outside_address(2), 0.2)])
+    bitcoin.spend_elsewhere([second], [(outside_address(2), 0.1)])
     assert bitcoin.state(transfer) == "AwaitingApproval"
     assert second in transfer.state_reason
     bitcoin.sign()

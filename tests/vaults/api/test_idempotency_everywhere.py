@@ -166,6 +166,8 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
     assert mapped - set(POSTS) == {
         "/requests/{tss_request_id}/replace",
         "/vaults/{vault_id}/addresses",
+        "/vaults/{vault_id}/coins/freeze",
+        "/vaults/{vault_id}/coins/unfreeze",
         "/vaults/{vault_id}/deposits/rescan",
         "/vaults/{vault_id}/deposits/rescan/cancel",
         "/vaults/{vault_id}/deposits/rescan/estimate",

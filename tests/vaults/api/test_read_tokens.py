@@ -25,7 +25,7 @@ from vaults.models import ReadToken, Vault
 # This list is independent of the product's.
 OPEN = re.compile(
     r"/v2/((deposits|transfers|requests|nodes|vaults)(/\*)?|sweeps/\*|nodes/\*/requests"
-    r"|requests/\*/(abilities|explain|timeline)|vaults/\*/statement(/movements)?"
+    r"|requests/\*/(abilities|explain|timeline)|vaults/\*/(coins|statement(/movements)?)"
     r"|vaults/\*/(addresses/allocated|backups|balances(/total|/addresses)?|deposits|policy|requests|transfers)"
     r"|wallets/mpc/vaults(/\*(/(key_share_holder_groups|key_share_holders|tss_requests)(/\*)?)?)?)"
 )
@@ -64,6 +64,9 @@ def test_every_api_route_with_a_valid_an_expired_and_a_foreign_token(tenant, oth
             valid, expired, foreign = (send_bearer(each.secret, method, path, query) for each in readers)
             if route == "/v2/events/stream":
                 expected = 401, 401, 401
+            elif route.endswith("/coins"):
+                # This needs a connected network, as in tests/quorate/bitcoin/test_coin_control.py.
+                expected = 400, 401, 404
             elif method == "GET" and route in OPEN_ROUTES:
                 expected = 200, 401, 404 if "{" in route else 200
             else:
@@ -86,7 +89,7 @@ def test_a_token_for_one_vault_learns_nothing_of_another(tenant, no_rate_limit):
     reader = Reader(tenant.organisation, Vault.objects.get(pk=mine["vault_id"]))
     for route in OPEN_ROUTES:
         shown = send_bearer(reader.secret, "GET", *fill(route, mine))
-        assert shown.status == 200, route
+        assert shown.status == (400 if route.endswith("/coins") else 200), route
         assert not [each for each in hidden.values() if each.encode() in shown.body], route
         for name in re.findall(r"{(\w+)}", route):
             other, unknown = (

@@ -38,7 +38,7 @@ ADMINISTRATORS |= {
 ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index", "retire_node"}
 ADMINISTRATORS |= {"review_access"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
-READERS |= {"book_descriptor", "payments_form", "sweep_progress", "restore", "webhook_event"}
+READERS |= {"book_descriptor", "payments_form", "sweep_progress", "restore", "webhook_event", "coins"}
 
 
 @pytest.mark.story
