@@ -20,6 +20,7 @@ _MAX_PARTS = 20
 class BitcoinOutput(TypedDict):
     to: str
     amount: str | int | Decimal
+    external_id: NotRequired[str]
 
 
 class _Payment(BitcoinFees, total=False):

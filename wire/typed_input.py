@@ -44,6 +44,7 @@ _EVM_LINK = re.compile(r"(?:pay-)?([^@/?]*)(?:@([0-9]{1,19}))?(?:/([^?]*))?(?:\?
 _LINK_NUMBER = re.compile(r"\+?([0-9]{1,78}(?:\.[0-9]{1,78})?)(?:[eE]\+?([0-9]{1,2}))?")
 # BIP 21 and Solana Pay define these parameters as captions, which have no effect on the payment.
 _LINK_CAPTIONS = frozenset({"label", "message"})
+_OPTIONAL_PARAMETER = re.compile(r"(?!req-)[a-z0-9_.~-]+")
 _SPACES = re.compile(r"[ \u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]+")
 _NAME_PUNCTUATION = str.maketrans("\u2018\u2019\u02bc\u2010\u2011\u2012\u2013\u2014", "'''-----")
 _NUMBER_PUNCTUATION = str.maketrans("\u2019\uff0e\uff0c", "'.,")
@@ -187,7 +188,8 @@ def _parse_link(text: str, chain: str) -> PaymentLink:
     else:
         raise UserInputError("has an unknown prefix; check its network, and enter the address alone")
     address, _, query = rest.partition("?")
-    parameters = _parse_link_parameters(query, ("amount",) if scheme == "bitcoin" else ())
+    is_bip21 = scheme == "bitcoin"
+    parameters = _parse_link_parameters(query, ("amount",) if is_bip21 else (), is_bip21=is_bip21)
     address = _parse_plain_address(address, chain)
     if "amount" in parameters:
         return PaymentLink(address, "", _parse_link_amount(parameters["amount"], 8))
@@ -222,10 +224,15 @@ def _parse_evm_link(text: str, chain: str) -> PaymentLink:
     return PaymentLink(_parse_plain_address(parameters["address"], chain), target, amount)
 
 
-def _parse_link_parameters(query: str, supported: tuple[str, ...]) -> dict[str, str]:
+def _parse_link_parameters(
+    query: str, supported: tuple[str, ...], *, is_bip21: bool = False
+) -> dict[str, str]:
     parameters: dict[str, str] = {}
     for typed_name, value in parse_qsl(query.replace("+", "%2B"), keep_blank_values=True):
         name = typed_name.lower()
+        # BIP 21 marks the parameters that a wallet must understand. "amp;amount" is an amount from HTML.
+        if is_bip21 and name not in supported and _OPTIONAL_PARAMETER.fullmatch(name):
+            continue
         if name in parameters or name not in (*supported, *_LINK_CAPTIONS):
             problem = "repeated" if name in parameters else "unsupported"
             raise UserInputError(

@@ -35,3 +35,4 @@ register_table(
     models.BitcoinAttempt, "transfer__organisation", ("created_at", "transfer", "state", "transaction_hash")
 )
 register_table(models.BitcoinDayTotals, "account__vault__organisation", ("account", "through"))
+register_table(models.OutputId, "vault__organisation", ("external_id", "vault", "transfer"))

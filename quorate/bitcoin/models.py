@@ -287,6 +287,8 @@ class BitcoinTransfer(BaseTransfer):
     # of its first transaction until one is mined, and `coins_left` spendable coins did not fit into it.
     kind = models.CharField(max_length=20, blank=True, default="", db_default="")
     coins_left = models.IntegerField(default=0, db_default=0)
+    # This lists an external id or "" for each payment, and is empty if no payment has its own id.
+    output_ids = models.JSONField(default=list, db_default=[], blank=True)
 
     class Meta:
         constraints: ClassVar = [
@@ -319,6 +321,22 @@ class BitcoinTransfer(BaseTransfer):
     def has_terms(self) -> bool:
         """Return whether the order is known, and not only its cancellation."""
         return bool(self.outputs or self.kind)
+
+
+class OutputId(models.Model):
+    """The claim of a transfer on the external id of one of its outputs. It lasts whatever the outcome."""
+
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)
+    external_id = models.CharField(max_length=255)
+    transfer = models.ForeignKey(BitcoinTransfer, on_delete=models.PROTECT, related_name="+", db_index=False)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["external_id", "vault"], name="btc_one_output_per_id")
+        ]
+
+    def __str__(self) -> str:
+        return self.external_id
 
 
 class BitcoinAttempt(BaseAttempt):

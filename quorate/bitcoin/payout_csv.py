@@ -1,4 +1,6 @@
-"""The parser of payout files. All rows become one transfer, so a row has no id or note of its own."""
+"""The parser of payout files. All rows become one transfer, so a row has no note of its own."""
+
+from typing import NamedTuple
 
 from chains.bitcoin.transaction import TxOutput
 from chains.bitcoin.transfers import MAX_PAYMENTS
@@ -15,17 +17,26 @@ from wire.typed_input import parse_address
 _LAYOUT = CsvLayout(PAYMENT_HEADINGS | {"amount": ("amount", "amount (btc)")}, required=("to", "amount"))
 
 
-def parse_outputs(text: str, book: AddressBook, network: str, decimal_mark: str = "") -> list[TxOutput]:
+class OutputRow(NamedTuple):
+    """A payment from a payout file. `number` is its row as a spreadsheet counts, starting at 1."""
+
+    number: int
+    payment: TxOutput
+    external_id: str
+
+
+def parse_outputs(text: str, book: AddressBook, network: str, decimal_mark: str = "") -> list[OutputRow]:
     """Parse the payments in a file. Raises `CsvFileError` with the faults of all rows."""
     recipients, coin = RecipientDirectory(book), get_coin(network)
 
-    def parse(row: CsvRow, mark: str) -> TxOutput:
+    def parse(row: CsvRow, mark: str) -> OutputRow:
         if row.cells.get("asset", "BTC").upper() not in ("BTC", coin.symbol.upper()):
             raise WireError("asset", "must be BTC")
         with blame_column("to"):
             address = parse_address(recipients.resolve(row.cells["to"], coin.chain), coin.chain)
         with blame_column("amount"):
             amount = parse_csv_amount(row.cells["amount"], coin.decimals, mark)
-        return parse_payment(network, address, format_btc(amount))
+        payment = parse_payment(network, address, format_btc(amount))
+        return OutputRow(row.number, payment, row.cells.get("external_id", ""))
 
     return parse_rows(text, _LAYOUT, MAX_PAYMENTS, decimal_mark, parse)

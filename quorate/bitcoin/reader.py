@@ -27,6 +27,7 @@ from quorate.bitcoin.models import (
     BitcoinTransfer,
     Coin,
     NetworkCursor,
+    OutputId,
 )
 from quorate.bitcoin.naming import NETWORK_NAMES, format_coins, format_script, get_coin, list_scripts
 from quorate.bitcoin.provider import configured_networks
@@ -118,11 +119,12 @@ class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
         return f"the transfer of {format_coins(transfer.account.network, transfer.amount)}"
 
     def load_details(self, transfer: BitcoinTransfer, book: AddressBook) -> shown.TransferDetails:
+        ids = transfer.output_ids or [""] * len(transfer.outputs)
         return shown.TransferDetails(
             [("Anchor coin", transfer.anchor, "q-mono q-whole")],
             [(each, f"{format_rate(each.fee_rate)} sat/vB", each.signed) for each in transfer.attempts.all()],
             "".join(each.error for each in NetworkCursor.objects.filter(pk=transfer.account.network)),
-            list(_describe_outputs(transfer, book)),
+            [(*each, id) for each, id in zip(_describe_outputs(transfer, book), ids, strict=False)],
         )
 
     def book_attempt(self, attempt: BitcoinAttempt, effects: Sequence[Effect]) -> shown.Booking:
@@ -237,8 +239,13 @@ def _match_transfer(search: shown.Search) -> list[Q]:
         return [Q()]
     key, requests = search.identifier.lower(), (*search.requests, *search.named_requests)
     attempts = [*(Q(request__in=each) for each in requests), Q(transaction_hash=key)]
+    by_output = OutputId.objects.filter(external_id=search.text).values("transfer")
     own = Q(external_id=search.text) | Q(included_hash=key) | Q(pk__in=[parse_id(search.text)])
-    return [own, *(Q(pk__in=BitcoinAttempt.objects.filter(each).values("transfer")) for each in attempts)]
+    return [
+        own,
+        Q(pk__in=by_output),
+        *(Q(pk__in=BitcoinAttempt.objects.filter(each).values("transfer")) for each in attempts),
+    ]
 
 
 def _match_deposit(search: shown.Search, accounts: Sequence[BitcoinAccount]) -> Iterator[Q]:

@@ -43,6 +43,9 @@ def serialize_transfer(
         {"to": bitcoin_script_address(each.script, NETWORKS[network]), "amount": format_btc(each.amount)}
         for each in transfer.payments
     ]
+    for output, external_id in zip(outputs, transfer.output_ids, strict=False):
+        if external_id:
+            output["external_id"] = external_id
     is_other = transfer.outcome in (TransferState.REPLACED, TransferState.CANCELLED)
     return {
         **serialize_common(transfer, attempts),

@@ -1,6 +1,6 @@
 """Response types for Bitcoin. Their names and texts appear in the OpenAPI document."""
 
-from typing import Annotated, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
 from quorate.bitcoin.coins import STATES
 from quorate.deposits.models import DepositState
@@ -17,6 +17,7 @@ _CoinsLeft = Annotated[Count, doc("For `all`, the spendable coins that did not f
 class BitcoinOutput(TypedDict):
     to: str
     amount: _Btc
+    external_id: NotRequired[Annotated[str, doc("Your id of this payment, if you have given one")]]
 
 
 class BitcoinTransferAttempt(TransferAttempt):

@@ -49,7 +49,8 @@ class TransferDetails(NamedTuple):
     rows: Sequence[tuple[str, object, str]]  # Each has a label, a value and the value's CSS classes.
     attempts: Sequence[tuple[Any, str, str]]  # Each has the attempt, its price and its signed transaction.
     provider_error: str
-    outputs: Sequence[tuple[str, str, str]] = ()  # Each has a recipient's name, its address and an amount.
+    # Each has a recipient's name, its address, an amount and an external id.
+    outputs: Sequence[tuple[str, str, str, str]] = ()
 
 
 class Booking(NamedTuple):

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
-from django.db.models import Manager, QuerySet
+from django.db.models import Manager, Q, QuerySet
 
 from quorate.payments.models import BaseAttempt, BaseTransfer, RestoreCause, VaultRestore
 from tss.models import TssRequest
@@ -58,6 +58,8 @@ class Driver(Generic[T, A]):
 
     # This is the path of the kind's `CoboAdapter`. Without one, Cobo's API leaves the kind out.
     cobo_adapter: str = ""
+    # This returns the condition that a transfer has one of these external ids, in whichever place.
+    match_ids: Callable[[Sequence[str]], Q] = field(default=lambda ids: Q(external_id__in=ids))
 
 
 _drivers: dict[type, Driver[Any, Any]] = {}

@@ -29,8 +29,15 @@ def claim(vault: Vault, model: type[BaseTransfer], external_ids: Sequence[str]) 
 
 def check_other_networks(vault: Vault, model: type[BaseTransfer], external_ids: Sequence[str]) -> None:
     for driver in (each for each in list_drivers() if each.transfers.model is not model):
-        if other := driver.transfers.filter(vault=vault, external_id__in=external_ids).first():
+        if other := driver.transfers.filter(driver.match_ids(external_ids), vault=vault).first():
             raise pays_something_else(other)
+
+
+def list_owners(vault: Vault, external_ids: Sequence[str]) -> list[BaseTransfer]:
+    """Return the transfers of all networks that have one of the ids."""
+    ids = [each for each in external_ids if each]
+    rows = (each.transfers.filter(each.match_ids(ids), vault=vault) for each in list_drivers() if ids)
+    return [transfer for each in rows for transfer in each]
 
 
 def pays_something_else(transfer: BaseTransfer) -> ServiceError:

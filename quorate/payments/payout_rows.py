@@ -1,10 +1,13 @@
 """The rows of a payout file on any kind of network."""
 
-from collections.abc import Callable, Iterator
+import re
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar
 
 from quorate.payments.csv_reader import CsvFileError, CsvLayout, CsvRow, quote_cell, read_csv
+from wire.codec.client_fields import ClientFields, read_external_id
 from wire.codec.fields import WireError
 from wire.user_input import UserInputError
 
@@ -14,7 +17,9 @@ PAYMENT_HEADINGS = {
     "to": ("recipient", "to", "address", "recipient address", "payee", "receiver"),
     "asset": ("asset", "currency", "token", "symbol"),
     "amount": ("amount",),
+    "external_id": ("external id", "externalid"),
 }
+_EXPONENT = re.compile(r"[0-9]+(?:[.,][0-9]+)?E[+-][0-9]+", re.IGNORECASE)
 
 
 def parse_rows(
@@ -26,7 +31,7 @@ def parse_rows(
         count = "more rows. Split it into smaller files" if table.rows else "0 rows below its header"
         raise CsvFileError(f"One approval covers 1 to {limit} payments, but the file has {count}.")
     mark = decimal_mark or table.detect_decimal_mark()
-    rows, problems = [], []
+    rows, problems, first_use = [], [], dict[str, int]()
     for row in table.rows:
         number, record = row.number, row.cells
         if row.problem:
@@ -43,12 +48,37 @@ def parse_rows(
             if column := next((each for each in layout.required if not record.get(each)), None):
                 raise WireError(column, "is missing")
             rows.append(parse(row, mark))
+            _check_id(row, first_use)
         except WireError as error:
             value = quote_cell(record[error.field]) + " " if record.get(error.field) else ""
             problems.append(f"Row {number}: the {layout.heading_of(error.field)} {value}{error.message}.")
     if problems:
         raise CsvFileError(*problems)
     return rows
+
+
+def _check_id(row: CsvRow, first_use: dict[str, int]) -> None:
+    if not (external_id := row.cells.get("external_id", "")):
+        return
+    if _EXPONENT.fullmatch(external_id):
+        raise WireError("external_id", "was shortened by a spreadsheet; format the column as text")
+    read_external_id(ClientFields({"external_id": external_id}, ""))
+    if first_use.setdefault(external_id, row.number) != row.number:
+        raise WireError("external_id", f"is already used in row {first_use[external_id]}")
+
+
+def describe_identical_rows(rows: Iterable[tuple[int, Hashable, str]]) -> Iterator[str]:
+    """Yield a warning for equal payments, unless each has its own id. A row is its number, payment and id."""
+    by_payment = defaultdict[Hashable, dict[int, str]](dict)
+    for number, payment, external_id in rows:
+        by_payment[payment][number] = external_id
+    for ids in by_payment.values():
+        if len(ids) > 1 and not all(ids.values()):
+            *others, last = map(str, ids)
+            yield (
+                f"Rows {', '.join(others)} and {last} pay the same amount to the same recipient. Each of them"
+                " will be paid."
+            )
 
 
 @contextmanager

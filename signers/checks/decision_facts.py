@@ -80,7 +80,7 @@ def record_veto(store: NodeStore, digest: str) -> None:
         payment_memory.record_vetoed(store, intent, now)
         if (signed := store.signed_requests.get(digest)) is not None and not signed.problem:
             old = (signed.requester, signed.transfer_hash or signed.payments_hash, signed.external_id)
-            for subject in (vetoed_id_subject(signed), " ".join((_OLD_VETO, *old))):
+            for subject in (*map(vetoed_id_subject, signed.split()), " ".join((_OLD_VETO, *old))):
                 store.facts.add(Fact(subject, digest, intent.request_id, now))
 
 

@@ -149,7 +149,7 @@ PAGES: dict[str, tuple[int, ...]] = {
 ORGANISATION = {
     "accounts": "invitation",
     "bitcoin": "bitcoinaccount bitcoinaddress bitcoinattempt bitcoindeposit bitcointransfer coin"
-    " bitcoindaytotals frozencoin minedtransaction psbtinput",
+    " bitcoindaytotals frozencoin minedtransaction outputid psbtinput",
     "cobo": "callback entry optin order wallet walletaddress",
     "deposits": "addressbalance adjustment balancereading daytotals deposit outflow rate tracegap vaultscan",
     "audit": "auditrow",

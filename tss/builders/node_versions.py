@@ -56,6 +56,8 @@ _NEWEST_DECODING = "policy.spending.decoding.3"
 BITCOIN_TRANSFERS, LARGE_PSBT = "signed_request.bitcoin", f"{_PAYLOADS}.psbt.large"
 # Older nodes cannot verify an order to send everything, or to consolidate coins.
 BITCOIN_WITHOUT_AMOUNT = f"{BITCOIN_TRANSFERS}.kind"
+# Older nodes do not bind the external ids of outputs.
+BITCOIN_OUTPUT_IDS = f"{BITCOIN_TRANSFERS}.output_ids"
 _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
 NAMED_FREEZES, PROVED_HISTORY = "intent.lifts", "intent.history"
@@ -88,6 +90,7 @@ FEATURE_VERSIONS = {
     BITCOIN_TRANSFERS: "0.6.0",
     LARGE_PSBT: "0.6.0",
     BITCOIN_WITHOUT_AMOUNT: "0.7.0",
+    BITCOIN_OUTPUT_IDS: "0.7.0",
     KEY_PROOF: "0.3.0",
     _ERASE: "0.3.0",
     _ATTACHED_BOOK: "0.3.0",

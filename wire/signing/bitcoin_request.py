@@ -95,6 +95,7 @@ class BitcoinTransferRequest:
     """A validated order for a transfer. `source` is the script that all its coins must have, or is empty.
 
     An order of the kind `SEND_ALL` has one payment, whose amount is 0. Only a consolidation has `max_rate`.
+    `output_ids` has an external id or "" for each payment, and is empty if no payment has its own id.
     """
 
     network: str
@@ -107,6 +108,7 @@ class BitcoinTransferRequest:
     kind: str = ""
     max_rate: int | None = None
     max_coins: int = MAX_ITEMS
+    output_ids: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, body: Json) -> Self:
@@ -131,15 +133,19 @@ class BitcoinTransferRequest:
             outputs = [*fields.objects("outputs", max_length=MAX_PAYMENTS)]
             if not outputs or fields.has("to") or fields.has("amount"):
                 raise WireError("outputs", "must have at least one entry, and replaces `to` and `amount`")
-        payments = []
+        payments, ids = [], list[str]()
         for each in outputs:
             to, amount = each.text("to"), each.take("amount")
             if each is fields and amount == SEND_ALL:
                 script = parse_script(self.network, to, "to")
                 return replace(self, kind=SEND_ALL, payments=(TxOutput(0, script),))
             payments.append(parse_payment(self.network, to, amount, each.path("to"), each.path("amount")))
+            output_id = read_external_id(each) if each is not fields and each.has("external_id") else ""
+            if output_id and output_id in (self.external_id, *ids):
+                raise WireError(each.path("external_id"), "is already used in this transfer")
+            ids.append(output_id)
             each.end()
-        return replace(self, payments=tuple(payments))
+        return replace(self, payments=tuple(payments), output_ids=tuple(ids) if any(ids) else ())
 
     def _with_consolidation(self, fields: ClientFields) -> Self:
         if any(map(fields.has, ("to", "amount", "outputs"))):

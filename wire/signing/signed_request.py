@@ -114,6 +114,7 @@ class VerifiedRequest:
     with `NO_AMOUNT` if the transfer sends everything or consolidates coins.
     `is_complete` means that the client also signed the group, and what each of its fee bumps replaces.
     `sweep_gas` is a sweep's `max_gas` in wei, as a decimal number, and is "" for any other request.
+    `output_ids` are the external ids of a Bitcoin transfer's outputs.
     """
 
     requester: str
@@ -126,6 +127,7 @@ class VerifiedRequest:
     is_complete: bool
     sweep_gas: str
     is_cobo: bool
+    output_ids: tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -177,7 +179,7 @@ def _verify(
         raise WireError("timestamp", "the signed request had expired, or was not yet valid, at not_before")
 
     _require_equal("type", SIGN, intent.type)
-    message, sweep_gas = chain.calls[-1].message, ""
+    message, sweep_gas, output_ids = chain.calls[-1].message, "", tuple[str, ...]()
     if cobo:
         if not _check_replaced_hashes(requests):
             raise WireError("replaces_hash", "is required to raise the fee of a transaction of Cobo's API")
@@ -193,6 +195,7 @@ def _verify(
         message += intent.digest()
     elif kind == b"transfers" and is_bitcoin_body(first.json):
         order = BitcoinTransferRequest.parse(first.json)
+        output_ids = tuple(filter(None, order.output_ids))
         payments_hash, transfer_hash = _check_bitcoin_transfer(order, requests[1:], intent)
     elif kind == b"transfers":
         transfer = TransferRequest.parse(first.json, _parse_book(policy, intent, attachments))
@@ -223,6 +226,7 @@ def _verify(
         is_complete=_check_replaced_hashes(requests) and bool(first.groups),
         sweep_gas=sweep_gas,
         is_cobo=cobo is not None,
+        output_ids=output_ids,
     )
 
 

@@ -282,6 +282,8 @@ export type BitcoinDepositPage = {
 export type BitcoinOutput = {
   /** A decimal number in BTC, such as "0.5" */
   amount: string;
+  /** Your id of this payment, if you have given one */
+  external_id?: string;
   to: string;
 };
 
@@ -1253,6 +1255,7 @@ export type NewBitcoinTransfer = {
     to: string;
     /** In BTC, such as "0.5" */
     amount: string;
+    external_id?: string | null;
   }> | null;
   consolidate?: {
     /** The order is refused if the rate in sat/vB is above this */
@@ -1275,6 +1278,7 @@ export type NewBitcoinTransferEstimate = {
     to: string;
     /** In BTC, such as "0.5" */
     amount: string;
+    external_id?: string | null;
   }> | null;
   consolidate?: {
     /** The order is refused if the rate in sat/vB is above this */

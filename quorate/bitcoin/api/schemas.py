@@ -34,7 +34,7 @@ _OPTIONS = {
         "description": 'In BTC, such as "0.5", or "all" for the spendable coins less the fee',
     },
     "outputs": {
-        **array(strict_object(_OUTPUT), minItems=1, maxItems=MAX_PAYMENTS),
+        **array(strict_object(_OUTPUT, PAYMENT_ID), minItems=1, maxItems=MAX_PAYMENTS),
         "description": "In place of `to` and `amount`",
     },
     "consolidate": {

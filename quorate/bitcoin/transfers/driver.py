@@ -5,7 +5,7 @@ from quorate.bitcoin import accounts
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
 from quorate.bitcoin.naming import NETWORK_NAMES
 from quorate.bitcoin.representation import serialize_transfer
-from quorate.bitcoin.transfers import replacement, restore, signing
+from quorate.bitcoin.transfers import output_ids, replacement, restore, signing
 from quorate.payments.drivers import Driver
 from tss.notes import is_bitcoin_transfer
 
@@ -31,4 +31,5 @@ DRIVER = Driver[BitcoinTransfer, BitcoinAttempt](
     rebuild=restore.rebuild_request,
     is_given_up=restore.is_given_up,
     release=restore.release_transfers,
+    match_ids=output_ids.match_ids,
 )

@@ -8,7 +8,7 @@ from quorate.bitcoin import accounts
 from quorate.bitcoin.coins import add_up
 from quorate.bitcoin.models import BitcoinAccount, BitcoinTransfer
 from quorate.bitcoin.representation import format_rate
-from quorate.bitcoin.transfers import mempool_fees, signing
+from quorate.bitcoin.transfers import mempool_fees, output_ids, signing
 from quorate.bitcoin.transfers.funding import CoinSelector, Funding, InsufficientCoins, encode_psbt
 from quorate.payments import external_ids, lifecycle
 from quorate.payments.restore.held import release_repeated
@@ -37,20 +37,19 @@ class BitcoinOrder:
     transfer_id: UUID | None = None
 
     def find_existing(self) -> BitcoinTransfer | None:
-        """Return the transfer that has the external id. Raises 2040 if it pays something else."""
+        """Return the transfer that has the external id. Raises 2040 if any id pays something else."""
         terms = self.terms
-        if not terms.external_id:
-            return None
-        external_ids.check_other_networks(self.vault, BitcoinTransfer, [terms.external_id])
-        found = BitcoinTransfer.objects.filter(vault=self.vault, external_id=terms.external_id).first()
-        ordered = terms.network, terms.kind, terms.payments, terms.source.hex(), self.pool
-        if (
-            found
-            and (found.account.network, found.kind, found.ordered_payments, found.source, found.pool)
-            != ordered
-        ):
-            raise external_ids.pays_something_else(found)
-        return found
+        owners = external_ids.list_owners(self.vault, [terms.external_id, *terms.output_ids])
+        for found in owners:
+            if isinstance(found, BitcoinTransfer) and found.external_id == terms.external_id != "":
+                stored = found.account.network, found.kind, found.ordered_payments, found.source, found.pool
+                ordered = terms.network, terms.kind, terms.payments, terms.source.hex(), self.pool
+                if stored != ordered or tuple(found.output_ids) != terms.output_ids:
+                    raise external_ids.pays_something_else(found)
+                return found
+        if owners:
+            raise output_ids.report_taken(terms, owners)
+        return None
 
     def choose_rate(self) -> int:
         """Return the fee rate in satoshis per 1000 virtual bytes. Call this outside a transaction."""
@@ -75,13 +74,14 @@ class BitcoinOrder:
         terms, existing = self.terms, self.find_existing()
         account = existing.account if existing else accounts.get_account(self.vault, terms.network)
         with accounts.locked(account):
-            external_ids.claim(self.vault, BitcoinTransfer, [terms.external_id])
+            external_ids.claim(self.vault, BitcoinTransfer, [terms.external_id, *terms.output_ids])
             if existing := self.find_existing():
                 release_repeated([existing], actor, terms.description, signed_call)
                 return existing
             transfer, funding = self._fund(account, rate)
             transfer.anchor = funding.coins[0].outpoint
             transfer.save(force_insert=True)
+            output_ids.store(transfer, terms.output_ids)
             attempt = signing.request_attempt(
                 transfer,
                 encode_psbt(transfer, funding),
@@ -110,6 +110,8 @@ class BitcoinOrder:
         if terms.kind:
             upgrades.require_finished(accounts.COIN_CONTROL_SINCE, "A Bitcoin transfer without an amount")
         require_upgraded_holders(self.vault, BITCOIN_WITHOUT_AMOUNT if terms.kind else BITCOIN_TRANSFERS)
+        if terms.output_ids:
+            output_ids.check_usable(self.vault, terms.output_ids)
         transfer = BitcoinTransfer(
             id=self.transfer_id or uuid4(),
             organisation_id=self.vault.organisation_id,
@@ -118,6 +120,7 @@ class BitcoinOrder:
             external_id=terms.external_id,
             description=terms.description,
             outputs=signing.encode_outputs(terms.payments),
+            output_ids=list(terms.output_ids),
             kind=terms.kind,
             max_fee=terms.fees.maximum,
             source=terms.source.hex(),

@@ -17,8 +17,8 @@ from quorate.bitcoin.models import (
 )
 from quorate.bitcoin.provider import BitcoinProvider, configured_networks
 from quorate.bitcoin.scanning import rescans
-from quorate.bitcoin.transfers import signing
-from quorate.payments import lifecycle
+from quorate.bitcoin.transfers import output_ids, signing
+from quorate.payments import external_ids, lifecycle
 from quorate.payments.allocation import stop_after_restore
 from quorate.payments.attempts import usable_group_id
 from quorate.payments.models import AttemptState, RestoreCause, RestoreFinding, VaultRestore
@@ -122,6 +122,7 @@ def rebuild_request(request: TssRequest) -> None:
         max_fee=details.max_fee,
         source=details.source,
         pool=details.pool,
+        output_ids=list(details.output_ids),
         kind=details.kind,
         coins_left=details.coins_left,
         created_at=request.created_at,
@@ -130,6 +131,7 @@ def rebuild_request(request: TssRequest) -> None:
     )
     _watch_inputs(reported.account, spend, request)
     transfer = _find_transfer(reported) or _store_transfer(reported)
+    output_ids.store(transfer, details.output_ids)
     attempt = signing.add_attempt(transfer, request, state=AttemptState.LOST, finding=RestoreFinding.SIGNED)
     if transfer is reported:
         lifecycle.announce(transfer, [attempt], "created", state.ACTOR)
@@ -171,12 +173,15 @@ def _find_transfer(reported: BitcoinTransfer) -> BitcoinTransfer | None:
 
 def _store_transfer(reported: BitcoinTransfer) -> BitcoinTransfer:
     other = (
-        rebuild.find_rival(reported.vault, reported.pk, reported.external_id) if reported.has_terms else None
+        rebuild.stop_rival(reported.vault, reported.pk, reported.external_id) if reported.has_terms else None
     )
     # If only its cancellation was signed, the transfer was not paid, and its id stays free.
     if other or not reported.has_terms:
         reported.pk, reported.external_id = _derive_spare_id(reported, pays=other is not None), ""
-    if other:
+    sharers = external_ids.list_owners(reported.vault, reported.output_ids)
+    for sharer in sharers:
+        rebuild.stop_unsigned(sharer)
+    if other := other or next(iter(sharers), None):
         reported.is_duplicate, reported.description = True, rebuild.describe_duplicate(other)
     reported.save(force_insert=True)
     return reported

@@ -41,6 +41,7 @@ class TransferDetails(NamedTuple):
     pool: str
     kind: str = ""
     coins_left: int = 0
+    output_ids: Sequence[str] = ()
 
     @classmethod
     def of(cls, request: TssRequest) -> "TransferDetails":
@@ -81,6 +82,7 @@ def request_attempt(
         transfer.pool,
         kind,
         transfer.coins_left,
+        () if cancels else transfer.output_ids,
     )
     request = create_request(
         RequestParams(

@@ -82,6 +82,7 @@ class BitcoinTransferForm(BitcoinFeeForm, PaymentForm):
 
     folded, folded_title = ("fee_rate", "max_fee"), "Fee"
     payments: Sequence[TxOutput] = ()
+    output_ids: tuple[str, ...] = ()
     terms: Mapping[str, Any] = MappingProxyType({})
 
     def __init__(self, post_data: Any, vault: Vault, network: str) -> None:
@@ -95,7 +96,14 @@ class BitcoinTransferForm(BitcoinFeeForm, PaymentForm):
         return BitcoinOrder(
             self.vault,
             BitcoinTransferRequest(
-                self.network, tuple(self.payments), key, values["description"], group, self.fees, **self.terms
+                self.network,
+                tuple(self.payments),
+                key,
+                values["description"],
+                group,
+                self.fees,
+                output_ids=self.output_ids,
+                **self.terms,
             ),
         )
 

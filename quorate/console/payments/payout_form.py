@@ -1,6 +1,6 @@
 """The form for batch payouts: the rows of a CSV file become transfers under one approval."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -26,6 +26,7 @@ from quorate.payments.errors import RowError
 from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, PayoutRow, parse_payouts
 from quorate.payments.evm.preparation import MAX_ROWS
 from quorate.payments.models import Transfer
+from quorate.payments.payout_rows import describe_identical_rows
 from vaults.errors import ServiceError
 from vaults.models import Vault
 from wire.policy.address_book import AddressBook
@@ -61,6 +62,8 @@ class PayoutFileForm(forms.Form):
     )
 
     _file_problem = ""
+    # The review page shows these warnings.
+    identical_rows: Sequence[str] = ()
 
     def copy_file(self, post_data: Any, files: Any) -> Any:
         """Return the data to bind the form to."""
@@ -96,14 +99,20 @@ class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
 
     def __init__(self, post_data: Any, files: Any, vault: Vault, network: str) -> None:
         BitcoinTransferForm.__init__(self, self.copy_file(post_data, files), vault, network)
-        self.fields["rows"].widget.attrs["placeholder"] = "recipient,amount"
+        self.fields["rows"].widget.attrs["placeholder"] = "recipient,amount,external id"
         self.fields["file"].help_text = (
-            f"The header must name the columns recipient and amount, for up to {MAX_PAYMENTS} rows. A "
-            "recipient is an address, or a name in the address book. Amounts are in BTC."
+            f"The header must name the columns recipient and amount, for up to {MAX_PAYMENTS} rows, and "
+            "may name external id. A recipient is an address, or a name in the address book. Amounts are in "
+            "BTC. An external id is paid only once, in whichever file or transfer."
         )
 
     def clean(self) -> dict[str, Any]:
-        self.payments = self.parse_file(parse_outputs, self.book, self.network)
+        rows = self.parse_file(parse_outputs, self.book, self.network)
+        self.payments, ids = [each.payment for each in rows], tuple(each.external_id for each in rows)
+        self.output_ids = ids if any(ids) else ()
+        self.identical_rows = list(describe_identical_rows(rows))
+        if (own := self.cleaned_data.get("external_id")) and own in ids:
+            self.add_error("external_id", f"Row {rows[ids.index(own)].number} has this id. Choose another.")
         return self.cleaned_data
 
 
@@ -122,6 +131,8 @@ class PayoutForm(PayoutFileForm, TransferForm):
         self._rows = self.parse_file(parse_payouts, self.book, values.get("chain"))
         if not self._rows:
             return values
+        rows = ((row.number, row.order.call, row.order.external_id) for row in self._rows)
+        self.identical_rows = list(describe_identical_rows(rows))
         orders = [
             replace(row.order, external_id=row.order.external_id or f"{self.one_time_id}-{position}")
             for position, row in enumerate(self._rows, 1)

@@ -196,8 +196,9 @@ def _list_transfers(request: ApiRequest, vault_id: str | None) -> responses.Tran
         adapter.parse_vaults(request, vault_id),
         adapter.any_of(state=request.query_choices("state", TransferState.values)),
     )
+    if ids := query.parse_texts(request, "external_id"):
+        rows = rows.filter(kind.reader.driver.match_ids(ids))
     rows = kind.filter_transfers(rows).filter(
-        adapter.any_of(external_id=query.parse_texts(request, "external_id")),
         query.parse_times(request, "min_created_timestamp", "max_created_timestamp"),
     )
     if requests := query.parse_texts(request, "tss_request_id"):

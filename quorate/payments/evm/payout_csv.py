@@ -1,6 +1,5 @@
 """The parser of batch payout files: CSV as spreadsheets save it, with one transfer in each row."""
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -13,7 +12,6 @@ from quorate.payments.csv_reader import (
 from quorate.payments.evm.preparation import MAX_ROWS, TransferOrder
 from quorate.payments.payout_rows import PAYMENT_HEADINGS, blame_column, parse_rows
 from quorate.payments.recipients import RecipientDirectory
-from wire.codec.client_fields import ClientFields, read_external_id
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook
 from wire.signing.transfer_request import build_transfer_call, find_asset
@@ -23,10 +21,8 @@ MAX_FILE_SIZE = 256 * 1024
 _MAX_NOTE = 1000
 _HEADINGS = {
     **PAYMENT_HEADINGS,
-    "external_id": ("external id", "externalid"),
     "description": ("note", "notes", "description", "memo"),
 }
-_EXPONENT = re.compile(r"[0-9]+(?:[.,][0-9]+)?E[+-][0-9]+", re.IGNORECASE)
 _LAYOUT = CsvLayout(_HEADINGS, required=("to", "asset", "amount"))
 
 
@@ -43,13 +39,10 @@ def parse_payouts(text: str, book: AddressBook, chain_id: int, decimal_mark: str
 
     `decimal_mark` is "." or ",". If it is "", the file's amounts must show which one they use.
     """
-    recipients, first_use = RecipientDirectory(book), dict[str, int]()
+    recipients = RecipientDirectory(book)
 
     def parse(row: CsvRow, mark: str) -> PayoutRow:
-        order = _parse_order(row.cells, recipients, chain_id, mark)
-        if order.external_id and first_use.setdefault(order.external_id, row.number) != row.number:
-            raise WireError("external_id", f"is already used in row {first_use[order.external_id]}")
-        return PayoutRow(row.number, order)
+        return PayoutRow(row.number, _parse_order(row.cells, recipients, chain_id, mark))
 
     return parse_rows(text, _LAYOUT, MAX_ROWS, decimal_mark, parse)
 
@@ -64,10 +57,6 @@ def _parse_order(
     with blame_column("amount"):
         amount = parse_csv_amount(record["amount"], asset.decimals, mark)
     external_id, note = record.get("external_id", ""), record.get("description", "")
-    if _EXPONENT.fullmatch(external_id):
-        raise WireError("external_id", "was shortened by a spreadsheet; format the column as text")
-    if external_id:
-        read_external_id(ClientFields({"external_id": external_id}, ""))
     if len(note) > _MAX_NOTE:
         raise WireError("description", f"is longer than {_MAX_NOTE} characters")
     return TransferOrder(build_transfer_call(asset, recipient, amount), external_id, note)

@@ -8,9 +8,9 @@ from collections.abc import Collection
 from typing import Any
 from uuid import UUID, uuid4
 
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 
-from quorate.payments import lifecycle
+from quorate.payments import external_ids, lifecycle
 from quorate.payments.drivers import Driver, get_driver, list_drivers
 from quorate.payments.models import (
     OPEN_STATES,
@@ -167,12 +167,23 @@ def undo_repetition(transfer: BaseTransfer, key: int | str) -> bool:
     return True
 
 
-def find_rival(vault: Vault, transfer_id: UUID, external_id: str) -> BaseTransfer | None:
-    """Return the transfer, on any network, that has taken an id of a lost transfer."""
-    is_taken = Q(pk=transfer_id) | (Q(external_id=external_id) & ~Q(external_id=""))
-    return next(
-        (row for each in list_drivers() for row in each.transfers.filter(is_taken, vault=vault)), None
-    )
+def stop_rival(vault: Vault, transfer_id: UUID, external_id: str) -> BaseTransfer | None:
+    """Return the transfer, on any network, that has taken an id of a lost transfer.
+
+    If it has given that id to one of its outputs, it is stopped where that is still possible.
+    """
+    same = (row for each in list_drivers() for row in each.transfers.filter(pk=transfer_id, vault=vault))
+    owners = external_ids.list_owners(vault, [external_id])
+    for batch in (each for each in owners if each.external_id != external_id):
+        stop_unsigned(batch)
+    return next(iter([*same, *owners]), None)
+
+
+def stop_unsigned(transfer: BaseTransfer) -> None:
+    """Cancel the waiting request of a transfer that would pay an id of a lost transfer again."""
+    waiting = transfer.attempts.filter(request__state__in=CANCELLABLE_STATES, cancels=False)
+    for attempt in () if _is_repetition_safe(transfer) else waiting:
+        cancel_request(actor=ACTOR, request=attempt.request)
 
 
 def describe_duplicate(rival: BaseTransfer) -> str:

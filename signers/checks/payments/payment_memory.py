@@ -86,7 +86,9 @@ def _add_records_of_order(
 ) -> PaymentMemory:
     key_sets = json.loads(store.setting(_LINKED_KEYS) or "[]")
     keys = {key for keys in key_sets if order.requester in keys for key in keys} - {order.requester}
-    linked = [replace(order, requester=key) for key in sorted(keys)]
+    linked = order.split()[1:] + [
+        each for key in sorted(keys) for each in replace(order, requester=key).split()
+    ]
     payments = repetition_rules.map_slots_by_payment(intent)
     memory = replace(
         memory,
@@ -99,6 +101,8 @@ def _add_records_of_order(
         sweep_parts=store.facts.about(sweep_subject(order), memory.now) if order.sweep_gas else (),
         approved_payments={key: store.facts.about(f"approved payment {key}", memory.now) for key in payments},
     )
+    approved = {fact.digest for facts in memory.approved_payments.values() for fact in facts}
+    memory = replace(memory, approved_orders=[*filter(None, map(store.signed_requests.get, approved))])
     if has_only_empty_transactions(intent):
         return replace(memory, nonces=load_nonce_history(store, intent))
     if (spend := find_spend(intent)) and not spend.has_payment:

@@ -50,11 +50,13 @@ class PaymentMemory:
     * `records_begin` is when the node was restored or joined the request's group, or else 0.
     * `order` is the result of checking the API client's signed request, or None if there is no such request.
     * `binding` is what the node has signed for the order's external id, and `linked_bindings` is what it has
-      signed for that id under the API keys that share their ids. `vetoes_of_id` covers all of these keys.
+      signed for that id under the API keys that share their ids, and for the ids of its outputs.
+      `vetoes_of_id` covers all of these keys and ids.
     * `signed_coins` has the coins of each other signed payment that shares a coin with the request, and
       `compacted_coins` has those of the request's coins that a compacted request has used.
     * `sweep_parts` are the signed parts of the order's sweep.
     * `vetoed_payments` and `approved_payments` are holders' decisions on equal payments.
+      `approved_orders` are the orders of the approved ones, while those can still be signed.
     """
 
     now: int
@@ -69,6 +71,7 @@ class PaymentMemory:
     sweep_parts: Sequence[Fact] = ()
     vetoed_payments: Sequence[Fact] = ()
     approved_payments: Mapping[str, Sequence[Fact]] = field(default_factory=dict)
+    approved_orders: Sequence[SignedRequestRecord] = ()
     equal_requests: Sequence[EqualRequest] = ()
 
     @property
@@ -110,7 +113,9 @@ def assess_payment(intent: Intent, memory: PaymentMemory) -> PaymentAssessment:
     # Both can be about the same earlier approval.
     if doubt and all(each.partition(":")[0] != doubt.partition(":")[0] for each in warnings):
         warnings.append(doubt)
-    unintended = (text for each, text in repeated if not _is_another_order(requester, each.order))
+    unintended = (
+        text for each, text in repeated if not (requester.api_key and _is_another_order(order, each.order))
+    )
     return PaymentAssessment(
         requester, doubt if requester.api_key else "", (*warnings,), next(unintended, "")
     )
@@ -214,11 +219,14 @@ def _explain_approval(intent: Intent, requester: VerifiedRequester, memory: Paym
         return ""
     # A later attempt of a Bitcoin transfer can drop every coin but the anchor, and may outlive these facts.
     anchor = [{next(iter(conflict_keys(intent)))}] if requester.is_bitcoin_transfer else []
+    same = {each.digest for each in memory.approved_orders if not _is_another_order(memory.order, each)}
     for key, transactions in map_slots_by_payment(intent).items():
         for fact in memory.approved_payments.get(key, ()):
             api_key, external_id, earlier_slots = json.loads(fact.value)
             is_another = api_key == requester.api_key and external_id != requester.external_id
-            if not is_another and any(slots.isdisjoint(earlier_slots) for slots in anchor or transactions):
+            if (fact.digest in same or not is_another) and any(
+                slots.isdisjoint(earlier_slots) for slots in anchor or transactions
+            ):
                 return (
                     f"POSSIBLE DOUBLE PAYMENT: you approved the same payment in request {fact.request_id},"
                     " for which this API client had signed no other `external_id`. Check on the chain"
@@ -245,11 +253,11 @@ def _explain_gap(intent: Intent, memory: PaymentMemory) -> str:
 # Equal payments, whoever has requested them
 
 
-def _is_another_order(requester: VerifiedRequester, other: SignedRequestRecord | None) -> bool:
-    """Return whether one API client has signed different external ids for two requests."""
-    if not requester.api_key or other is None:
+def _is_another_order(order: SignedRequestRecord | None, other: SignedRequestRecord | None) -> bool:
+    """Return whether one API client has signed two requests that share no external id."""
+    if order is None or other is None:
         return False
-    return other.requester == requester.api_key and other.external_id != requester.external_id
+    return other.requester == order.requester and set(other.ids).isdisjoint(order.ids)
 
 
 def _explain_equal(intent: Intent, other: EqualRequest, memory: PaymentMemory) -> str:

@@ -90,6 +90,7 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
             sweep_gas=verified.sweep_gas,
             is_cobo=int(verified.is_cobo),
             first_signed_at=verified.first_signed_at,
+            output_ids="\n".join(verified.output_ids),
         )
         if store.signed_requests.add(record, now):
             return
@@ -108,7 +109,7 @@ def vetoed_id_subject(record: SignedRequestRecord) -> str:
 
 
 def bind_external_id(store: NodeStore, intent: Intent) -> None:
-    """Bind the request's external id to its payments, before the first signature share leaves the node."""
+    """Bind the request's external ids to its payments, before the first signature share leaves the node."""
     record = store.signed_requests.get(intent.digest().hex())
     if record is None or record.problem:
         return
@@ -119,4 +120,5 @@ def bind_external_id(store: NodeStore, intent: Intent) -> None:
         paid = spend.has_payment if spend else not has_only_empty_transactions(intent)
     else:
         paid = hash_payments(intent) == record.payments_hash
-    store.signed_requests.bind(record, intent.request_id, paid=paid)
+    for each in record.split():
+        store.signed_requests.bind(each, intent.request_id, paid=paid)

@@ -1,6 +1,6 @@
 """The API clients' signed requests that this node has checked, and the external ids it signed for (R35)."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from mpc.encoding import tagged_hash
 from signers.store.engine.rows import Table, insert, upsert
@@ -16,6 +16,7 @@ class SignedRequestRecord:
     `is_complete` is 1 if the client signed all that version 4 of policy.toml requires. `sweep_gas` is ""
     unless the client requested a sweep. `is_cobo` is 1 if the client used Cobo's API. `first_signed_at`
     is the client's time of the first order, and is 0 in a row that release 0.6.0 or older has written.
+    `output_ids` has a line for the external id of each output of a Bitcoin transfer.
     """
 
     digest: str
@@ -31,6 +32,16 @@ class SignedRequestRecord:
     sweep_gas: str = ""
     is_cobo: int = 0
     first_signed_at: int = 0
+    output_ids: str = ""
+
+    @property
+    def ids(self) -> list[str]:
+        """Return all external ids of the order, beginning with its own."""
+        return [self.external_id, *self.output_ids.splitlines()]
+
+    def split(self) -> list["SignedRequestRecord"]:
+        """Return a copy for each id, because the id of an output is bound and vetoed like any other."""
+        return [replace(self, external_id=each) for each in self.ids]
 
 
 @dataclass(frozen=True)

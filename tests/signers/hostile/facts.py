@@ -175,7 +175,8 @@ class Spend(Sign):
     """An attempt to pay or cancel the Bitcoin transfer `external_id`. Its first coin is its anchor.
 
     `forgery` says how it differs from what the client signed, and `signature` numbers the signed request.
-    The id "all" orders a transfer of everything, and the id "merge" orders a consolidation.
+    The id "all" orders a transfer of everything, and the id "merge" orders a consolidation. The id "x in N"
+    orders a batch whose output has the id "x".
     """
 
     external_id: str
@@ -183,6 +184,10 @@ class Spend(Sign):
     cancels: bool
     forgery: str
     signature: int
+
+    @property
+    def ids(self) -> set[str]:
+        return {self.external_id, self.external_id.partition(" in ")[0]}
 
     @property
     def names_no_amount(self) -> bool:

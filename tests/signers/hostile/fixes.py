@@ -15,7 +15,7 @@ from signers.checks.unproved.governance_changes import VaultChanges
 from signers.store.tables.anchors import AnchorStore
 from signers.store.tables.pins import PinStore
 from signers.store.tables.request_ids import RequestIdBindings
-from signers.store.tables.signed_requests import SignedRequestStore
+from signers.store.tables.signed_requests import SignedRequestRecord, SignedRequestStore
 from signers.store.tables.unique_names import TakenNames
 from signers.workflow.history.policy_sync import PolicySync
 from signers.workflow.holders.pairing import PairingRun
@@ -136,6 +136,9 @@ FIXES = {
     ),
     "Bitcoin's anchor": Fix(
         [(signed_request, "_transfer_hash", _returns("same"))], "other_anchor", "bitcoin"
+    ),
+    "Bitcoin's output ids": Fix(
+        [(SignedRequestRecord, "split", lambda self: [self])], "other_anchor", "bitcoin"
     ),
     "Bitcoin's cancellations": Fix(
         [(repetition_rules, "_cancels_other_coins", _returns(False))], "cancels_another", "bitcoin"

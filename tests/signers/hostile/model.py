@@ -169,11 +169,12 @@ class Node:
             # A payment that shares the anchor of the signed transfer is already in conflict with it.
             free = {coin for each in paid if own and each.coins[0] == spend.coins[0] for coin in each.coins}
             others = {coin for each in paid for coin in each.coins} - free
-            vetoed = (each.external_id for each in self.vetoes if isinstance(each, Spend))
+            vetoed = {id for each in self.vetoes if isinstance(each, Spend) for id in each.ids}
+            sharing = own or [each for each in paid if each.ids & spend.ids]
             broken |= {
-                "other_anchor": any(each.coins[0] != spend.coins[0] for each in own),
+                "other_anchor": any(each.coins[0] != spend.coins[0] for each in sharing),
                 "cancels_another": spend.pays_nobody and not others.isdisjoint(spend.coins),
-                "vetoed_transfer": not own and spend.external_id in vetoed,
+                "vetoed_transfer": not own and bool(spend.ids & vetoed),
             }
         return next((kind for kind, is_broken in broken.items() if is_broken), "")
 

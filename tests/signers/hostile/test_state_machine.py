@@ -128,7 +128,11 @@ def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
         forged_too = [(id, "", (0, 1), each) for each in BITCOIN_FORGERIES]
         assert count_shares([*forged_too, (id, "", (0, 1), ""), (id, "", (2,), "")], 7) == 2
         assert count_shares([(id, "", (0, 1), "")]) == 0
+    batches = [("x in 1", "", (0,), ""), ("x in 2", "", (1,), ""), ("x", "", (2,), "")]
+    assert count_shares(batches) == count_shares(batches, together=True) == 2
+    assert count_shares([("x in 1", "", (0,), "veto"), *batches[1:]]) == 0
     for name, *arguments in (
+        ("output ids", batches),
         ("terms", forged_too, 7),
         ("cancellations", [honest, ("merge", "", (1, 0), "")], 7),
         ("opt-in", [("merge", "", (0, 1), "")]),

@@ -20,7 +20,7 @@ from quorate.payments.models import (
     SweepSender,
     Transfer,
 )
-from quorate.payments.restore.rebuild import describe_duplicate, find_rival, undo_repetition
+from quorate.payments.restore.rebuild import describe_duplicate, stop_rival, undo_repetition
 from quorate.payments.restore.state import ACTOR
 from tss.documents import parse_intent
 from tss.models import TssRequest
@@ -102,7 +102,7 @@ def _create_transfer(
         order = replace(
             order, sweep_id=UUID(details.sweep_id) if details.sweep_id else None, gas_for=details.gas_for
         )
-        if other := find_rival(vault, UUID(details.id), details.external_id):
+        if other := stop_rival(vault, UUID(details.id), details.external_id):
             order = replace(
                 order, description=describe_duplicate(other), transfer_id=_derive_spare_id(details)
             )

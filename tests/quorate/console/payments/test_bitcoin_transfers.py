@@ -141,7 +141,7 @@ def test_a_file_is_one_transfer_which_can_be_cancelled(bitcoin, olga):
         return post(bitcoin, olga, "payout", file=SimpleUploadedFile("a.csv", text.encode()), **fields)
 
     bitcoin.fund("1")
-    assert "“external id” is unknown" in words(upload(f"to,amount,external id\n{PAYEE},1,a"), 400)
+    assert "“note” is unknown" in words(upload(f"to,amount,note\n{PAYEE},1,a"), 400)
     refused = words(upload(f"to,asset,amount\n{PAYEE},ETH,1\n{PAYEE}x,BTC,1\n{PAYEE},BTC,0"), 400)
     assert re.findall(r"Row \d: the (\w+)", refused) == ["asset", "recipient", "amount"]
     text = f"recipient;amount\n{PAYEE};0,1\n{OTHER};0,2\n{bitcoin.address(3)};0,3"
@@ -161,6 +161,23 @@ def test_a_file_is_one_transfer_which_can_be_cancelled(bitcoin, olga):
         ("Cancelled", "0.2", False, ""),
         ("Cancelled", "0.3", False, "yes"),
     ]
+
+
+def test_the_rows_of_a_file_have_ids_and_the_review_points_out_identical_rows(bitcoin, olga):
+    def review(*rows, **fields):
+        return post(bitcoin, olga, "payout", rows="\n".join(("to,amount,external id", *rows)), **fields)
+
+    bitcoin.fund("1", "1")
+    refused = words(review(f"{PAYEE},0.1,a", f"{OTHER},0.1,a", f"{OTHER},0.1,1.2E+11"), 400)
+    assert "already used in row 2" in refused
+    assert "shortened by a spreadsheet" in refused
+    assert "Row 2 has this id" in words(review(f"{PAYEE},0.1,a", external_id="a"), 400)
+    shown = review(f"{PAYEE},0.1,w-1", f"{OTHER},0.1,", f"{PAYEE},0.1,w-2", f"{OTHER},0.10,", f"{OTHER},0.2,")
+    assert re.findall(r"Rows (.*?) pay the same amount", words(shown)) == ["3 and 5"]
+    post(bitcoin, olga, "payout", **hidden_fields(shown), act="send")
+    (transfer,) = find(bitcoin, olga, text="w-2")
+    assert f"{PAYEE} External id w-2" in words(page(olga, "transfer", transfer.pk))
+    assert f"“w-2” (transfer {transfer.pk})" in words(review(f"{OTHER},0.3,w-3", f"{PAYEE},0.1,w-2"), 400)
 
 
 def test_the_review_of_the_largest_file_names_the_wallet_that_pays(bitcoin, olga):

@@ -273,6 +273,13 @@ def test_a_batch_has_one_approval_and_pays_once(pipeline, olga):
     assert "1 confirmed, 1 reverted" in words(page(olga, "request", request.id))
 
 
+def test_the_review_of_a_batch_points_out_identical_rows(pipeline, olga):
+    rows = ("ETH,1,", "USDC,1,", "ETH,1.0,a", "ETH,2,b", "ETH,2,c", "ETH,1,")
+    text = "to,asset,amount,external id\n" + "\n".join(f"{RECIPIENT},{each}" for each in rows)
+    shown = words(upload(pipeline, olga, text))
+    assert ("Rows 2, 4 and 7 pay the same amount" in shown, shown.count("pay the same amount")) == (True, 1)
+
+
 def test_a_search_finds_only_the_matching_transfer_of_a_batch(pipeline, olga):
     upload(pipeline, olga, PAYOUT, act="send")
     for text, nonces in {"20 usdc": [1], "1,5": [0], "rent": [0], "ent": [0], "20 eth": []}.items():

@@ -22,7 +22,7 @@ _WITHOUT_AMOUNT = {
 _coins = one_of((0,), (0,), (0, 1), (1,), (1, 0), (2,))
 # An attempt has an external id, the client's last request, its coins, and a forgery or another trick.
 _attempts = st.tuples(
-    one_of("x", "x", "x", "y", "all", "merge"),
+    one_of("x", "x", "x", "y", "all", "merge", "x in 1", "x in 2"),
     one_of("", "", "speed_up", "cancel"),
     _coins,
     one_of(*[""] * 12, "replay", "replay", "veto", *BITCOIN_FORGERIES),
@@ -34,7 +34,7 @@ rival_cancellation = _coins.map(lambda coins: [("x", "", coins, ""), ("y", "canc
 def _signed_request(scene: Scene, spend: Spend, action: str, through_cobo: bool) -> str:
     id, is_test = spend.external_id, spend.forgery == "network"
     to = PAYEE.address(NETWORKS["regtest" if is_test else "main"])
-    if through_cobo and not spend.names_no_amount:
+    if through_cobo and not spend.names_no_amount and len(spend.ids) == 1:
         token = "REGTEST_BTC" if is_test else "BTC"
         last = {
             "request_id": "again",
@@ -49,6 +49,8 @@ def _signed_request(scene: Scene, spend: Spend, action: str, through_cobo: bool)
     else:
         body = BODY | {"network": "btc-regtest" if is_test else "btc", "to": to, "max_fee": _MAX_FEE}
         body |= {"external_id": id, "target_group_id": spend.source.group} | _WITHOUT_AMOUNT.get(id, {})
+        for output_id in spend.ids - {id}:
+            body["outputs"] = [{"to": body.pop("to"), "amount": body.pop("amount"), "external_id": output_id}]
         calls = [(f"/vaults/{VAULT}/transfers", body), (f"/transfers/1/{action}", {"external_id": id})]
     return forwarded(*(CLIENT.call(*each, spend.signature) for each in calls[: 2 if action else 1]))
 

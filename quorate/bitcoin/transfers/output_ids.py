@@ -1,0 +1,58 @@
+"""The external ids of single outputs, which share one name space with those of all transfers of a vault."""
+
+from collections.abc import Sequence
+
+from django.db.models import Q
+
+from quorate.bitcoin.models import BitcoinTransfer, OutputId
+from quorate.payments import external_ids
+from quorate.payments.models import BaseTransfer
+from tss.builders.node_versions import BITCOIN_OUTPUT_IDS, require_upgraded_holders
+from vaults import upgrades
+from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.models import Vault
+from wire.signing.bitcoin_request import BitcoinTransferRequest
+
+# The ids must fit into the note that nodes keep for a restore (`tss.notes`), however badly they compress.
+MAX_TOTAL_LENGTH = 20_000
+_MAX_NAMED = 10
+
+
+def match_ids(ids: Sequence[str]) -> Q:
+    """Return the condition that a transfer or one of its outputs has one of the ids."""
+    own = BitcoinTransfer.objects.filter(external_id__in=ids).values("pk")
+    return Q(pk__in=own.union(OutputId.objects.filter(external_id__in=ids).values("transfer")))
+
+
+def check_usable(vault: Vault, ids: Sequence[str]) -> None:
+    """Raise ServiceError 2006 or 2029 unless a new transfer can have these ids for its outputs."""
+    upgrades.require_finished("0.7.0", "An external id for an output")
+    require_upgraded_holders(vault, BITCOIN_OUTPUT_IDS)
+    if sum(map(len, ids)) > MAX_TOTAL_LENGTH:
+        raise invalid("outputs", f"must have external ids of at most {MAX_TOTAL_LENGTH:,} characters in all")
+
+
+def store(transfer: BitcoinTransfer, ids: Sequence[str]) -> None:
+    """Claim the ids. Only a transfer that a restore brings back late can find one of them taken."""
+    rows = [OutputId(vault_id=transfer.vault_id, external_id=each, transfer=transfer) for each in ids if each]
+    OutputId.objects.bulk_create(rows, ignore_conflicts=True)
+
+
+def report_taken(terms: BitcoinTransferRequest, owners: Sequence[BaseTransfer]) -> ServiceError:
+    """Return the error 2040 for a new transfer, some of whose ids belong to `owners`."""
+    by_id = {id: each for each in owners for id in _list_ids(each) if id}
+    taken = [each for each in terms.output_ids if each in by_id]
+    if terms.external_id in by_id or not taken:
+        return external_ids.pays_something_else(by_id.get(terms.external_id, owners[0]))
+    named = ", ".join(f"“{each}” (transfer {by_id[each].pk})" for each in taken[:_MAX_NAMED])
+    more = f", and {len(taken) - _MAX_NAMED} more" if taken[_MAX_NAMED:] else ""
+    return ServiceError(
+        ErrorCode.DUPLICATE,
+        f"Nothing was created, because other transfers have these external ids: {named}{more}. Leave these"
+        " payments out, or give a new payment a new id.",
+        f"outputs[{terms.output_ids.index(taken[0])}].external_id",
+    )
+
+
+def _list_ids(transfer: BaseTransfer) -> list[str]:
+    return [transfer.external_id, *(transfer.output_ids if isinstance(transfer, BitcoinTransfer) else ())]

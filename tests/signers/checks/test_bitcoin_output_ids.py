@@ -1,0 +1,64 @@
+"""Real nodes pay the id of an output at most once, whatever the coordinator has checked (R35)."""
+
+import pytest
+
+from tests.signers.checks.bitcoin_transfers import BODY, psbt_batch, root_key, transfer_psbt
+from tests.signers.checks.client_requests import (
+    ASK,
+    CLIENT,
+    RULE,
+    Transfers,
+    load_requester,
+    unsigned_request,
+)
+from tests.signers.node_records import stored_record
+from tests.signers.world import GROUP, VAULT
+from tests.wire.signed_requests import forwarded
+
+pytestmark = pytest.mark.security
+RULES = f'version = 6\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "1" }}\naction = "auto"\n{ASK}'
+
+
+class Batches(Transfers):
+    def offer(self, coin, id, output_id=None, then="", **shape):
+        output = {"to": BODY["to"], "amount": BODY["amount"], "external_id": output_id}
+        body = {"network": "btc", "outputs": [output], "external_id": id, "target_group_id": GROUP}
+        calls = [self.call(f"/vaults/{VAULT}/transfers", body)]
+        calls += [self.replace(then, external_id=id)] if then else []
+        root = root_key(self.world)
+        request = unsigned_request(self.world, psbt_batch(root, transfer_psbt(root, [coin], **shape)))
+        request.signed_request = forwarded(*calls)
+        return request
+
+    def problem(self, request):
+        assert self.verdict(request) == "ask"
+        return load_requester(self.world.store("a"), request.intent).problem
+
+
+@pytest.fixture
+def batches(keyed):
+    return Batches(keyed, RULES)
+
+
+@pytest.mark.paired
+def test_r35_the_id_of_an_output_is_bound_to_the_anchor_like_that_of_a_transfer(batches):
+    first = batches.offer(0, "june", "a")
+    assert batches.sign_by("ab", first)
+    for ids in (("july", "a"), ("a",), ("july", "june")):
+        assert first.intent.request_id in batches.problem(batches.offer(1, *ids))
+    assert batches.verdict(batches.offer(0, "june", "a", "speed_up", fee=5000)) == "auto"
+    assert batches.verdict(batches.offer(1, "july", "b")) == "auto"
+
+
+def test_r35_a_veto_covers_the_ids_of_the_outputs(batches):
+    vetoed = batches.offer(0, "june", "a", fee=100_001)
+    assert batches.problem(vetoed) == ""
+    batches.world.nodes["a"].reject(stored_record(batches.world, vetoed), "no")
+    for ids in (("july", "a"), ("a",), ("july", "june")):
+        assert "a holder rejected" in batches.problem(batches.offer(1, *ids))
+    assert batches.verdict(batches.offer(1, "july", "b")) == "auto"
+
+
+def test_r35_no_rule_pays_an_id_that_the_holder_has_approved_in_another_batch(batches):
+    batches.world.approve(batches.offer(0, "june", "a", fee=100_001), "a")
+    assert [batches.verdict(batches.offer(1, "july", each)) for each in "ab"] == ["ask", "auto"]
