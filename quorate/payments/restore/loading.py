@@ -41,7 +41,10 @@ def load(*, actor: Actor, file: Path, is_move: bool, ignores_sessions: bool) -> 
                 _migrate()
                 outcome = Outcome(skipped_tables)
                 with transaction.atomic():
-                    (_finish_move if is_move else _finish_restore)(actor, outcome)
+                    if is_move:
+                        _finish_move()
+                    else:
+                        _finish_restore(actor, outcome)
                     detail = {"file": ascii(file.name)[1:-1], "move": is_move}
                     actor.record_audit_event("database.loaded", "coordinator", detail)
                     dump.discard_previous()
@@ -87,10 +90,8 @@ def _finish_restore(actor: Actor, outcome: Outcome) -> None:
             end()
 
 
-def _finish_move(_: Actor, outcome: Outcome) -> None:
+def _finish_move() -> None:
     """Let the rows that held in the dumped database hold in this one, unless commits are known to be lost."""
-    if any(restore_guard.read_mark(key) > count for key, count in _list_counts()):
-        raise wrong_state("The dump lacks commits that the coordinator has made. Load it without --move.")
     # The dump of a release before 0.6.0 does not say which database it is from.
     source = CommitCounter.objects.values_list("database_identity", flat=True).first()
     for model in apps.get_models():
@@ -103,5 +104,6 @@ def _finish_move(_: Actor, outcome: Outcome) -> None:
             )
     detection.load_counter()
     CommitCounter.objects.update(database_identity=restore_guard.copy_identity())
-    outcome.withdrawn_again = access.catch_up()
+    if access.catch_up() or any(restore_guard.read_mark(key) > count for key, count in _list_counts()):
+        raise wrong_state("The dump lacks commits that the coordinator has made. Load it without --move.")
     transaction.on_commit(_raise_marks)

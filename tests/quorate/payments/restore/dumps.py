@@ -17,6 +17,24 @@ from quorate.setup.database import create_database, plan_database
 from tests.services.migrated_database import client_environment, run_client
 from vaults.withdrawals import record
 
+# This program is killed when it calls a function, or when pg_restore has written its script.
+KILLED_LOAD = """
+import os, pkgutil, signal, sys, django
+django.setup()
+from config.command_line import main
+from quorate.payments.restore import postgres_dump
+module, _, name = sys.argv[1].rpartition(".")
+original = postgres_dump._run_pg_restore
+def die(*arguments, **options):
+    if name == "_run_pg_restore":
+        result = original(*arguments, **options)
+        if "--list" in arguments:
+            return result
+    os.kill(os.getpid(), signal.SIGKILL)
+setattr(pkgutil.resolve_name(module), name, die)
+main(["manage.py", "restored", "load", sys.argv[2]])
+"""
+
 
 def manage(*arguments):
     call_command(*map(str, arguments), stdout=(output := StringIO()))

@@ -17,7 +17,14 @@ from quorate.payments import restore_guard
 from quorate.payments.evm import addresses
 from quorate.payments.models import AddressCounter, VaultRestore
 from quorate.payments.restore import access, detection, loading, state
-from tests.quorate.payments.restore.dumps import disconnect, load, lose_redis, manage, own_database
+from tests.quorate.payments.restore.dumps import (
+    KILLED_LOAD,
+    disconnect,
+    load,
+    lose_redis,
+    manage,
+    own_database,
+)
 from tests.services.migrated_database import client_environment, run_client
 from tests.tss.simulation import SYSTEM
 from tests.waiting import wait_for
@@ -25,24 +32,6 @@ from vaults import services, upgrades
 from vaults.errors import ServiceError
 from vaults.models import ApiKey, Organisation
 from vaults.withdrawals import record
-
-# This program is killed when it calls a function, or when pg_restore has written its script.
-_KILLED = """
-import os, pkgutil, signal, sys, django
-django.setup()
-from config.command_line import main
-from quorate.payments.restore import postgres_dump
-module, _, name = sys.argv[1].rpartition(".")
-original = postgres_dump._run_pg_restore
-def die(*arguments, **options):
-    if name == "_run_pg_restore":
-        result = original(*arguments, **options)
-        if "--list" in arguments:
-            return result
-    os.kill(os.getpid(), signal.SIGKILL)
-setattr(pkgutil.resolve_name(module), name, die)
-main(["manage.py", "restored", "load", sys.argv[2]])
-"""
 
 
 class Database:
@@ -138,9 +127,13 @@ def test_a_move_keeps_event_numbers_allocation_and_the_rollback(database, monkey
 
 
 @pytest.mark.security
-@pytest.mark.parametrize("loss", ["commit", "address"])
+@pytest.mark.parametrize("loss", ["commit", "address", "revocation"])
 def test_a_move_is_refused_if_the_previous_data_proves_a_loss(database, monkeypatch, loss):
-    detection.count_on_commit() if loss == "commit" else AddressCounter.objects.update(next_index=101)
+    {
+        "commit": detection.count_on_commit,
+        "address": lambda: AddressCounter.objects.update(next_index=101),
+        "revocation": lambda: services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key),
+    }[loss]()
     lose_redis(monkeypatch)
     with pytest.raises(CommandError, match="without --move"):
         database.load("--move")
@@ -215,7 +208,7 @@ def test_a_command_that_is_killed_at_any_step_keeps_the_previous_data_and_can_be
         ("state.ask_nodes", restore_guard.PREVIOUS_SCHEMA),
         ("postgres_dump.discard_previous", restore_guard.PREVIOUS_SCHEMA),
     ):
-        command = [sys.executable, "-c", _KILLED, f"quorate.payments.restore.{step}", database.file]
+        command = [sys.executable, "-c", KILLED_LOAD, f"quorate.payments.restore.{step}", database.file]
         done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
         assert done.returncode == -9, done.stderr
         wait_for(lambda: not database.run(others), "the end of the killed command's sessions")
