@@ -11,7 +11,7 @@ from quorate.bitcoin.accounts import load_root
 from tests.client.vectors import VECTORS
 from tests.live.chains.external_clients import docs_code_blocks, run
 from tests.live.clients.exchange import HOLDERS, PAYEE
-from tests.quorate.bitcoin.conftest import bitcoin, pipeline
+from tests.quorate.bitcoin.conftest import bitcoin, outside_address, pipeline
 from tests.quorate.console.live_server import serve
 from tests.tss.simulation import SYSTEM
 from vaults.scopes import ALL_SCOPES
@@ -79,3 +79,5 @@ def test_the_typescript_client_pays_on_bitcoin(project, bitcoin):
     }
     with serve() as origin:
         run_script(project, "bitcoin.ts", QUORATE_URL=origin, **keys)
+        bitcoin.deposit(130, 100_000)
+        run_script(project, "bitcoin_coins.ts", QUORATE_URL=origin, PAYEE=outside_address(1), **keys)

@@ -240,3 +240,21 @@ def test_a_wallet_that_a_restore_has_lost_gets_its_deposit_its_payment_and_its_c
     adopt(backend.wallet, 1000, 1000, f"--chain={CHAIN}", "--deposits-since=2020-01-01T00:00Z")
     assert (backend.create(**body), bitcoin.paid()) == (key, [0.5])
     assert (balance(backend), sorted(backend.find("statuses=Completed"))) == before
+
+
+def test_a_wallet_shows_its_frozen_coin_and_what_a_transfer_of_everything_has_paid(backend, bitcoin):
+    fund(backend, bitcoin, 2)
+    bitcoin.freeze(bitcoin.read("coins")[0]["outpoint"])
+    assert [balance(backend, part) for part in ("total", "available", "frozen", "locked")] == [
+        "2",
+        "1",
+        "1",
+        "0",
+    ]
+    bitcoin.fund("3")
+    own, pooled = (bitcoin.send(amount="all") for _ in range(2))
+    bitcoin.replace(pooled, "speed_up", fee_rate="10")
+    bitcoin.mine()
+    shown = succeeded(backend.api.get(f"/transactions/{pooled.pk}"))
+    assert (own.coins_left, pooled.coins_left, sorted(bitcoin.paid())) == (1, 0, [0.999989, 2.9999978])
+    assert (shown["status"], "0.999989" in str(shown["destination"])) == ("Completed", True)

@@ -59,7 +59,9 @@ def test_coins_are_consolidated(bitcoin, olga):
         ({"max_fee_rate": "x"}, "The fee"),
     ):
         assert text in words(post({"max_coins": 2} | fields), 400)
-    post(hidden_fields(post({"max_fee_rate": "2,5", "max_coins": 2})) | {"act": "send"})
+    review = post({"max_fee_rate": "2,5", "max_coins": 2})
+    assert "0.02999644 test BTC back to this vault" in words(review)
+    post(hidden_fields(review) | {"act": "send"})
     bitcoin.sign()
     bitcoin.mine()
     for shown in (
@@ -114,3 +116,5 @@ def test_the_pages_work_in_a_browser(bitcoin, olga, monkeypatch):
         at.keep_all("coins-send-all")
         click("button", "Submit request")
         expect(at.page.get_by_text("This is transfer 1 of 2")).to_be_visible()
+        # The test's queries inside Playwright's event loop have opened a connection of their own.
+        connection.close()
