@@ -39,6 +39,8 @@ def test_a_batch_is_reviewed_and_a_rescan_is_cancelled(bitcoin, monkeypatch):
         at.keep_all("bitcoin-batch-review")
         press("Submit request", "Awaiting approval")
         at.open(reverse("admin:transfer", args=[BitcoinTransfer.objects.get().pk]))
+        # This query has opened a connection that only Playwright's context can close.
+        connection.close()
         expect(at.page.get_by_text("withdrawal-204")).to_be_visible()
         at.keep_all("bitcoin-batch")
         at.open(f"{reverse('desk:rescan', args=[bitcoin.vault.pk])}?network={NETWORK}")
