@@ -167,13 +167,15 @@ def _read_roster(room_id: UUID) -> tuple[int, tuple[str, ...]]:
 
 
 def join(*, room_id: UUID, size: int, name: str) -> None:
-    """Add the party `name` to the room. Raises `RelayError` with the code room_full."""
+    """Add the party `name` to the room. Raises `RelayError` with the code room_full or unknown_room."""
     # A full room lives longer, so that a party that crashes can still fetch the messages that it missed.
     kept_until = timezone.now() + timedelta(seconds=app_settings.ROOM_KEPT_S)
     try:
         with transaction.atomic():
-            # This compare-and-swap ensures that only one party gets the last place.
+            # This compare-and-swap ensures that only one party gets the last place. It also fails for a
+            # room that was closed meanwhile, which the roster tells.
             if not _write(_JOIN_SQL, room_id, connection.ops.adapt_datetimefield_value(kept_until)):
+                _read_roster(room_id)
                 raise RelayError(409, "room_full", f"the room is full: all {size} parties have joined")
             Party.objects.create(room_id=room_id, name=name)
     except IntegrityError:
@@ -183,8 +185,8 @@ def join(*, room_id: UUID, size: int, name: str) -> None:
 def _store_envelope(room_id: UUID, parties: tuple[str, ...], name: str, data: bytes) -> None:
     """Verify an envelope and store it in its slot. Storing the same bytes again changes nothing.
 
-    Raises `RelayError` with the code bad_envelope, foreign_sender, bad_signature, slot_taken or
-    room_overflows.
+    Raises `RelayError` with the code bad_envelope, foreign_sender, bad_signature, slot_taken,
+    room_overflows or unknown_room.
     """
     try:
         envelope = Envelope.parse(data)
@@ -211,4 +213,6 @@ def _store_envelope(room_id: UUID, parties: tuple[str, ...], name: str, data: by
                 "a different message was already sent in this slot; use a new room for each ceremony",
             )
     elif not _write(_COUNT_BYTES_SQL, room_id, len(data), app_settings.ROOM_BYTES - len(data)):
+        # The update also finds no row if the room was closed after this request had read its roster.
+        _read_roster(room_id)
         raise RelayError(413, "room_overflows", "the messages in the room would exceed its size limit")

@@ -13,6 +13,7 @@ from django.utils import timezone
 
 from foundation.runtime import long_poll
 from foundation.runtime.thread_pool import run_in_thread
+from quorate.relay import services
 from quorate.relay.errors import RelayError
 from quorate.relay.models import Message, Room
 from quorate.relay.services import create_room, set_room_purpose
@@ -194,6 +195,20 @@ def test_a_message_above_the_byte_limit_of_the_room_gets_413(settings: LazySetti
         "room_overflows",
     )
     assert Message.objects.count() == 1
+
+
+@pytest.mark.parametrize("has_joined", [False, True])
+def test_a_room_that_closes_during_a_request_is_unknown_and_not_full(monkeypatch, has_joined) -> None:
+    room, (party, _) = full_room() if has_joined else (str(create_room(size=2).pk), [RoomParty()] * 2)
+    read_roster = services._read_roster
+
+    def read_and_close(room_id):
+        roster = read_roster(room_id)
+        services.close_room(room_id=room_id)
+        return roster
+
+    monkeypatch.setattr(services, "_read_roster", read_and_close)
+    assert status_and_code(run(party.visit(room, 0, party.envelope(1, 0, b"late")))) == (404, "unknown_room")
 
 
 def test_an_expired_room_returns_404_and_is_deleted() -> None:
