@@ -30,6 +30,7 @@ urlpatterns = [
     path("node/v1/signed", signed_requests),
     path("node/v1/wallets", signer_api.sync),
     path("node/v1/wallets/states", signer_api.states),
+    path("node/v1/wallets/copies", signer_api.copies),
     path("", include("quorate.rpc.urls")),
     path("account/", include("quorate.accounts.urls")),
     path("admin/desk/", include("quorate.console.urls")),

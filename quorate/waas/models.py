@@ -72,6 +72,16 @@ class WalletUser(models.Model):
         return self.subject
 
 
+class CopyStatus(models.TextChoices):
+    """What is known of the wallet signer's copy of a wallet's backup files."""
+
+    PENDING = "pending"
+    COPIED = "copied"
+    NOT_STORED = "not_stored"
+    UNREADABLE = "unreadable"
+    TOO_LARGE = "too_large"
+
+
 class Wallet(models.Model):
     """A user's key for one chain.
 
@@ -82,6 +92,9 @@ class Wallet(models.Model):
 
     `state` is a copy of the wallet signer's signed state, with its `counter`. A wallet that has one follows
     rules 2, and needs no `ShareSet` rows. `revision` is the last reported revision of the signer's record.
+
+    `copy_status` is the result of the last check of the signer's copy of the backup files. It holds for the
+    revision `copy_revision`, and for the `SECRET_KEY` that `copy_key` identifies.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -95,6 +108,12 @@ class Wallet(models.Model):
     state = models.TextField(blank=True, default="", db_default="")
     counter = models.BigIntegerField(default=0, db_default=0)
     revision = models.BigIntegerField(default=0, db_default=0)
+    copy_status = models.CharField(
+        max_length=12, choices=CopyStatus.choices, default=CopyStatus.PENDING, db_default=CopyStatus.PENDING
+    )
+    copy_revision = models.BigIntegerField(default=0, db_default=0)
+    copy_key = models.CharField(max_length=16, blank=True, default="", db_default="")
+    copy_checked_at = models.DateTimeField(null=True, blank=True)
     denies_delegated_access = models.BooleanField(default=False)
     exported_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
@@ -108,7 +127,7 @@ class Wallet(models.Model):
 
 
 class ShareSetType(models.TextChoices):
-    """Dynamic's types of share sets. Quorate creates only `ROOT_USER` sets."""
+    """Dynamic's types of share sets. Only the backup set of rules 2 is not a `ROOT_USER` set."""
 
     ROOT_USER = "rootUser"
     SERVER = "server"
@@ -121,13 +140,15 @@ class ShareSetState(models.TextChoices):
     """The states of a wallet's share set.
 
     A pending set is being created, or is complete but not yet active. An abandoned set was cancelled, failed,
-    or stayed pending for too long.
+    or stayed pending for too long. A listed set is under rules 2, and has a row only for the sake of its
+    `Backup` rows: the signed state says whether it is still live.
     """
 
     PENDING = "pending"
     ACTIVE = "active"
     SUPERSEDED = "superseded"
     ABANDONED = "abandoned"
+    LISTED = "listed"
 
 
 class ShareSet(models.Model):
@@ -214,6 +235,7 @@ class Ceremony(models.Model):
       to sign. Under rules 2, `order` is the opening, `hello` is the signer's answer, and both sets are null.
     * `token` is the user's token, which is stored for the wallet signer to verify until the ceremony ends.
     * `new_server_ids` are the wallet signer's parties that had no share before.
+    * `expects_files` means that the device has said that it stores its backup files here.
     * `once` is the hash of the client's idempotency key.
     * `failed_party` is the id of the party that is to blame for a failure, or "" if there is none.
     """
@@ -231,6 +253,7 @@ class Ceremony(models.Model):
     room_id = models.UUIDField(unique=True)
     order = models.TextField()
     hello = models.TextField(blank=True, default="", db_default="")
+    expects_files = models.BooleanField(default=False, db_default=False)
     message = models.TextField(blank=True)
     token = models.TextField(blank=True)
     once = models.CharField(max_length=64, null=True, blank=True, unique=True)

@@ -121,7 +121,8 @@ def _serialize_credential(wallet: Wallet) -> Json:
 def _serialize_properties(wallet: Wallet) -> Json:
     active = list(wallet.share_sets.filter(state=ShareSetState.ACTIVE).exclude(type=ShareSetType.SERVER))
     primary = next((share_set for share_set in active if share_set.type == ShareSetType.ROOT_USER), None)
-    path = wallet.on_chain().path
+    path, state = wallet.on_chain().path, signed_state(wallet)
+    primary_id = get_live_set(state).id if state else primary and str(primary.pk)
     return {
         # The path is a JSON object in a string, whose values clients read. It is empty for the root key
         # itself.
@@ -130,13 +131,17 @@ def _serialize_properties(wallet: Wallet) -> Json:
         "version": "V3",
         "settings": serialize_settings(wallet),
         **(_serialize_share_set(primary) if primary else {}),
-        "keyShares": [serialize_key_share(backup) for backup in active_backups(wallet)] if primary else [],
+        "keyShares": [
+            serialize_key_share(each)
+            for each in active_backups(wallet)
+            if str(each.share_set_id) == primary_id
+        ],
         "otherShareSets": [
             {**_serialize_share_set(share_set), "createdAt": _format_time(share_set.created_at)}
             for share_set in active
             if share_set != primary
         ],
-        **(_serialize_state(state) if (state := signed_state(wallet)) else {}),
+        **(_serialize_state(state) if state else {}),
     }
 
 

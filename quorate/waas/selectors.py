@@ -9,7 +9,7 @@ from mpc.xpub import ExtendedPublicKey
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import malformed, not_active, not_found, upgraded
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
-from wire.wallets.wallet_state import LiveSet, WalletState
+from wire.wallets.wallet_state import DEVICE, LiveSet, WalletState
 
 # EVM and native SegWit addresses are case-insensitive. All other addresses are case-sensitive.
 _CASE_INSENSITIVE_PREFIXES = ("0x", "bc1")
@@ -62,17 +62,21 @@ def active_backups(wallet: Wallet) -> list[Backup]:
 
     A set that the wallet signer has refilled has lost its rows, so every stored file is offered for it.
     """
-    active = ShareSet.objects.filter(wallet=wallet, state=ShareSetState.ACTIVE)
-    backups = list(Backup.objects.filter(share_set__in=active).order_by("created_at", "pk"))
-    if backups or not active.filter(is_refilled=True).exists():
-        return backups
+    state = signed_state(wallet)
+    is_live = Q(pk__in=[each.id for each in state.sets]) if state else Q(state=ShareSetState.ACTIVE)
+    active = ShareSet.objects.filter(is_live, wallet=wallet)
+    backups = Backup.objects.filter(share_set__in=active).select_related("share_set")
+    if found := list(backups.order_by("created_at", "pk")):
+        return found
     return [
         Backup(
+            share_set=refilled,
             id=file.pk,
             location="dynamic",
             external_id=str(file.pk),
             password_encrypted=file.password_encrypted,
         )
+        for refilled in active.filter(is_refilled=True)
         for file in wallet.stored_shares.order_by("created_at", "pk")
     ]
 
@@ -124,6 +128,17 @@ def get_live_set(state: WalletState, share_set_id: str = "") -> LiveSet:
         if wanted in ("", each.id):
             return each
     raise not_active(f"Share set {wanted} is not one of the wallet's live share sets.")
+
+
+def get_acting_set_id(state: WalletState, share_set_id: str) -> str:
+    """Return the id of the device's set for one of Dynamic's requests. Raises `WalletError` 400 or 422.
+
+    The result is "" if the request names none of several devices, so that the caller's own set acts.
+    """
+    live = get_live_set(state, share_set_id)
+    if live.kind != DEVICE:
+        raise not_active(f"Share set {live.id} is the backup's set, which can only add a device.")
+    return live.id if share_set_id or len(state.devices) == 1 else ""
 
 
 def get_ceremony(caller: WalletCaller, room_id: str) -> Ceremony:

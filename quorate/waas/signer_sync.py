@@ -18,7 +18,7 @@ from foundation.runtime import pubsub
 from mpc.certificate import MAX_CERTIFICATE_BYTES
 from mpc.errors import MPCError
 from quorate.waas.models import Ceremony, CeremonyState, Environment, ShareSet, ShareSetState, Wallet
-from quorate.waas.services import outcomes, states
+from quorate.waas.services import outcomes, second_copies, states
 from quorate.waas.services.backups import activation_key
 from quorate.waas.services.outcomes import InvalidReportError
 from tss.nodes import handlers, last_seen
@@ -28,7 +28,15 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader, WireError
 from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, MAX_WAIT_MS, MAX_WALLET_ITEMS
 from wire.wallets.room import MAX_PARTY_ID
-from wire.wallets.wallet_report import MAX_REPORTS, NO_STORE, STORE_DOWN, STORE_OK, WalletReport
+from wire.wallets.wallet_report import (
+    MAX_REPORTS,
+    MAX_WANTED,
+    NO_STORE,
+    STORE_DOWN,
+    STORE_OK,
+    CopyRequest,
+    WalletReport,
+)
 from wire.wallets.wallet_state import MAX_SIGNED
 
 logger = logging.getLogger("quorate.api")
@@ -131,6 +139,7 @@ def store_wallets(request: handlers.NodeRequest) -> dict[str, Json]:
     """Copy the records that a wallet signer reports, and return the response. Raises `ServiceError`.
 
     Only a request without wallets gets the `total`, because that sum reads all of the signer's wallets.
+    `wanted` lists the wallets whose backup files the signer should show, among the reported ones if any.
     """
     node = handlers.authenticate(request)
     with handlers.read_body(request) as fields:
@@ -138,17 +147,28 @@ def store_wallets(request: handlers.NodeRequest) -> dict[str, Json]:
         items = fields.list("wallets", max_length=MAX_REPORTS)
     if status:
         Environment.objects.filter(signer=node).exclude(second_store=status).update(second_store=status)
-    listings = {}
+    listings, reported = {}, []
     for item in items:
         try:
             report = WalletReport.from_json(item, "wallet")
             if listing := states.store_report(signer_id=node.pk, report=report):
                 listings[report.wallet_id] = listing.to_json()
+            reported.append(report.wallet_id)
         except (WireError, MPCError, ChainError, IntegrityError) as error:
             logger.warning("A wallet of the signer %s was not stored: %s", node.pk, error)
     wallets = Wallet.objects.filter(user__environment__signer=node)
     total = 0 if items else wallets.aggregate(total=Sum("revision", default=0))["total"]
-    return {"total": total, "listings": listings}
+    due = second_copies.due_for_check(wallets.filter(pk__in=reported) if items else wallets)
+    wanted = [str(pk) for pk in due.values_list("pk", flat=True)[:MAX_WANTED]]
+    return {"total": total, "listings": listings, "wanted": wanted}
+
+
+def exchange_copy(request: handlers.NodeRequest) -> dict[str, Json]:
+    """Compare a wallet's backup files with the signer's copy of them. Raises `ServiceError`."""
+    node = handlers.authenticate(request)
+    with handlers.read_body(request) as fields:
+        shown = CopyRequest.from_fields(fields)
+    return second_copies.exchange(signer_id=node.pk, request=shown).to_json()
 
 
 def _settle_activations(node: Node, digests: Sequence[bytes], *, is_done: bool) -> None:
@@ -185,7 +205,7 @@ def _store_report(node: Node, fields: FieldReader) -> None:
     if ceremony is None:
         raise InvalidReportError("the ceremony does not exist or belongs to another wallet signer")
     if hello:
-        outcomes.record_hello(ceremony=ceremony, text=hello)
+        outcomes.record_hello(ceremony=ceremony, text=hello, server_ids=server_ids)
     elif state == JOINED:
         outcomes.record_joined(ceremony=ceremony, server_ids=server_ids, new_server_ids=new_server_ids)
     elif state == SUCCEEDED:

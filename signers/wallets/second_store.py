@@ -27,6 +27,7 @@ T = TypeVar("T")
 NODE_FILE = "node.quorate"
 # wallets.toml is stored like a wallet, under this name.
 RULES = "rules"
+_COPY = "copy_"
 _WAIT_S = 2.0
 _FILE_NAME = re.compile(r"(\w+)\.([1-9][0-9]{0,14})")
 
@@ -44,6 +45,11 @@ class StoreDown(RefusalError):
 
 def record_name(wallet_id: str) -> str:
     return sha256(wallet_id.encode()).hexdigest()
+
+
+def copy_name(wallet_id: str) -> str:
+    """Return the name of the copy of a wallet's backup files."""
+    return _COPY + record_name(wallet_id)
 
 
 class SecondStore:
@@ -133,6 +139,9 @@ class SecondStore:
 
 
 def _folder_of(root: Path, name: str) -> Path:
+    # A signer of 0.6.0 would take any other file in `wallets` for a damaged record.
+    if name.startswith(_COPY):
+        return root / "backups" / name.removeprefix(_COPY)[:3]
     return root if name == RULES else root / "wallets" / name[:3]
 
 

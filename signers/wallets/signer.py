@@ -171,10 +171,11 @@ class WalletSigner:
         """Run an operation under rules 2, and return the fields of its last report."""
         if offer.is_open:
             raise CeremonyFailed("given_up", "the wallet signer has left this room: start again")
-        room = StateRoom(offer, self._store, self._rules_path, self.upkeep.publish)
+        room = StateRoom(offer, self._store, self._rules_path, self.upkeep)
         if offer.opening.operation is Operation.STATUS:
             return {"hello": room.hello}
-        announce = partial(self._report, offer.ceremony_id, "joined", hello=room.hello)
+        parties = [] if offer.opening.nonce else room.list_parties()
+        announce = partial(self._report, offer.ceremony_id, "joined", hello=room.hello, server_ids=parties)
         room.run(self._relay, _CEREMONY_TIMEOUT_S, announce)
         return {}
 
@@ -319,6 +320,7 @@ class WalletSigner:
                 wallet = self._store.load(wallet_id)
                 _require_live(wallet, share_set)
                 try:
+                    self.upkeep.copies.exchange(wallet)
                     wallet = self._store.commit(wallet, replace(wallet, share_set=share_set))
                 except StoreDown:
                     # After a lost disk, the coordinator could activate a rival, and so erase this set (R26).

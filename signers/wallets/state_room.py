@@ -7,7 +7,7 @@ Nothing is resumed: after a failure, the device asks for the state and starts ag
 import json
 import secrets
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -39,6 +39,7 @@ from signers.wallets.second_store import StoreDown
 from signers.wallets.state_store import StateStore
 from signers.wallets.stored_wallet import HAS_STATE, StoredKey, StoredWallet, root_key_of
 from signers.wallets.sync_messages import RoomOffer
+from signers.wallets.upkeep import Upkeep
 from signers.wallets.wallet_shares import wait_for_user
 from wire.codec.canonical_json import CanonicalError, canonical_bytes
 from wire.codec.fields import WireError
@@ -63,19 +64,11 @@ _RIGHTS = dict.fromkeys((Operation.UPGRADE, Operation.RESTORE, Operation.BACKUP)
 
 
 class StateRoom:
-    """One operation. The constructor checks the offer and makes the `hello`, or raises `NodeError`.
+    """One operation. The constructor checks the offer and makes the `hello`, or raises `NodeError`."""
 
-    `publish` reports the wallets with the given IDs to the coordinator.
-    """
-
-    def __init__(
-        self,
-        offer: RoomOffer,
-        store: StateStore,
-        rules_path: Path,
-        publish: Callable[[Iterable[str]], object],
-    ) -> None:
-        self._offer, self._store, self._rules_path, self._publish = offer, store, rules_path, publish
+    def __init__(self, offer: RoomOffer, store: StateStore, rules_path: Path, upkeep: Upkeep) -> None:
+        self._offer, self._store, self._rules_path = offer, store, rules_path
+        self._publish, self._copies = upkeep.publish, upkeep.copies
         self._opening = opening = offer.opening
         self._operation, self._id, self._disk = opening.operation, opening.wallet_id, store.disk
         try:
@@ -104,6 +97,15 @@ class StateRoom:
         )
         self.hello = store.sign(hello)
         self._proved_backup = ""
+        if wallet.subject and (wallet.state_text != offer.witness or self._id in upkeep.wanted):
+            # The coordinator may have been restored, and a new device is about to ask it for the backup.
+            self._publish([self._id])
+
+    def list_parties(self) -> list[str]:
+        """Return the signer's parties in the device sets that the opening allows."""
+        wallet, named = self._shown, self._opening.share_set_id
+        sets = (each for each in wallet.live_sets.values() if each.kind != BACKUP and named in ("", each.id))
+        return [RoomParty(key.party).name for each in sets for key in wallet.keys_of(each.hash)]
 
     def run(self, relay: Relay, timeout_s: float, announce: Callable[[], object]) -> None:
         """Let `announce` report the hello, and serve the device. Raises RoomEmpty or `NodeError`."""
@@ -260,6 +262,8 @@ class StateRoom:
             state = state_rules.state_after_dealing(
                 wallet, self._opening, self._order, dealt, saved.backup_files
             )
+            if saved.backup_files:
+                self._copies.exchange(wallet, self._opening.room_id, saved.backup_files)
             with_keys = replace(wallet, keys=wallet.keys.union(dealt))
             return self._store.commit(wallet, self._store.with_next_state(with_keys, state), pairs)
 

@@ -3,7 +3,6 @@
 import logging
 import threading
 import time
-from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +11,7 @@ from signers.coordinator.transport import HttpTransport, TransportError, parse_r
 from signers.errors import NodeError, RefusalError
 from signers.input_files import read_file
 from signers.rooms.party import RoomParty
+from signers.wallets.backup_copies import BackupCopies
 from signers.wallets.second_store import RULES, SecondStore, StoreDown
 from signers.wallets.state_store import StateStore
 from signers.wallets.stored_wallet import StoredWallet
@@ -19,6 +19,7 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 from wire.wallets.wallet_report import (
     MAX_REPORTS,
+    MAX_WANTED,
     NO_STORE,
     STATES_PATH,
     STORE_DOWN,
@@ -32,10 +33,15 @@ _TICK_S, _SWEEP_S, _MAX_REFILL_PAUSE_S, _READ_ALL_S = 5, 60, 3600, 24 * 3600
 
 
 class Upkeep:
-    """The sweeps of `store`, and the reports to the coordinator. `publish` is thread-safe."""
+    """The sweeps of `store`, and the reports to the coordinator. `publish` is thread-safe.
+
+    `wanted` has the IDs of the wallets whose backup files the coordinator wants to compare.
+    """
 
     def __init__(self, store: StateStore, transport: HttpTransport, rules_path: Path) -> None:
         self._store, self._transport, self._rules_path = store, transport, rules_path
+        self.copies = BackupCopies(store, transport)
+        self.wanted: set[str] = set()
         self._status, self._due = "", threading.Event()
         # Reports are sent one at a time, so that the last one has the newest revision.
         self._report_lock = threading.Lock()
@@ -81,11 +87,20 @@ class Upkeep:
             # A coordinator from before 0.6.0 has no such route.
             if error.status != 404:
                 raise
+        self._renew_copies(list(self.wanted))
 
-    def publish(self, wallet_ids: Iterable[str]) -> None:
-        """Report these wallets. If that fails, a later sweep finds the difference."""
+    def publish(self, wallet_ids: list[str]) -> None:
+        """Report these wallets with their backup files. If that fails, a later sweep finds the difference."""
         with suppress(TransportError):
-            self._report_all(list(wallet_ids))
+            self._report_all(wallet_ids)
+            self._renew_copies(wallet_ids)
+
+    def _renew_copies(self, wallet_ids: list[str]) -> None:
+        for wallet_id in filter(self.wanted.__contains__, wallet_ids):
+            self.wanted.discard(wallet_id)
+            # The sweep reports an unusable record or store, and the coordinator asks for the copy again.
+            with suppress(RefusalError):
+                self.copies.renew(wallet_id)
 
     def _sweep(self) -> tuple[str, str]:
         """Return the second store's status after a sweep, with the cause of any fault."""
@@ -131,6 +146,9 @@ class Upkeep:
         def parse(value: Json) -> tuple[int, dict[str, Listing]]:
             fields = FieldReader(value, "answer")
             listed = fields.object("listings")
+            self.copies.is_expected = fields.has("wanted")
+            if fields.has("wanted"):
+                self.wanted.update(fields.texts("wanted", max_length=MAX_WANTED))
             return fields.integer("total"), {
                 x: Listing.from_json(listed.take(x)) for x in wallet_ids if listed.has(x)
             }

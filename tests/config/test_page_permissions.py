@@ -130,6 +130,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST node/v1/stream": (401, 401, 401, 401, 401),
     "POST node/v1/sync": (401, 401, 401, 401, 401),
     "POST node/v1/wallets": (401, 401, 401, 401, 401),
+    "POST node/v1/wallets/copies": (401, 401, 401, 401, 401),
     "POST node/v1/wallets/states": (401, 401, 401, 401, 401),
     "POST relay/v1/rooms": (401, 401, 401, 401, 401),
     # Signed by a party of the room; and for whoever knows its id.

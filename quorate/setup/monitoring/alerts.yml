@@ -311,3 +311,10 @@ groups:
         annotations:
           summary: A wallet signer has no working second store, so one lost disk could lose wallets.
           runbook_url: docs/operators/alerts.md#quoratewalletsecondstore
+      - alert: QuorateWalletBackupCopies
+        expr: quorate_wallet_backups_without_second_copy > 0
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: Users' backup files have no second copy, so a restore of the coordinator could lose wallets.
+          runbook_url: docs/operators/alerts.md#quoratewalletbackupcopies

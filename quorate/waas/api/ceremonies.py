@@ -8,7 +8,13 @@ from quorate.waas.api.base import WalletApiRequest
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony
 from quorate.waas.representation import serialize_ceremony
-from quorate.waas.selectors import get_active_share_set, get_ceremony, get_live_set, parse_uuid, signed_state
+from quorate.waas.selectors import (
+    get_acting_set_id,
+    get_active_share_set,
+    get_ceremony,
+    parse_uuid,
+    signed_state,
+)
 from quorate.waas.services import outcomes, start_ceremony
 from quorate.waas.share_layouts import ShareLayout, layout_of
 from vaults.api.body import RequestBody
@@ -67,7 +73,10 @@ def open_room(request: WalletApiRequest) -> Ceremony:
         nonce=nonce,
     )
     return start_ceremony.open_room(
-        caller=request.caller, opening=opening, idempotency_key=request.idempotency_key
+        caller=request.caller,
+        opening=opening,
+        idempotency_key=request.idempotency_key,
+        expects_files=body.boolean("storesFiles"),
     )
 
 
@@ -87,7 +96,7 @@ def _open_room_for_dynamic(
         room_id=room_id and str(parse_uuid(room_id, "roomId")),
         chain=state.chain,
         address_type=address_type or state.address_type,
-        share_set_id=get_live_set(state, request.body.optional_text("shareSetId")).id,
+        share_set_id=get_acting_set_id(state, request.body.optional_text("shareSetId")),
         nonce="",
     )
     return start_ceremony.open_room(

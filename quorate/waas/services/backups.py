@@ -14,11 +14,13 @@ from foundation.runtime import pubsub
 from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, not_active, not_found, upgraded
-from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, StoredShare, Wallet
-from quorate.waas.selectors import signed_state
+from quorate.waas.models import Backup, Ceremony, CeremonyState, ShareSet, ShareSetState, StoredShare, Wallet
+from quorate.waas.selectors import active_backups, get_live_set, signed_state
 from quorate.waas.services.outcomes import expire
 from quorate.waas.services.start_ceremony import signer_key
-from quorate.waas.services.states import announce_activation, find_files
+from quorate.waas.services.states import announce_activation, find_files, record_set
+from wire.wallets.wallet_state import WalletState
+from wire.wallets.wallet_state import share_set_id as derive_set_id
 
 # The limit for the backups of one share set, and for the ciphertexts to which no backup refers yet.
 _MAX_STORED = 100
@@ -71,6 +73,7 @@ def store_shares(
     """
     _check_encrypted(caller, password_encrypted)
     with transaction.atomic():
+        _request_copy_check(wallet)
         stored = StoredShare.objects.bulk_create(
             StoredShare(wallet=wallet, content=content, password_encrypted=password_encrypted)
             for content in contents
@@ -79,6 +82,7 @@ def store_shares(
         backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state__in=live_states)
         referenced = set(backups.values_list("external_id", flat=True))
         if state := signed_state(wallet):
+            referenced |= {each.external_id for each in active_backups(wallet)}
             referenced |= {str(ids[0]) for ids in find_files(wallet, state.backup_files).values()}
         newest = (
             StoredShare.objects.filter(wallet=wallet).order_by("-created_at").values_list("pk", flat=True)
@@ -95,15 +99,14 @@ def register_backups(
 
     If `share_set_id` is None, the pending set is used, or else the active set. Repeating the request changes
     nothing. Raises `WalletError` 404 for an unknown set, and 422 for a set that is unfinished or was
-    replaced.
+    replaced. Under rules 2, the room has already activated the set, and the state must list it.
     """
-    if wallet.state:
-        raise upgraded()
     for location in locations:
         _check_encrypted(caller, location.password_encrypted)
     expire(wallet=wallet)
-    share_set = _share_set_to_back_up(wallet, share_set_id)
+    share_set = (_listed_set_to_back_up if wallet.state else _share_set_to_back_up)(wallet, share_set_id)
     with transaction.atomic():
+        _request_copy_check(wallet)
         if share_set.state == ShareSetState.PENDING:
             _activate(caller, share_set)
         elif ShareSet.objects.filter(
@@ -118,6 +121,30 @@ def register_backups(
     if (share_set.activation_token or share_set.until) and caller.environment.second_store:
         raise ActivationUnseenError(share_set)
     return share_set, backups
+
+
+def _request_copy_check(wallet: Wallet) -> None:
+    """Have the signer's copy of the backup files checked again. The row's lock excludes a running check."""
+    Wallet.objects.filter(pk=wallet.pk).update(copy_revision=0)
+
+
+def _listed_set_to_back_up(wallet: Wallet, share_set_id: UUID | None) -> ShareSet:
+    """Return the set under rules 2 that a backup refers to."""
+    older = wallet.share_sets.exclude(state=ShareSetState.LISTED)
+    if share_set_id is None or older.filter(pk=share_set_id).exists():
+        raise upgraded()
+    state = WalletState.from_stored(wallet.state)
+    if not any(each.id == str(share_set_id) for each in state.sets):
+        for ceremony in wallet.ceremonies.filter(state=CeremonyState.OPEN):
+            if str(share_set_id) in map(derive_set_id, ceremony.new_server_ids):
+                raise _unfinished_error(ceremony)
+    return record_set(wallet, get_live_set(state, str(share_set_id)))
+
+
+def _unfinished_error(ceremony: Ceremony) -> WalletError:
+    if relay.is_full(room_id=ceremony.room_id):
+        return CeremonyUnreportedError(ceremony)
+    return not_active("The ceremony has not started. The client's party must join the room first.")
 
 
 def _share_set_to_back_up(wallet: Wallet, share_set_id: UUID | None) -> ShareSet:
@@ -136,10 +163,7 @@ def _share_set_to_back_up(wallet: Wallet, share_set_id: UUID | None) -> ShareSet
     if share_set.state in (ShareSetState.SUPERSEDED, ShareSetState.ABANDONED):
         raise not_active(f"Share set {share_set.pk} is {share_set.state} and can no longer be used.")
     if not share_set.certificate_hash:
-        unfinished = CeremonyUnreportedError(share_set.made_by)
-        if relay.is_full(room_id=unfinished.ceremony.room_id):
-            raise unfinished
-        raise not_active("The ceremony has not started. The client's party must join the room first.")
+        raise _unfinished_error(share_set.made_by)
     return share_set
 
 

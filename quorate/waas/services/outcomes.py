@@ -22,7 +22,7 @@ from quorate.waas.services import states
 from wire.codec.fields import WireError
 from wire.wallets.room_session import is_bound_to_room
 from wire.wallets.wallet_order import DOMAIN, EMPTY_ROOM_S, RoomInvitation, WalletOrder
-from wire.wallets.wallet_state import Hello, Operation
+from wire.wallets.wallet_state import Hello, Opening, Operation, WalletState
 
 RUNNING_STATES = (CeremonyState.WAITING, CeremonyState.OPEN)
 _WITHOUT_ABORT = ("cancelled", "expired", "given_up", "internal")
@@ -32,8 +32,11 @@ class InvalidReportError(Exception):
     """A wallet signer's report does not match its ceremony."""
 
 
-def record_hello(*, ceremony: Ceremony, text: str) -> None:
-    """Record the wallet signer's answer to an opening, and copy its state. Raises `WireError`."""
+def record_hello(*, ceremony: Ceremony, text: str, server_ids: list[str]) -> None:
+    """Record the wallet signer's answer to an opening, and copy its state. Raises `WireError`.
+
+    `server_ids` are the signer's parties in the acting sets. Only Dynamic's requests get them.
+    """
     hello = Hello.verify(text, ceremony.signer_id)
     if hello.opening != ceremony.order:
         raise WireError("hello", "belongs to another ceremony")
@@ -42,8 +45,25 @@ def record_hello(*, ceremony: Ceremony, text: str) -> None:
     if ceremony.operation == Operation.STATUS:
         with transaction.atomic():
             _finish_ceremony(ceremony, state=CeremonyState.SUCCEEDED, hello=text)
+    elif _lacks_acting_set(hello):
+        detail = "The share set was revoked or replaced, or the wallet signer has lost its share."
+        record_failure(ceremony=ceremony, code="wallet_not_active", detail=detail, party="")
     else:
-        _open(ceremony, text, hello=text, server_ids=[hello.party], new_server_ids=list(hello.new_parties))
+        ids = {"server_ids": server_ids or [hello.party], "new_server_ids": list(hello.new_parties)}
+        _open(ceremony, text, hello.party, hello=text, **ids)
+
+
+def _lacks_acting_set(hello: Hello) -> bool:
+    """Return whether one of Dynamic's requests would be refused in the room. Other devices read the hello."""
+    opening = Opening.from_text(hello.opening)
+    if opening.nonce or not hello.state:
+        return False
+    return not any(
+        opening.share_set_id in ("", each.id)
+        and each.hash in hello.held
+        and each.device_id not in hello.blocked
+        for each in WalletState.from_stored(hello.state).devices
+    )
 
 
 def record_joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[str]) -> None:
@@ -52,7 +72,7 @@ def record_joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: 
     _open(ceremony, invitation.encode().decode(), server_ids=server_ids, new_server_ids=new_server_ids)
 
 
-def _open(ceremony: Ceremony, purpose: str, **fields: Any) -> None:
+def _open(ceremony: Ceremony, purpose: str, party: str = "", **fields: Any) -> None:
     """Open a waiting ceremony, give its room its purpose, and notify the waiting client."""
     try:
         with transaction.atomic():
@@ -60,9 +80,9 @@ def _open(ceremony: Ceremony, purpose: str, **fields: Any) -> None:
             if not waiting.update(state=CeremonyState.OPEN, **fields):
                 return
             relay.set_room_purpose(room_id=ceremony.room_id, size=ceremony.room_size, purpose=purpose)
-            if "hello" in fields:
+            if party:
                 # Under rules 2, the hello also joins the signer's party, which saves the signer a request.
-                relay.join(room_id=ceremony.room_id, size=ceremony.room_size, name=fields["server_ids"][0])
+                relay.join(room_id=ceremony.room_id, size=ceremony.room_size, name=party)
             pubsub.notify([ceremony_key(ceremony)])
     except RelayError as error:
         # The client supplied a room that does not fit this ceremony.

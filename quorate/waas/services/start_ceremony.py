@@ -158,7 +158,14 @@ def export(*, caller: WalletCaller, wallet: Wallet, share_set: ShareSet, recipie
     return ceremony
 
 
-def open_room(*, caller: WalletCaller, opening: Opening, idempotency_key: str, message: str = "") -> Ceremony:
+def open_room(
+    *,
+    caller: WalletCaller,
+    opening: Opening,
+    idempotency_key: str,
+    message: str = "",
+    expects_files: bool = False,
+) -> Ceremony:
     """Start a ceremony under rules 2, in a new room unless the opening names one. Raises `WalletError`.
 
     Only the wallet signer judges the request, because this database may be older than the wallet.
@@ -170,7 +177,8 @@ def open_room(*, caller: WalletCaller, opening: Opening, idempotency_key: str, m
             _check_open_ceremony_limits(caller)
             is_status = opening.operation is Operation.STATUS
             room_id = opening.room_id or str(uuid4() if is_status else relay.create_room(size=2).pk)
-            return _offer(caller, wallet, replace(opening, room_id=room_id), idempotency_key, message=message)
+            fields = {"message": message, "expects_files": expects_files}
+            return _offer(caller, wallet, replace(opening, room_id=room_id), idempotency_key, **fields)
     except IntegrityError:
         existing = _find_by_idempotency_key(caller, idempotency_key, is_opening=True)
         if existing is None:

@@ -10,13 +10,13 @@ from django.utils import timezone
 from foundation.events import outbox
 from mpc.certificate import Certificate
 from mpc.xpub import ExtendedPublicKey
-from quorate.waas.models import Environment, ShareSet, ShareSetState, Wallet, WalletUser
+from quorate.waas.models import Environment, ShareSet, ShareSetState, ShareSetType, Wallet, WalletUser
 from quorate.waas.selectors import signed_state
 from vaults.actors import Actor
 from vaults.selectors import parse_id
 from wire.codec.fields import WireError
 from wire.wallets.wallet_report import ListedSet, Listing, WalletReport
-from wire.wallets.wallet_state import WalletState
+from wire.wallets.wallet_state import DEVICE, LiveSet, WalletState
 
 _LIVE = (ShareSetState.ACTIVE, ShareSetState.PENDING)
 
@@ -64,6 +64,14 @@ def store_report(*, signer_id: str, report: WalletReport) -> Listing | None:
     live = wallet.share_sets.filter(state__in=_LIVE).exclude(certificate_hash="")
     sets = tuple(ListedSet(each.certificate_hash, str(each.pk)) for each in live)
     return Listing(wallet.chain, wallet.address_type, wallet.imported, sets)
+
+
+def record_set(wallet: Wallet, live: LiveSet) -> ShareSet:
+    """Return the row of a set under rules 2, to which its backups can refer."""
+    kind = ShareSetType.ROOT_USER if live.kind == DEVICE else ShareSetType.OFFLINE_RECOVERY
+    values = {"type": kind, "state": ShareSetState.LISTED, "certificate_hash": live.hash}
+    layout = {"threshold": 2, "client_shares": 1, "server_shares": 1}
+    return ShareSet.objects.get_or_create(pk=live.id, wallet=wallet, defaults=values | layout)[0]
 
 
 def find_files(wallet: Wallet, hashes: Collection[str]) -> dict[str, list[UUID]]:

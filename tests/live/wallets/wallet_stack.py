@@ -2,14 +2,17 @@
 
 import json
 import os
+import secrets
 import signal
 import subprocess
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import jwt
 import urllib3
 from nacl.signing import VerifyKey
 
@@ -143,6 +146,21 @@ class Phone:
     def sign(self, wallet_id: str, message: str = "hello", **options: Any) -> DeviceResult:
         room = self.user.request(f"{wallet_id}/signMessage", {"message": message, **options})
         return self.device.join(room["roomId"], DeviceParams(message, bool(options.get("isFormatted"))))
+
+
+class RoomsApi:
+    """The wallet API for a user without other wallets, as `UserWallet` needs it."""
+
+    def __init__(self, stack, subject="carol"):
+        token = stack.manage("wallets", "token", "--environment", stack.environment_id, "--user", subject)[
+            "token"
+        ]
+        self.user, self.relay = replace(stack.user(), token=token), HttpRelay(stack.url)
+        self.owner = jwt.decode(token, options={"verify_signature": False})["iss"], subject
+
+    def open_room(self, wallet, operation):
+        body = {"operation": operation, "chain": wallet.chain, "nonce": secrets.token_hex(32)}
+        return self.user.request(f"{wallet.id}/rooms", body)["hello"]
 
 
 def assert_signs(phone: Phone, wallet_id: str, message: str = "hello") -> None:

@@ -340,6 +340,18 @@ tests:
               runbook_url: docs/operators/alerts.md#quoratewalletsecondstore
   - interval: 1m
     input_series:
+      - {series: quorate_wallet_backups_without_second_copy, values: "0 2x300"}
+    alert_rule_test:
+      - {alertname: QuorateWalletBackupCopies, eval_time: 2h, exp_alerts: []}
+      - alertname: QuorateWalletBackupCopies
+        eval_time: 5h
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Users' backup files have no second copy, so a restore of the coordinator could lose wallets.
+              runbook_url: docs/operators/alerts.md#quoratewalletbackupcopies
+  - interval: 1m
+    input_series:
       - {series: 'quorate_bitcoin_halted{network="btc"}', values: "1x10"}
       - {series: 'quorate_bitcoin_halted{network="btc-signet"}', values: "0x10"}
     alert_rule_test:

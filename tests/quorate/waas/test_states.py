@@ -1,8 +1,6 @@
 """The coordinator's copy of the wallet signer's records, and its routes for wallets under rules 2."""
 
-import asyncio
 from dataclasses import replace
-from hashlib import sha256
 from uuid import uuid4
 
 import pytest
@@ -13,6 +11,17 @@ from quorate.relay.models import Room
 from quorate.waas import metrics
 from quorate.waas.models import Ceremony, Environment, ShareSet, Wallet
 from quorate.waas.services import backups
+from tests.quorate.waas.signed_states import (
+    BACKUP,
+    LAPTOP,
+    PHONE,
+    ROOM,
+    open_room,
+    push,
+    signed,
+    state_report,
+    store,
+)
 from tests.quorate.waas.wallet_environment import (
     NOBODY,
     WalletTestEnvironment,
@@ -20,63 +29,10 @@ from tests.quorate.waas.wallet_environment import (
     share_set_states,
     status_and_code,
 )
-from tests.tss.node_api_client import post_as_node
-from wire.codec.canonical_json import canonical_bytes
-from wire.wallets.wallet_report import STATES_PATH, Listing, WalletReport
-from wire.wallets.wallet_state import Hello, LiveSet, Opening, WalletState, share_set_id
+from wire.wallets.wallet_report import Listing
+from wire.wallets.wallet_state import Hello, Opening, share_set_id
 
 pytestmark = pytest.mark.django_db(transaction=True)
-
-ROOT = (
-    "xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2g"
-    "Z29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8"
-)
-BACKUP, LAPTOP, PHONE = (
-    LiveSet(str(uuid4()), "ab" * 32, kind, "", "", 0) for kind in ("backup", "device", "device")
-)
-ROOM = {"operation": "create", "chain": "EVM", "nonce": "ab" * 32}
-
-
-def signed(env, record):
-    return record.sign(env.signer.card.signing_key + env.signer.card.encryption_key, env.signer.sign)
-
-
-def state_report(env, counter=1, file="first", signer=None, **changes):
-    owner = (str(env.environment.pk), NOBODY, env.environment.issuer_keys.get().issuer, "alice")
-    files = (sha256(file.encode()).hexdigest(),)
-    state = WalletState(*owner, "EVM", "", ROOT, counter, False, False, files, (BACKUP, LAPTOP, PHONE))
-    return WalletReport(*owner, counter, signed(signer or env, replace(state, **changes)))
-
-
-def push(env, *reports, status="ok"):
-    content = canonical_bytes({"second_store": status, "wallets": [each.to_json() for each in reports]})
-    code, answer = asyncio.run(post_as_node(env.signer, STATES_PATH, content))
-    assert code == 200, answer
-    return answer
-
-
-def open_room(env, path, body, state=""):
-    """Answer a request with a hello, and return the signer's offer and the response."""
-    key = {"X_Idempotency_Key": uuid4().hex}
-    assert status_and_code(env.call(f"{NOBODY}/{path}", body, **key)) == (
-        422,
-        "wallet_service_connection_error",
-    )
-    (offer,) = (each for each in env.sync()["ceremonies"] if not each["open"])
-    hello = Hello(offer["order"], "room party", ("new party",), state, (), (), ())
-    assert env.report(offer["ceremony_id"], "joined", hello=signed(env, replace(hello, opening="other")))
-    assert not env.report(
-        offer["ceremony_id"],
-        "joined",
-        hello=signed(env, hello if path == "refresh" else replace(hello, new_parties=())),
-    )
-    return offer, env.call(f"{NOBODY}/{path}", body, **key).json
-
-
-def store(env, wallet_id, *files):
-    for file in files:
-        body = {"encryptedAccountCredentials": [file], "passwordEncrypted": True}
-        assert env.call(f"{wallet_id}/keyShares/backup", body).status == 200
 
 
 @pytest.mark.core
@@ -119,7 +75,7 @@ def test_a_hello_refills_a_wallet_whose_sets_dynamics_requests_then_select(walle
     assert (room["newServerKeygenIds"], room["shareSetId"]) == (["new party"], share_set_id("new party"))
     wallet_env.report(offer["ceremony_id"], "failed", code="bad_proof")
     offer, _ = open_room(wallet_env, "signMessage", {"message": "hello"})
-    assert (Opening.from_text(offer["order"]).share_set_id, offer["message"]) == (LAPTOP.id, "hello")
+    assert (Opening.from_text(offer["order"]).share_set_id, offer["message"]) == ("", "hello")
     wallet_env.report(offer["ceremony_id"], "failed", code="given_up")
     # Only the first room has an ABORT for the device to read.
     assert str(Room.objects.get().pk) == room["roomId"]
@@ -214,3 +170,22 @@ def test_a_lost_environment_can_be_created_again_under_its_id(wallet_env):
     for text in (NOBODY, "shop"):
         with pytest.raises(CommandError, match="must be a UUID that no environment has"):
             call_command(*command, text)
+
+
+def test_a_set_that_cannot_be_refreshed_gets_422_at_once(wallet_env):
+    push(wallet_env, state_report(wallet_env))
+    reply = wallet_env.call(f"{NOBODY}/refresh", {"shareSetId": BACKUP.id})
+    assert status_and_code(reply) == (422, "wallet_not_active")
+    assert not Ceremony.objects.exists()
+    # Only the signer's hello shows a revocation that awaits the second store, or a share that it has lost.
+    state = Wallet.objects.get().state
+    for held, blocked in (((PHONE.hash,), (PHONE.device_id,)), ((), ())):
+        request = (f"{NOBODY}/refresh", {"shareSetId": PHONE.id})
+        key = {"X_Idempotency_Key": uuid4().hex}
+        wallet_env.call(*request, **key)
+        (offer,) = wallet_env.sync()["ceremonies"]
+        hello = Hello(offer["order"], "party", ("new party",), state, held, (), blocked)
+        wallet_env.report(offer["ceremony_id"], "joined", hello=signed(wallet_env, hello))
+        assert status_and_code(wallet_env.call(*request, **key)) == (422, "wallet_not_active")
+    push(wallet_env, state_report(wallet_env, 2, sets=(BACKUP,)))
+    assert status_and_code(wallet_env.call(f"{NOBODY}/refresh")) == (422, "wallet_not_active")

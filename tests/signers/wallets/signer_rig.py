@@ -36,6 +36,7 @@ from tests.signers.wallets.sample_rules import ENVIRONMENT, KEY, rules_text
 from wire.ceremonies.envelope import ABORT, Envelope
 from wire.wallets.room import RoomResponse
 from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
+from wire.wallets.wallet_report import COPIES_PATH, CopyRequest
 from wire.wallets.wallet_state import Opening, Operation
 
 refusal = partial(refusal_code, NodeError)
@@ -87,6 +88,8 @@ class SignerRig:
         self.folder, self.state, self.second = folder, folder / "node", folder / "second"
         self.relay, self.reported, self.status = MemoryRelay(), {}, ""
         self._reports, self._offers = {}, []
+        # Without this function, the coordinator is from before 0.7.0. It gets a `CopyRequest`.
+        self.answer_copy, self.wanted = None, []
         write_private_text(folder / "password", "correct horse battery staple")
         self.password = ("--backup-password-file", folder / "password")
         self.command("init")
@@ -117,10 +120,15 @@ class SignerRig:
     # The coordinator.
 
     def call(self, path, body, wait_s):
+        if path == COPIES_PATH:
+            if self.answer_copy is None:
+                raise TransportError("http_404", "no such route", status=404)
+            return self.answer_copy(CopyRequest.from_json(body)).to_json()
         if path != PATH:
             self.reported |= {each["wallet_id"]: each for each in body["wallets"]}
             self.status = body["second_store"]
-            return {"total": sum(each["revision"] for each in self.reported.values()), "listings": {}}
+            answer = {"total": sum(each["revision"] for each in self.reported.values()), "listings": {}}
+            return answer | ({"wanted": self.wanted} if self.answer_copy else {})
         for report in body["reports"]:
             self._reports[report["ceremony_id"]].put(report)
         offers = [] if body["reports"] else [self._offers.pop()]

@@ -1,6 +1,6 @@
 """The management command `wallets`, which manages wallet environments and their token issuers.
 
-manage.py wallets (create-environment | add-issuer | remove-issuer | token) ...
+manage.py wallets (create-environment | add-issuer | remove-issuer | backups | token) ...
 """
 
 from pathlib import Path
@@ -10,8 +10,8 @@ from django.core.management.base import CommandError, CommandParser
 
 from foundation.runtime.commands import QuorateCommand
 from quorate.waas import embedded_issuer
-from quorate.waas.models import Environment, IssuerKey
-from quorate.waas.services import environments
+from quorate.waas.models import CopyStatus, Environment, IssuerKey, Wallet
+from quorate.waas.services import environments, second_copies
 from vaults.management.command_helpers import (
     as_command_errors,
     find_by_id,
@@ -62,6 +62,10 @@ class Command(QuorateCommand):
             required=True,
             help="the key number that add-issuer printed",
         )
+        backups = subcommands.add_parser("backups", help="list the wallets whose backup has no second copy")
+        backups.add_argument(
+            "--not-stored", action="store_true", help="list the wallets that have no backup here instead"
+        )
         token = subcommands.add_parser("token", help="print a test token (embedded coordinator only)")
         token.add_argument("--environment", required=True, help="the environment's id")
         token.add_argument("--user", required=True, help="the user's id, which can be any name")
@@ -77,6 +81,7 @@ class Command(QuorateCommand):
             "create-environment": _create,
             "add-issuer": _add_issuer,
             "remove-issuer": _remove_issuer,
+            "backups": _list_backups,
             "token": _token,
         }
         with as_command_errors():
@@ -129,6 +134,22 @@ def _remove_issuer(options: dict[str, Any]) -> dict[str, Any]:
         raise CommandError(f"The issuer key {options['key']} does not exist.")
     environments.remove_issuer(actor=shell_actor(), key=key)
     return {"removed": options["key"]}
+
+
+def _list_backups(options: dict[str, Any]) -> dict[str, Any]:
+    not_stored = Wallet.objects.exclude(root_key="").filter(copy_status=CopyStatus.NOT_STORED)
+    wallets = not_stored if options["not_stored"] else second_copies.without_second_copy()
+    return {
+        "wallets": [
+            {
+                "wallet_id": str(wallet.pk),
+                "environment_id": str(wallet.user.environment_id),
+                "user": wallet.user.subject,
+                "status": second_copies.current_status(wallet),
+            }
+            for wallet in wallets.select_related("user").order_by("created_at", "pk").iterator()
+        ]
+    }
 
 
 def _token(options: dict[str, Any]) -> dict[str, Any]:

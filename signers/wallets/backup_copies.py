@@ -1,0 +1,58 @@
+"""The second copies of users' backup files, which the signer keeps beside the records in its second store.
+
+The coordinator encrypts each copy under its own key, so the signer cannot guess the users' passwords. A copy
+gives no authority: devices accept only the files that the signed state or their own checks confirm.
+"""
+
+from dataclasses import dataclass
+
+from signers.coordinator.transport import HttpTransport, TransportError, parse_response
+from signers.errors import RefusalError
+from signers.wallets.second_store import copy_name
+from signers.wallets.state_store import StateStore
+from signers.wallets.stored_wallet import StoredWallet
+from wire.wallets.wallet_report import COPIES_PATH, CopyRequest, CopyResponse
+
+
+@dataclass
+class BackupCopies:
+    """The exchange of copies with the coordinator. `is_expected` means that the coordinator has the route."""
+
+    store: StateStore
+    transport: HttpTransport
+    is_expected: bool = False
+
+    def exchange(self, wallet: StoredWallet, room_id: str = "", new_files: tuple[str, ...] = ()) -> bool:
+        """Show the coordinator the wallet's copy, and return whether it was replaced. Raises NodeError.
+
+        `new_files` are the hashes of the files that the dealing in `room_id` is about to make current. Hold
+        the wallet's lock until that commit, or another exchange could drop them from the copy.
+        """
+        if not self.store.needs_copies:
+            return False
+        name = copy_name(wallet.wallet_id)
+        number, sealed = self.store.second.read(name)
+        request = CopyRequest(
+            wallet.wallet_id, wallet.revision, wallet.share_set, sealed.decode(), room_id, new_files
+        )
+        try:
+            body = self.transport.call(COPIES_PATH, request.to_json(), 0)
+        except TransportError as error:
+            # A coordinator from before 0.7.0 has no such route. A proxy without its backend says 404 too.
+            if error.status == 404 and not self.is_expected:
+                return False
+            raise
+        response = parse_response(body, CopyResponse.from_json)
+        if response.is_missing:
+            raise RefusalError("backup_missing", "the coordinator has lost the new backup file: start again")
+        if response.sealed:
+            self.store.second.write(name, number + 1, response.sealed.encode())
+        return bool(response.sealed)
+
+    def renew(self, wallet_id: str) -> None:
+        """Refill the coordinator with a wallet's files, or copy them from there. Raises NodeError."""
+        with self.store.lock(wallet_id):
+            wallet = self.store.load(wallet_id)
+            if wallet.subject and not wallet.is_frozen and self.exchange(wallet):
+                # The new revision reveals a later rollback of the second store or of the coordinator.
+                self.store.commit(wallet, wallet)

@@ -1,0 +1,96 @@
+"""The wallet signer retires nothing before it has a copy of the new backup, whatever the coordinator says."""
+
+from uuid import uuid4
+
+import pytest
+
+from signers.coordinator.transport import TransportError
+from signers.wallets.second_store import copy_name
+from tests.signers.wallets.signer_rig import OldDevice, refusal
+from tests.signers.wallets.state_device import UserWallet, hash_of
+from wire.wallets.wallet_report import MAX_COPY, CopyResponse
+
+pytestmark = pytest.mark.security
+
+
+def copy_of(rig, wallet):
+    return rig.store.second.read(copy_name(wallet.id))[1].decode()
+
+
+def fail_with(status):
+    def fail(_):
+        raise TransportError("unreachable", "the coordinator is down", status=status)
+
+    return fail
+
+
+def test_the_copy_is_stored_before_the_backup_is_committed(rig, wallet, monkeypatch):
+    rig.answer_copy = lambda request: CopyResponse(" ".join(request.new_files))
+    commit, seen = rig.store.commit, []
+    monkeypatch.setattr(rig.store, "commit", lambda *x: seen.append(copy_of(rig, wallet)) or commit(*x))
+    (backup,) = wallet.run("backup", wallet.device)
+    assert seen == [hash_of(backup)]
+    rig.lose_disk()
+    rig.signer.upkeep.run_once()
+    assert (copy_of(rig, wallet), rig.status) == (hash_of(backup), "ok")
+
+
+@pytest.mark.parametrize(
+    ("answer", "code"),
+    [
+        (lambda _: CopyResponse(is_missing=True), "backup_missing"),
+        (lambda _: CopyResponse("x" * (MAX_COPY + 1)), "bad_answer"),
+        (fail_with(503), "unreachable"),
+        (fail_with(404), "unreachable"),
+    ],
+)
+def test_without_a_copy_the_old_backup_stays(rig, wallet, answer, code):
+    rig.answer_copy = answer
+    rig.signer.upkeep.run_once()
+    assert refusal(wallet.run, "backup", wallet.device) == code
+    assert wallet.signs(wallet.add_device())
+
+
+def test_only_a_404_means_that_the_coordinator_is_older(rig, wallet):
+    rig.answer_copy = fail_with(503)
+    assert refusal(wallet.run, "backup", wallet.device) == "unreachable"
+    rig.answer_copy = None
+    assert wallet.run("backup", wallet.device)
+
+
+def test_a_set_under_rules_1_is_not_activated_without_a_copy(rig):
+    wallet = UserWallet(rig)
+    device = OldDevice(rig, wallet)
+    old = device.run("create")
+    new = device.run("refresh", old)
+    rig.answer_copy = fail_with(503)
+    assert refusal(device.run, "sign", new) == "unreachable"
+    assert device.run("sign", old)
+    rig.answer_copy = lambda request: CopyResponse(request.share_set)
+    assert device.run("sign", new)
+    assert copy_of(rig, wallet) == hash_of(device.held(old))
+
+
+def test_a_wanted_copy_is_shown_and_replaced_and_changes_no_state(rig, wallet):
+    state, revision, shown = wallet.hello.state, rig.in_file(wallet).revision, []
+    rig.answer_copy = lambda request: (
+        shown.append(request.sealed) or CopyResponse("" if request.sealed else "new")
+    )
+    # The coordinator cannot make the signer store anything for a wallet that it does not have.
+    rig.wanted = [wallet.id, str(uuid4()), f"v2:{wallet.id}", "../node"]
+    with rig.store_down():
+        rig.signer.upkeep.run_once()
+    for _ in range(2):
+        rig.signer.upkeep.run_once()
+    assert shown == ["", "new"]
+    assert len(list(rig.second.glob("backups/*/*"))) == 1
+    assert (wallet.hello.state, rig.in_file(wallet).revision) == (state, revision + 1)
+
+
+def test_a_coordinator_with_an_older_state_is_refilled_before_the_hello(rig, wallet):
+    state, shown = wallet.hello.state, []
+    rig.answer_copy, rig.wanted = lambda request: shown.append(request) or CopyResponse(), [wallet.id]
+    wallet.open("status", state=state)
+    assert not shown
+    wallet.open("status", state="")
+    assert [each.wallet_id for each in shown] == [wallet.id]
