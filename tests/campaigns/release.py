@@ -71,7 +71,7 @@ _FAILED = "failed"
 _REQUIRED_FILES = (*FILES, "released")
 # These variables select or shrink tests.
 _OVERRIDES = re.compile(
-    r"PYTEST_ADDOPTS|WALLET_(REPEATS|SEED|USERS)"
+    r"PYTEST_ADDOPTS|WALLET_(REPEATS|SEEDS?|USERS)"
     r"|QUORATE_(CAMPAIGN|CHAOS|DIFFERENTIAL|FUZZ|HOSTILE|RACE|RESTORE)_.*"
 )
 

@@ -1,7 +1,8 @@
 /** The objects that an application uses. They hold no share, and pass every call to a device. */
-import { type Prompts, withSecrets } from "./backups/prompts.js";
+import { type LastErrors, type Prompts, withSecrets } from "./backups/prompts.js";
 import type { SecretRequest } from "./backups/secrets.js";
 import { refuseUnknown, requireArgument } from "./errors.js";
+import { attempt } from "./mpc/errors.js";
 import type { Signature } from "./mpc/signing.js";
 import type {
   AddDeviceOptions,
@@ -23,11 +24,18 @@ import type { Device, Operations } from "./wallets/device.js";
 import { isUuid } from "./wire/json.js";
 
 type Result<Name extends keyof Operations> = Exclude<Awaited<ReturnType<Operations[Name]>>, SecretRequest>;
-/** Run `work` while no other tab opens a wallet of the chain. */
-type OpeningLock = <T>(chain: string, signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
+/** What a browser adds to a client. */
+interface Platform {
+  beforeCall?(): void;
+  /** This runs once the device has stored a wallet. */
+  afterOpening?(): void;
+  /** Run `work` while no other tab opens a wallet of the chain. */
+  withOpeningLock?<T>(chain: string, signal: AbortSignal, work: () => Promise<T>): Promise<T>;
+  close?(): void;
+}
 
-const SECRET = ["password", "code"];
-const NEW_SECRET = ["password", "passkey"];
+const SECRET = ["password", "code", "askAgain"];
+const NEW_SECRET = ["password", "passkey", "askAgain"];
 const DEVICE = ["deviceLabel", "requireBackupSecret"];
 
 export interface Wallet extends WalletInfo {
@@ -73,7 +81,10 @@ export function checkClientOptions(options: ClientOptions): ClientOptions {
   const isSecure = /^(https:\/\/[^/?#@]+|http:\/\/(localhost|127\.0\.0\.1|\[::1\])(:\d+)?)(\/[^?#]*)?$/.test(
     url,
   );
-  requireArgument(isSecure && URL.canParse(url), "url must be an https URL, or an http URL on this machine.");
+  requireArgument(
+    isSecure && attempt(() => new URL(url)),
+    "url must be an https URL, or an http URL on this machine.",
+  );
   requireArgument(isUuid(environmentId), "environmentId must be a UUID in lower case.");
   requireArgument(/^quo[1-9A-HJ-NP-Za-km-z]{32,44}$/.test(walletSigner), "walletSigner must be a node id.");
   const callbacks = backups === undefined ? [getToken] : [getToken, backups?.add, backups?.list];
@@ -84,20 +95,21 @@ export function checkClientOptions(options: ClientOptions): ClientOptions {
   return { ...options, url: String(url).replace(/\/$/, "") };
 }
 
-export function createClient(
-  device: Device,
-  onClose = () => {},
-  withLock: OpeningLock = (_chain, _signal, work) => work(),
-): WalletClient {
+export function createClient(device: Device, platform: Platform = {}): WalletClient {
   const closed = new AbortController();
-  const endOf = ({ signal }: CallOptions) => AbortSignal.any([closed.signal, signal ?? closed.signal]);
+  const lastErrors: LastErrors = new Map();
+  /** Begin a call, and return the signal that ends it. */
+  function begin({ signal }: CallOptions): AbortSignal {
+    platform.beforeCall?.();
+    return AbortSignal.any([closed.signal, signal ?? closed.signal]);
+  }
   async function run<Name extends keyof Operations>(
     name: Name,
     options: CallOptions = {},
     ...parameters: unknown[]
   ): Promise<Result<Name>> {
     refuseUnknown(options, ["signal", "onProgress"]);
-    const signal = endOf(options);
+    const signal = begin(options);
     // Without a worker, the device would sign whatever the caller's buffer holds later.
     const copies = parameters.map((each) => (each instanceof Uint8Array ? Uint8Array.from(each) : each));
     return (await device(name, copies, { ...options, signal })) as Result<Name>;
@@ -110,14 +122,15 @@ export function createClient(
     ...parameters: unknown[]
   ) {
     refuseUnknown(options, [...new Set(known), "signal", "onProgress"]);
-    const { signal, onProgress, password, code, passkey, current, ...data } = options;
+    const { signal, onProgress, password, code, passkey, current, askAgain, ...data } = options;
     const prompts = {
       current: name === "changeBackup" ? current : { password, code },
       next: known.includes("passkey") ? { password, passkey } : {},
       isRestore: known.includes("files"),
+      askAgain,
     };
     const step = (secrets: unknown) => run(name, { signal, onProgress }, secrets, ...parameters, data);
-    return (await withSecrets(prompts, endOf(options), step)) as Result<Name>;
+    return (await withSecrets(prompts, begin(options), lastErrors, step)) as Result<Name>;
   }
   const split = ({ signal, onProgress, ...rest }: CallOptions = {}) =>
     [{ signal, onProgress }, rest] as const;
@@ -129,7 +142,7 @@ export function createClient(
       const [callOptions, protection] = split(options);
       const { password, newPassword }: Record<string, string> = protection;
       const prompts = { current: { password }, next: { password: newPassword } };
-      await withSecrets(prompts, endOf(callOptions), (secrets) =>
+      await withSecrets(prompts, begin(callOptions), lastErrors, (secrets) =>
         run("refresh", callOptions, secrets, info.id, protection),
       );
     },
@@ -143,19 +156,24 @@ export function createClient(
       ask("requireBackupSecret", SECRET, options, info.id, required),
     status: (options) => run("status", options, info.id),
   });
+  function opened(info: WalletInfo): Wallet {
+    platform.afterOpening?.();
+    return toWallet(info);
+  }
   return {
     async openWallet(options) {
       const open = () => ask("openWallet", ["chain", "files", ...SECRET, ...NEW_SECRET, ...DEVICE], options);
-      return toWallet(await withLock(options?.chain, endOf({ ...options }), open));
+      const signal = begin({ ...options });
+      return opened(await (platform.withOpeningLock?.(options?.chain, signal, open) ?? open()));
     },
-    createWallet: async (options) => toWallet(await run("createWallet", ...split(options))),
+    createWallet: async (options) => opened(await run("createWallet", ...split(options))),
     restoreWallet: async (options) =>
-      toWallet(await ask("restoreWallet", ["walletId", "files", "deviceLabel", ...SECRET], options)),
+      opened(await ask("restoreWallet", ["walletId", "files", "deviceLabel", ...SECRET], options)),
     listWallets: async (options) => (await run("listWallets", options)).map(toWallet),
     listMissingWallets: (options) => run("listMissingWallets", options),
     close() {
       closed.abort();
-      onClose();
+      platform.close?.();
     },
   };
 }

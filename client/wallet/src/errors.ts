@@ -14,6 +14,7 @@ export type WalletErrorCode =
   | "bad_backup"
   | "backup_failed"
   | "storage_failed"
+  | "unsupported_browser"
   | "internal";
 
 export class WalletError extends Error {
@@ -34,6 +35,19 @@ export const ceremonyFailed = (reason: string, message: string) =>
 
 export const noShare = (walletId: string) =>
   new WalletError("no_share", `This device has no share of wallet ${walletId}. Restore it.`);
+
+export const wrongPassword = () =>
+  new WalletError("wrong_password", "The password does not open the wallet's backup.");
+
+export const refreshNeeded = (reason: string) =>
+  new WalletError("refresh_needed", `The wallet must be refreshed before it signs (${reason}).`, reason);
+
+/** Return the error for the code with which the wallet signer has left a room, under either rules. */
+export function signerRefused(code: string): WalletError {
+  if (code === "refresh_needed") return refreshNeeded("restored");
+  if (code === "banned_peer") return refreshNeeded(code);
+  return new WalletError("refused", `The wallet signer refused: ${code}.`, code);
+}
 
 export function requireArgument(condition: unknown, message: string): asserts condition {
   if (!condition) throw new WalletError("invalid_argument", message);

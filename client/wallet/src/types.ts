@@ -1,4 +1,5 @@
 /** The options and results of the public API. */
+import type { WalletErrorCode } from "./errors.js";
 
 export type Chain = "evm" | "solana" | "bitcoin-taproot" | "bitcoin-segwit";
 export type Step =
@@ -32,10 +33,25 @@ export interface ClientOptions {
   timeoutMs?: number;
 }
 
+/** What a prompt is for. As a string, it is a short English text for the user. */
+export interface SecretPrompt {
+  /** The user chooses a new secret, which nothing can check, or enters the secret of an existing backup. */
+  purpose: "choose" | "enter";
+  secret: "password" | "code";
+  walletId: string;
+  /** Why this client could not use the last secret or passkey for the wallet. */
+  lastError?: { code: WalletErrorCode; message: string };
+}
+
+type Answer = string | null | Promise<string | null>;
 /** A function is called only if the secret is needed. It returns null if the user cancels. */
-export type Ask = string | (() => string | null | Promise<string | null>);
+export type Ask = string | (() => Answer);
+/** An `Ask`, or a function that reads what the prompt is for. */
+export type AskWithPrompt = Ask | ((prompt: SecretPrompt) => Answer);
+/** With `askAgain`, a function is called again after a wrong or too short answer, up to five times in all. */
+export type AskOptions = { askAgain?: boolean };
 /** The secret of the current backup. The backup's passkeys are tried first, without an option. */
-export type Secret = { password?: Ask; code?: Ask };
+export type Secret = { password?: AskWithPrompt; code?: AskWithPrompt } & AskOptions;
 
 export interface PasskeyOptions {
   /** The name under which the user's password manager lists the passkey. */
@@ -45,11 +61,11 @@ export interface PasskeyOptions {
   /** The number of passkeys, each on another authenticator: 1 (the default) to 8. */
   count?: number;
   /** Show the recovery code, and return once the user has written it down. Throw to cancel. */
-  showCode(code: string): void | Promise<void>;
+  showCode(code: string, prompt?: SecretPrompt): void | Promise<void>;
 }
 
 /** The secret of a new backup. With both options, the password serves only where passkeys lack PRF. */
-export type NewSecret = { password?: Ask; passkey?: PasskeyOptions };
+export type NewSecret = { password?: AskWithPrompt; passkey?: PasskeyOptions } & AskOptions;
 /** `requireBackupSecret` applies when the call creates a wallet, or moves it to rules 2. */
 export type DeviceOptions = { deviceLabel?: string; requireBackupSecret?: boolean };
 

@@ -88,5 +88,22 @@ for (const [name, refusals, expected, laterClaims] of [
   ["a renewed token of another subject is not sent", [REJECTED], ["unauthorized", 1, 1], { sub: "bob" }],
   ["a renewed token of another issuer is not sent", [REJECTED], ["unauthorized", 1, 1], { iss: "partner" }],
 ]) {
-  test(name, async (context) => assert.deepEqual(await requestRoom(context, refusals, laterClaims), expected));
+  test(name, async (context) =>
+    assert.deepEqual(await requestRoom(context, refusals, laterClaims), expected),
+  );
 }
+
+test("an older browser gets an error that names what it lacks", async (context) => {
+  globalThis.isSecureContext = true;
+  const { any } = AbortSignal;
+  context.after(() => delete globalThis.isSecureContext && Object.assign(AbortSignal, { any }));
+  delete AbortSignal.any;
+  const client = connect(options);
+  for (const call of [client.listWallets, () => client.openWallet({ chain: "evm" })])
+    await assert.rejects(call(), { code: "unsupported_browser", message: /lacks AbortSignal.any, Worker/ });
+});
+
+test("a token whose sub is a number is refused with that reason", async (context) => {
+  const getToken = () => `e30.${Buffer.from('{"iss":"shop","sub":7}').toString("base64url")}.AA`;
+  await assert.rejects(new WalletApi({ ...options, getToken }, context.signal).logIn(), /not a number/);
+});

@@ -5,6 +5,7 @@ import os
 import threading
 import traceback
 from collections import defaultdict
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest.mock import patch
 
@@ -31,6 +32,17 @@ def method_server(target, port=0):
             self.wfile.write(body.encode())
 
     return ThreadingHTTPServer(("127.0.0.1", port), Handler)
+
+
+@contextmanager
+def serving(target):
+    """Yield the URL of a running `method_server`."""
+    with method_server(target) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
 
 
 class Parking:

@@ -35,7 +35,7 @@ class Servers:
         self._copies.append(copy)
         for folder in (self._node.folder, self._store, self._database):
             journals = shutil.ignore_patterns("*-wal", "*-shm", "*-journal")
-            shutil.copytree(folder, copy / folder.name, ignore=journals, copy_function=_copy_file)
+            shutil.copytree(folder, copy / folder.name, ignore=journals, copy_function=copy_file)
         shutil.copy(self._node.key_file, copy)
         if self._makes_backups:
             self._node.run_command("backup", "make", str(copy / "hourly.quorate"), *self._password)
@@ -60,6 +60,23 @@ class Servers:
         elif store == "second store":
             _put_back(copy, self._store)
         self._stack.wait_for(self._release, "the wallet signer")
+
+    def swap_secret_key(self):
+        """Give the coordinator another SECRET_KEY, or the earlier one again."""
+        key, other = self._database / "secret_key", self._stack.folder / "other_key"
+        self._stack.kill(COORDINATOR)
+        earlier = key.read_bytes()
+        key.unlink()
+        if other.exists():
+            other.rename(key)
+        other.touch(0o600)
+        other.write_bytes(earlier)
+        self._stack.restart(COORDINATOR)
+
+    def list_uncopied(self):
+        return {
+            each["wallet_id"]: each["status"] for each in self._stack.manage("wallets", "backups")["wallets"]
+        }
 
     def repair(self):
         if self._unmounted.exists():
@@ -89,7 +106,7 @@ class Servers:
             return False
 
 
-def _copy_file(source, target):
+def copy_file(source, target):
     if not source.endswith(".sqlite3"):
         return shutil.copy(source, target)
     with closing(sqlite3.connect(source)) as database, closing(sqlite3.connect(target)) as copy:

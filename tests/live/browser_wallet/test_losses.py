@@ -3,12 +3,11 @@
 import os
 import random
 import secrets
-import threading
 
 import pytest
 
 from quickstart.private_files import write_atomically
-from tests.live.browser_wallet.parking_signer import method_server
+from tests.live.browser_wallet.parking_signer import serving
 from tests.live.browser_wallet.project import CHEAP_SCRYPT, add_application
 from tests.live.browser_wallet.servers import Servers
 from tests.live.wallets.wallet_stack import running_wallet_stack
@@ -27,7 +26,11 @@ FAULTS = [
     ("coordinator", "crash"),
     ("coordinator", "loss"),
     ("device", "crash"),
+    ("device", "damage"),
 ]
+PUT_BACK = [fault for fault in FAULTS if fault[1] in ("rollback", "damage")]
+# The users take these in turn. Only "own store" departs from the manual's first example.
+SET_UPS = ["default", "private window", "own store"]
 
 
 @pytest.fixture
@@ -36,15 +39,11 @@ def stack(tmp_path):
         yield running
 
 
-def run_rounds(project, stack, application, **schedule):
+def run_rounds(project, stack, application, *, set_ups=SET_UPS, **schedule):
     servers = Servers(stack, makes_backups=OLD_BACKUP in schedule["faults"])
-    with method_server(servers) as control:
-        threading.Thread(target=control.serve_forever, daemon=True).start()
-        urls = {"servers": f"http://127.0.0.1:{control.server_port}", "signer": servers.signer_url}
-        try:
-            project.run(CHEAP_SCRYPT, "losses/main.mjs", **urls, **schedule, **application)
-        finally:
-            control.shutdown()
+    with serving(servers) as url:
+        urls = {"servers": url, "signer": servers.signer_url}
+        project.run(CHEAP_SCRYPT, "losses/main.mjs", setUps=set_ups, **urls, **schedule, **application)
 
 
 @pytest.mark.story
@@ -68,3 +67,21 @@ def test_the_same_after_every_fault_in_a_random_order(project, stack):
     random.Random(seed).shuffle(faults)
     users = int(os.environ.get("WALLET_USERS", "8"))
     run_rounds(project, stack, add_application(stack), seed=seed, users=users, faults=faults)
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(0)
+@pytest.mark.parametrize("seed", range(1, int(os.environ.get("WALLET_SEEDS", "10")) + 1))
+def test_the_default_set_up_loses_no_wallet_if_any_one_store_is_put_back(project, stack, seed):
+    faults = random.Random(seed).sample(PUT_BACK, len(PUT_BACK))
+    set_ups = ["private window", "default", "private window"]
+    run_rounds(project, stack, add_application(stack), set_ups=set_ups, seed=seed, users=3, faults=faults)
+
+
+@pytest.mark.story
+@pytest.mark.timeout(900)
+@pytest.mark.security
+def test_the_signer_refills_the_backups_of_both_rules(project, stack):
+    application, servers = add_application(stack), Servers(stack, makes_backups=False)
+    with serving(servers) as url:
+        project.run(CHEAP_SCRYPT, "restores.mjs", servers=url, signer=servers.signer_url, **application)

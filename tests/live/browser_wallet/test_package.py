@@ -43,7 +43,9 @@ def test_a_live_signature_recovers_to_the_wallets_address(project, application):
 
 
 @pytest.mark.story
-@pytest.mark.parametrize("script", ["device_sets", "lifecycle", "lying_coordinator", "bans"])
+@pytest.mark.parametrize(
+    "script", ["device_sets", "lifecycle", "lying_coordinator", "bans", "secrets", "damage"]
+)
 @pytest.mark.security
 def test_the_device_keeps_its_promises(project, application, script):
     project.run(CHEAP_SCRYPT, "--test-skip-pattern=^campaign:", f"{script}.mjs", **application)

@@ -8,6 +8,7 @@ import {
   type WalletClient,
 } from "quorate-wallet";
 import { post } from "./backend.ts";
+import { askSecret, find, showCode } from "./dialogs.ts";
 import { payEther, paySol } from "./payments.ts";
 
 /** The build writes these values into the page's code, so the coordinator cannot change the pin. */
@@ -17,25 +18,14 @@ const EVM = { symbol: "ETH", pay: payEther, shop: "0x000000000000000000000000000
 const SOLANA = { symbol: "SOL", pay: paySol, shop: "Shop111111111111111111111111111111111111111" };
 
 let client: WalletClient;
-const find = <T = HTMLInputElement>(selector: string, parent: ParentNode = document) =>
-  parent.querySelector(selector) as T;
 const copy = (selector: string) => document.importNode(find<HTMLTemplateElement>(selector).content, true);
-const password = () => find("#password").value;
 const show = (text: string) => find("#status").replaceChildren(text);
-
-async function showCode(code: string): Promise<void> {
-  const dialog = find<HTMLDialogElement>("#recovery");
-  [find("code", dialog).textContent, dialog.returnValue] = [code, ""];
-  dialog.showModal();
-  await new Promise((onclose) => Object.assign(dialog, { onclose }));
-  find("code", dialog).textContent = "";
-  if (dialog.returnValue !== "saved") throw new Error("The user has not saved the code.");
-}
 
 /** Without the option `code`, the package asks `password` for a recovery code too. */
 function secrets(): NewSecret {
   return {
-    password,
+    password: askSecret,
+    askAgain: true,
     passkey: find("#passkey").checked ? { userName: find("#user").value, showCode } : undefined,
   };
 }
@@ -95,7 +85,7 @@ function deviceRow(wallet: Wallet, { id, label, isCurrent, isRevoking }: DeviceI
     `${label}${isCurrent ? " (this device)" : ""}${isRevoking ? " (being revoked)" : ""}`;
   [button.className, button.textContent] = isCurrent ? ["log-out", "Log out"] : ["revoke", "Revoke"];
   onClick(button, async (options) => {
-    const { confirmed } = await wallet.revokeDevice(id, { password, ...options });
+    const { confirmed } = await wallet.revokeDevice(id, { password: askSecret, askAgain: true, ...options });
     return confirmed ? `Removed ${label}.` : `Stopped ${label}. The wallet signer will confirm that later.`;
   });
   return row;

@@ -14,6 +14,7 @@ import {
 import type { Wallet } from "../client.js";
 import { refuseUnknown, requireArgument, WalletError } from "../errors.js";
 import { asText, field, parseJson } from "../wire/json.js";
+import { sendInTurn } from "./nonces.js";
 import { toViemAccount } from "./viem.js";
 
 // The codes of EIP-1193, EIP-3326 and JSON-RPC 2.0.
@@ -53,7 +54,6 @@ export function toEip1193Provider(wallet: Wallet, networks: { chain: Chain; tran
   const clients = networks.map((network) => createWalletClient({ ...network, account }));
   requireArgument(clients[0], "The provider needs at least one network.");
   let current = clients[0];
-  let lastSend: Promise<unknown> = Promise.resolve();
   const listeners = new Map<string, Set<Listener>>();
 
   function emit(event: string, value: unknown): void {
@@ -97,10 +97,7 @@ export function toEip1193Provider(wallet: Wallet, networks: { chain: Chain; tran
       }
       case "eth_sendTransaction": {
         requireOwn(field(first, "from") ?? account.address);
-        const transaction = parseTransaction(first as Record<string, unknown>, client.chain);
-        // Concurrent transactions would get the same nonce.
-        lastSend = lastSend.catch(() => {}).then(() => client.sendTransaction({ ...transaction, account }));
-        return lastSend;
+        return sendInTurn(client, parseTransaction(first as Record<string, unknown>, client.chain));
       }
       default:
         if (!/^(eth_(?!sign|subscribe)|net_|web3_)/.test(method)) {

@@ -4,7 +4,7 @@ import { scryptAsync } from "@noble/hashes/scrypt.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { randomBytes } from "@noble/hashes/utils.js";
 import { base64 } from "@scure/base";
-import { WalletError } from "../errors.js";
+import { WalletError, wrongPassword } from "../errors.js";
 import { type Bytes, concat, fromHex, toHex, utf8 } from "../mpc/encoding.js";
 import { attempt } from "../mpc/errors.js";
 import { asText, canonicalJson, field, parseJson } from "../wire/json.js";
@@ -59,6 +59,6 @@ export async function decryptFile({ label, salt, sealed }: BackupFile, password:
   const key = await deriveKey(password, salt);
   const [nonce, ciphertext] = [sealed.subarray(0, NONCE_SIZE), sealed.subarray(NONCE_SIZE)];
   const contents = attempt(() => xchacha20poly1305(key, nonce, utf8(label)).decrypt(ciphertext));
-  if (!contents) throw new WalletError("wrong_password", "The password does not open the wallet's backup.");
+  if (!contents) throw wrongPassword();
   return parseJson(new TextDecoder().decode(contents));
 }

@@ -1,8 +1,9 @@
 /** The secrets that encrypt a backup: a user's password, or a code as in signers/backups/password.py. */
-import { requireArgument } from "../errors.js";
+import { WalletError } from "../errors.js";
 
 const MIN_PASSWORD_LENGTH = 12;
 export const PASSWORD_RULE = `The password needs at least ${MIN_PASSWORD_LENGTH} characters, and no control characters.`;
+export const WEAK_PASSWORD = "weak_password";
 const CODE_PREFIX = "quorate-backup";
 // Crockford's base32 has no I, L, O or U. A code has 140 bits.
 const ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
@@ -26,7 +27,7 @@ export function isPassword(password: unknown): password is string {
 }
 
 export function requirePassword(password: unknown): string {
-  requireArgument(isPassword(password), PASSWORD_RULE);
+  if (!isPassword(password)) throw new WalletError("invalid_argument", PASSWORD_RULE, WEAK_PASSWORD);
   return password;
 }
 

@@ -3,6 +3,7 @@ import { checkClientOptions, createClient, type WalletClient } from "../client.j
 import { requireArgument, WalletError } from "../errors.js";
 import type { CallOptions, ClientOptions, Progress } from "../types.js";
 import type { Device } from "../wallets/device.js";
+import { requireFeatures } from "./features.js";
 import { Rpc } from "./rpc.js";
 
 export interface BrowserOptions extends ClientOptions {
@@ -36,10 +37,6 @@ export function connect(options: BrowserOptions): WalletClient {
   };
   const start = () => {
     if (closedBy) throw closedBy;
-    requireArgument(
-      globalThis.isSecureContext,
-      "Use a page on https or localhost, or import quorate-wallet/node.",
-    );
     try {
       const worker = createWorker();
       // The next call starts another worker, because the script may only have failed to download.
@@ -75,12 +72,22 @@ export function connect(options: BrowserOptions): WalletClient {
     closedBy = new WalletError("cancelled", "The client was closed.");
     stop(closedBy);
   };
-  return createClient(device, close, withOpeningLock);
+  return createClient(device, {
+    beforeCall: () => requireFeatures("page", createWorker === defaultWorker ? ["Worker"] : []),
+    afterOpening: requestPersistence,
+    withOpeningLock,
+    close,
+  });
+}
+
+/** Ask the browser not to evict the share. Firefox asks the user, so nothing waits for the answer. */
+function requestPersistence(): void {
+  globalThis.navigator?.storage?.persist?.().catch(() => {});
 }
 
 /** The worker's lock is free during a prompt. This lock keeps two tabs from showing two recovery codes. */
 async function withOpeningLock<T>(chain: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-  // An insecure page has no locks, and the call then explains why it fails.
+  // Without locks, the worker says what the browser lacks.
   if (!globalThis.navigator?.locks) return work();
   return navigator.locks.request(`quorate-wallet/opening/${chain}`, { signal }, work).catch((error) => {
     if (error instanceof WalletError) throw error;

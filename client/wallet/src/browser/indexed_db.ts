@@ -1,5 +1,6 @@
 /** Storage in IndexedDB. Each value has its own non-extractable AES key, which is replaced with the value. */
-import type { WalletStorage } from "../wallets/call.js";
+import { DamagedValue } from "../wallets/damage.js";
+import type { WalletStorage } from "../wallets/stored_value.js";
 
 const DATABASE = "quorate-wallet";
 const STORE = "users";
@@ -35,7 +36,16 @@ async function transact<T>(
 export const indexedDbStorage: WalletStorage = {
   async read(name) {
     const stored = await transact<Stored | undefined>("readonly", (store) => store.get(name));
-    return stored && new Uint8Array(await crypto.subtle.decrypt(cipher(name), stored.key, stored.ciphertext));
+    if (stored === undefined) return undefined;
+    try {
+      return new Uint8Array(await crypto.subtle.decrypt(cipher(name), stored.key, stored.ciphertext));
+    } catch {
+      throw new DamagedValue();
+    }
+  },
+  async copy(name, newName) {
+    const stored = await transact("readonly", (store) => store.get(name));
+    await transact("readwrite", (store) => store.add(stored, newName));
   },
   async write(name, value) {
     const key = await crypto.subtle.generateKey({ name: "AES-GCM", length: 256 }, false, [

@@ -1,6 +1,7 @@
 /** The Web Worker, which holds the shares and does all computation, storage and requests. */
 import type { BackupStore, ClientOptions, Progress } from "../types.js";
 import { createDevice, type Operations } from "../wallets/device.js";
+import { requireFeatures } from "./features.js";
 import { indexedDbStorage } from "./indexed_db.js";
 import { Rpc } from "./rpc.js";
 
@@ -15,6 +16,7 @@ const pageBackups: BackupStore = {
 
 const page: Rpc = new Rpc(self, {
   run(callId: string, settings: Settings, name: keyof Operations, parameters: unknown[]) {
+    requireFeatures("worker");
     const backups = settings.hasBackupStore ? pageBackups : undefined;
     const device = createDevice({ ...settings, getToken, backups }, indexedDbStorage);
     const controller = new AbortController();

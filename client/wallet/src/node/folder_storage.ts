@@ -5,17 +5,20 @@ import { DatabaseSync } from "node:sqlite";
 import { xchacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { randomBytes } from "@noble/hashes/utils.js";
-import { requireArgument } from "../errors.js";
+import { requireArgument, WalletError } from "../errors.js";
 import { pause } from "../http.js";
-import { concat, toHex, utf8 } from "../mpc/encoding.js";
-import type { WalletStorage } from "../wallets/call.js";
+import { type Bytes, concat, EMPTY, toHex, utf8 } from "../mpc/encoding.js";
+import { attempt } from "../mpc/errors.js";
+import { DamagedValue } from "../wallets/damage.js";
+import type { WalletStorage } from "../wallets/stored_value.js";
 import { field } from "../wire/json.js";
 
 const NONCE_SIZE = 24;
 const SQLITE_BUSY = 5;
 const LOCK_POLL_MS = 50;
 const SETUP = `PRAGMA busy_timeout = 10000; PRAGMA synchronous = EXTRA; PRAGMA secure_delete = ON;
-  CREATE TABLE IF NOT EXISTS users (name TEXT PRIMARY KEY, sealed BLOB NOT NULL)`;
+  CREATE TABLE IF NOT EXISTS users (name TEXT PRIMARY KEY, sealed BLOB NOT NULL);
+  CREATE TABLE IF NOT EXISTS key_checks (name TEXT PRIMARY KEY, sealed BLOB NOT NULL)`;
 
 /** `key` has 32 secret bytes, which encrypt the shares. Keep it outside the folder. */
 export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
@@ -32,17 +35,31 @@ export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
       database.close();
     }
   }
+  const select = (table: string, name: string) =>
+    query(`SELECT sealed FROM ${table} WHERE name = ?`, name)?.sealed as Bytes | undefined;
+  const cipher = (name: string, nonce: Bytes) => xchacha20poly1305(ownKey, nonce, utf8(name));
+  const open = (name: string, sealed: Bytes) =>
+    attempt(() => cipher(name, sealed.subarray(0, NONCE_SIZE)).decrypt(sealed.subarray(NONCE_SIZE)));
+  const seal = (name: string, value: Bytes, nonce = randomBytes(NONCE_SIZE)) =>
+    concat(nonce, cipher(name, nonce).encrypt(value));
   return {
     async read(name) {
-      const sealed = query("SELECT sealed FROM users WHERE name = ?", name)?.sealed as Uint8Array | undefined;
-      if (!sealed) return undefined;
-      const cipher = xchacha20poly1305(ownKey, sealed.subarray(0, NONCE_SIZE), utf8(name));
-      return cipher.decrypt(sealed.subarray(NONCE_SIZE));
+      const sealed = select("users", name);
+      const value = sealed && open(name, sealed);
+      if (value || !sealed) return value;
+      // An empty message under the value's key tells a wrong key from damage. Release 0.6.0 wrote none.
+      const check = select("key_checks", name);
+      if (!check || open(name, check)) throw new DamagedValue();
+      throw new WalletError("storage_failed", "The folder's wallets have another storage key.", "wrong_key");
     },
     async write(name, value) {
-      const nonce = randomBytes(NONCE_SIZE);
-      const sealed = concat(nonce, xchacha20poly1305(ownKey, nonce, utf8(name)).encrypt(value));
-      query("REPLACE INTO users VALUES (?, ?)", name, sealed);
+      query("REPLACE INTO users VALUES (?, ?)", name, seal(name, value));
+      const check = select("key_checks", name);
+      if (!check || !open(name, check))
+        query("REPLACE INTO key_checks VALUES (?, ?)", name, seal(name, EMPTY));
+    },
+    async copy(name, newName) {
+      query("INSERT INTO users SELECT ?, sealed FROM users WHERE name = ?", newName, name);
     },
     async withLock(name, signal, work) {
       const lock = new DatabaseSync(join(folder, `${toHex(sha256(utf8(name)))}.lock`));

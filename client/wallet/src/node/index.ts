@@ -2,8 +2,8 @@
 import { checkClientOptions, createClient, type WalletClient } from "../client.js";
 import { requireArgument } from "../errors.js";
 import type { ClientOptions } from "../types.js";
-import type { WalletStorage } from "../wallets/call.js";
 import { createDevice } from "../wallets/device.js";
+import type { WalletStorage } from "../wallets/stored_value.js";
 
 export * from "../index.js";
 export { folderStorage } from "./folder_storage.js";

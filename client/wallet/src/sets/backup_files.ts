@@ -56,9 +56,9 @@ export async function syncFiles(call: Call, record: StateRecord, rules1File?: st
 }
 
 /** Return the password, or with `hash` the code of that backup. The page asks for a missing secret. */
-export function currentSecret(call: Call, hash = "", passkeyFile = ""): string {
+export function currentSecret(call: Call, walletId: string, hash = "", passkeyFile = ""): string {
   const secret = call.secrets.current[hash];
-  if (secret === undefined) throw new SecretNeeded({ need: "current", hash, passkeyFile });
+  if (secret === undefined) throw new SecretNeeded({ need: "current", walletId, hash, passkeyFile });
   // This package writes no such backup, but a coordinator with a token could, for a cancelled prompt's "".
   if (!isPassword(secret)) throw new WalletError("wrong_password", PASSWORD_RULE);
   return secret;
@@ -71,7 +71,7 @@ export async function openBackup(call: Call, record: StateRecord, given?: string
     await keepFiles(call, record, given ?? (await listFiles(call, record.id)));
   const [file, passkeyFile] = hashes.map((hash) => record.files.find((each) => fileHash(each) === hash));
   if (!file) throw new WalletError("bad_backup", `The current backup of wallet ${record.id} was not found.`);
-  const secret = currentSecret(call, hashes.length > 1 ? fileHash(file) : "", passkeyFile);
+  const secret = currentSecret(call, record.id, hashes.length > 1 ? fileHash(file) : "", passkeyFile);
   call.report({ step: "restoring" });
   const wallet = call.opened.get(file) ?? (await readBackup(parseFile(file), record.id, secret));
   call.opened.set(file, wallet);

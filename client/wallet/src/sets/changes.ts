@@ -40,10 +40,10 @@ import {
 async function change(
   room: Room,
   kinds: ListedSet["kind"][],
-  order: Order & { source?: UserSet },
+  { keepsPassword, ...order }: Order & { source?: UserSet; keepsPassword?: boolean },
 ): Promise<void> {
   const { call, record } = room;
-  const secret = kinds.includes("backup") ? await newSecret(call, record) : undefined;
+  const secret = kinds.includes("backup") ? await newSecret(call, record, keepsPassword) : undefined;
   const newParties = kinds.map(() => randomBytes(64));
   const session = startSession(room, { ...order, newParties });
   const [base, sets] = [counterOf(record), [] as UserSet[]];
@@ -68,12 +68,15 @@ async function change(
 }
 
 /** This runs after the hello, so that the user writes down no code for a change that the signer refuses. */
-async function newSecret(call: Call, record: StateRecord): Promise<BackupSecret> {
-  // An earlier attempt can still commit while the user is shown another code.
-  record.intended = "?";
-  await call.saveRecord(record);
-  if (!call.secrets.next) throw new SecretNeeded({ need: "next" });
-  return call.secrets.next;
+async function newSecret(call: Call, record: StateRecord, keepsPassword = false): Promise<BackupSecret> {
+  const { next, offersPasskey } = call.secrets;
+  if (offersPasskey || !keepsPassword) {
+    // An earlier attempt can still commit while the user is shown another code.
+    record.intended = "?";
+    await call.saveRecord(record);
+  }
+  if (!next) throw new SecretNeeded({ need: "next", walletId: record.id, keepsPassword });
+  return next;
 }
 
 async function storeBackup({ call, record }: Room, set: UserSet, secret: BackupSecret, rules1File?: string) {
@@ -107,7 +110,7 @@ export async function establish(
     await readBackup(parseFile(source.backup), record.id, next.password);
   const room = await openRoom(call, record, source ? "upgrade" : "create");
   if (record.state) throw stateChanged();
-  await change(room, ["device", "backup"], { ...terms, source });
+  await change(room, ["device", "backup"], { ...terms, source, keepsPassword: Boolean(source?.backup) });
 }
 
 /** Open the backup, and deal a set from it unless this device has one. The state must be fresh. */
@@ -131,11 +134,15 @@ export const refreshDevice = (call: Call, record: StateRecord) =>
 export const openIfGuarded = async (call: Call, record: StateRecord) =>
   stateOf(record)?.guarded ? openBackup(call, record) : undefined;
 
-export const changeBackup = (call: Call, record: StateRecord) =>
+export const changeBackup = (call: Call, record: StateRecord, keepsPassword = false) =>
   asDevice(call, record, "backup", async (room, own) => {
     // An earlier attempt of this call has committed, so the old secret would no longer open the backup.
     if (call.backedUp && !record.intended) return call.api.cancelCeremony();
-    await change(room, ["backup"], { source: own.set, backup: await openIfGuarded(call, record) });
+    await change(room, ["backup"], {
+      source: own.set,
+      backup: await openIfGuarded(call, record),
+      keepsPassword,
+    });
   });
 
 export const setGuard = (call: Call, record: StateRecord, guarded: boolean) =>

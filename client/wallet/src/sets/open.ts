@@ -1,5 +1,5 @@
 /** The decision of `openWallet`: return, repair, move, restore or create. No error leads to a creation. */
-import { SecretNeeded } from "../backups/secrets.js";
+import { SecretNeeded, type SecretRequest } from "../backups/secrets.js";
 import { noShare, toWalletError, WalletError } from "../errors.js";
 import { at } from "../mpc/collections.js";
 import type { Chain, WalletInfo } from "../types.js";
@@ -11,6 +11,7 @@ import type { Terms } from "../wire/wallet_state.js";
 import { currentSecret, openBackup, syncFiles } from "./backup_files.js";
 import { addDevice, changeBackup, establish, refreshDevice, revoke } from "./changes.js";
 import {
+  counterOf,
   fileHash,
   findRecord,
   recordFor,
@@ -75,14 +76,22 @@ const tolerate = (step: Promise<unknown>) =>
     (error) => (isFatal(error) ? Promise.reject(error) : false),
   );
 
+/** Return what the user can do about the failure of a step without which the wallet still opens. */
+function asRequest(error: unknown, walletId: string): SecretRequest | undefined {
+  if (error instanceof SecretNeeded) return error.request;
+  return toWalletError(error).code === "wrong_password"
+    ? { need: "current", walletId, isWrong: true }
+    : undefined;
+}
+
 async function repair(call: Call, record: StateRecord): Promise<void> {
-  let needed: SecretNeeded | undefined;
+  let needed: SecretRequest | undefined;
   for (const target of record.revoking.filter((id) => !record.blocked.includes(id))) {
     try {
       await revoke(call, record, target);
     } catch (error) {
       if (isFatal(error)) throw error;
-      if (error instanceof SecretNeeded) needed = error;
+      needed = asRequest(error, record.id) ?? needed;
     }
   }
   const own = usableDevice(record);
@@ -90,15 +99,23 @@ async function repair(call: Call, record: StateRecord): Promise<void> {
   if (record.stale.includes(own.hash) && !own.set.banned) await tolerate(refreshDevice(call, record));
   await tolerate(syncFiles(call, record));
   // The revoked device still signs, which justifies a prompt.
-  if (needed) throw new SecretNeeded({ ...needed.request, fallback: await confirm(call, record) });
+  if (needed) throw new SecretNeeded({ ...needed, fallback: await confirm(call, record) });
 }
 
 /** Return the wallet once the user is known to have the secret of its backup. */
 export async function confirm(call: Call, record: StateRecord): Promise<WalletInfo> {
   const own = usableDevice(record);
   if (!own) throw noShare(record.id);
-  if (!record.isConfirmed && !call.secrets.next) await openBackup(call, record);
-  if (!record.isConfirmed) await changeBackup(call, record);
+  if (record.isConfirmed) return describe(record, own.set);
+  // The first state has only the sets that this device has dealt, so no other device relies on its backup.
+  const mayReplace = counterOf(record) === 1 && (call.secrets.isChosen || call.backedUp);
+  if (!mayReplace) {
+    if (record.attemptedAt !== counterOf(record)) refuseUnusedCode(call, record);
+    await openBackup(call, record);
+  }
+  // An attempt of this device can still commit, or has a secret that the user was told to replace.
+  if (!record.isConfirmed)
+    await changeBackup(call, record, Boolean(call.opened.size && call.secrets.current[""]));
   return describe(record, own.set);
 }
 
@@ -128,7 +145,8 @@ async function openRules1(call: Call, wallet: WalletRecord, terms: Terms): Promi
     // An interrupted restore must finish, because its share alone may not sign.
     if (wallet.isRestored && lacksStore(error)) return undefined;
     const fallback = describe(wallet, at(wallet.sets, 0));
-    if (error instanceof SecretNeeded) throw new SecretNeeded({ ...error.request, fallback });
+    const request = asRequest(error, wallet.id);
+    if (request) throw new SecretNeeded({ ...request, fallback });
     return fallback;
   }
 }
@@ -176,7 +194,7 @@ async function restoreRules1(
   held: string[],
   files?: string[],
 ) {
-  const backups = await openBackups(call, record.id, currentSecret(call), files);
+  const backups = await openBackups(call, record.id, currentSecret(call, record.id), files);
   const [{ id, chain }, { opened, failure }] = [record, backups];
   const source = heldSet(opened, held);
   if (!source) throw failure;

@@ -1,6 +1,6 @@
 /** The room of one operation under rules 2. It exists only in memory, and is never resumed. */
 import { randomBytes } from "@noble/hashes/utils.js";
-import { ceremonyFailed, noShare, toWalletError, WalletError } from "../errors.js";
+import { ceremonyFailed, noShare, signerRefused, toWalletError, WalletError } from "../errors.js";
 import { at, get } from "../mpc/collections.js";
 import { type Bytes, toHex, utf8 } from "../mpc/encoding.js";
 import { BROADCAST } from "../mpc/protocol.js";
@@ -40,6 +40,7 @@ const RETRIED = [
     "set_not_live",
     "refresh_needed",
     "backup_required",
+    "backup_missing",
     "wallet_exists",
     "wallet_upgraded",
   ],
@@ -98,13 +99,11 @@ export async function retrying<T>(call: Call, work: (isRetry: boolean) => Promis
       call.forgetRoom();
       return result;
     } catch (error) {
-      const failure =
-        error instanceof PeerLeft
-          ? new WalletError("refused", `The wallet signer refused: ${error.peerCode}.`, error.peerCode)
-          : toWalletError(error);
+      const failure = error instanceof PeerLeft ? signerRefused(error.peerCode) : toWalletError(error);
       // A device that could not store the outcome of a check stays silent (R31).
       if (failure.code !== "storage_failed") await call.leave(failure);
-      if (retries === MAX_RETRIES || !RETRIED.includes(failure.reason)) throw failure;
+      const code = error instanceof PeerLeft ? error.peerCode : failure.reason;
+      if (retries === MAX_RETRIES || !RETRIED.includes(code)) throw failure;
     }
   }
 }

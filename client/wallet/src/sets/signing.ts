@@ -1,6 +1,6 @@
 /** Signing and export under rules 2. */
 import { randomBytes } from "@noble/hashes/utils.js";
-import { WalletError } from "../errors.js";
+import { refreshNeeded } from "../errors.js";
 import { certificateHash } from "../mpc/certificate.js";
 import { at } from "../mpc/collections.js";
 import { attempt, BannedParticipant } from "../mpc/errors.js";
@@ -29,13 +29,7 @@ export function signAsDevice(call: Call, record: StateRecord, payload: Payload):
     // An automatic refresh would give a cheating signer any number of tries (R31).
     const reason = set.banned ? "banned_peer" : record.stale.includes(hash) && "restored";
     if (!reason) return runSigning(room, set, payload);
-    if (set.banned || hasRefreshed) {
-      throw new WalletError(
-        "refresh_needed",
-        `The wallet must be refreshed before it signs (${reason}).`,
-        reason,
-      );
-    }
+    if (set.banned || hasRefreshed) throw refreshNeeded(reason);
     await call.api.cancelCeremony();
     await refreshDevice(call, record);
     hasRefreshed = true;

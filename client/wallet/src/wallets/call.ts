@@ -1,30 +1,24 @@
 /** One call of the public API: its user, the user's stored wallets, and its end. */
 import { randomBytes } from "@noble/hashes/utils.js";
 import type { Secrets } from "../backups/secrets.js";
-import { noShare, WalletError } from "../errors.js";
+import { noShare, signerRefused, type WalletError } from "../errors.js";
 import { type Bytes, taggedHash, toHex } from "../mpc/encoding.js";
 import { roomParty } from "../rooms/party.js";
 import { RoomConnection } from "../rooms/relay_client.js";
-import { RoomChannel } from "../rooms/room_channel.js";
+import { PeerLeft, RoomChannel } from "../rooms/room_channel.js";
 import type { RoomParams } from "../rooms/session_params.js";
 import type { StateRecord } from "../sets/records.js";
 import type { ClientOptions, Progress } from "../types.js";
-import { encodeRecords, parseRecords, type WalletRecord } from "./records.js";
+import { isValid } from "./damage.js";
+import type { WalletRecord } from "./records.js";
+import { StoredValue, type WalletStorage } from "./stored_value.js";
 import type { WalletApi } from "./wallet_api.js";
 
-export interface WalletStorage {
-  read(name: string): Promise<Bytes | undefined>;
-  /** Encrypt and replace a value atomically. The promise resolves once the value is durable. */
-  write(name: string, value: Bytes): Promise<void>;
-  /** Run `work` while no other tab or process has the lock. A crash releases the lock. */
-  withLock<T>(name: string, signal: AbortSignal, work: () => Promise<T>): Promise<T>;
-}
-
-export function storageFailed(error: unknown): never {
-  if (error instanceof WalletError) throw error;
-  const reason = error instanceof Error ? error.name : "";
-  throw new WalletError("storage_failed", `The wallets cannot be read or stored (${reason}).`, reason);
-}
+/** The signer's refusals under rules 1. Its other reasons to leave a room mean that a check has failed. */
+const REFUSALS = [
+  ...["refresh_needed", "banned_peer", "second_store_down", "signer_behind"],
+  ...["wallet_not_active", "wallet_upgraded", "operation_not_allowed", "token_expired"],
+];
 
 export class Call {
   /** The wallets under rules 1. They have their own stored value, which a tab of release 0.5.0 can read. */
@@ -37,35 +31,44 @@ export class Call {
   /** The wallet whose new backup this call has asked the signer to commit. */
   backedUp?: StateRecord;
   private connection?: RoomConnection;
+  private readonly rules1: StoredValue<WalletRecord>;
+  private readonly rules2: StoredValue<StateRecord>;
 
+  /** The user must be logged in to `api`. */
   constructor(
     readonly options: ClientOptions,
     readonly api: WalletApi,
-    private readonly storage: WalletStorage,
+    storage: WalletStorage,
     readonly signal: AbortSignal,
     readonly report: (progress: Progress) => void,
-  ) {}
+  ) {
+    const user = taggedHash("quorate/wallet-user/v1", options.environmentId, api.issuer, api.subject);
+    this.rules1 = new StoredValue(storage, api.user, 1);
+    this.rules2 = new StoredValue(storage, `v2/${toHex(user)}`, 2);
+  }
 
+  /** Read the user's wallets. A damaged wallet is left out, as if it were lost. */
   async load(): Promise<void> {
-    const stored = await this.storage.read(this.api.user).catch(storageFailed);
-    this.wallets = stored ? parseRecords(stored) : [];
+    this.wallets = await this.rules1.read();
     // A move writes this value first, so a query without the lock finds the wallet in at least one of them.
-    const records = await this.storage.read(this.recordsName).catch(storageFailed);
-    this.records = records ? parseRecords(records, 2) : [];
+    this.records = await this.rules2.read();
   }
 
-  private get recordsName(): string {
-    const { issuer, subject } = this.api;
-    return `v2/${toHex(taggedHash("quorate/wallet-user/v1", this.options.environmentId, issuer, subject))}`;
+  /** Also leave out the wallets whose damage only a verification shows. */
+  dropInvalid(): void {
+    this.wallets = this.rules1.keep(this.wallets, isValid);
+    this.records = this.rules2.keep(this.records, isValid);
   }
 
-  saveRecord(record: StateRecord): Promise<void> {
+  async saveRecord(record: StateRecord): Promise<void> {
     if (!this.records.includes(record)) this.records.push(record);
-    return this.storage.write(this.recordsName, encodeRecords(this.records, 2)).catch(storageFailed);
+    // A damaged value stays in its place until the backup has opened and there is a share to store.
+    if (!this.rules2.isDamaged || record.sets.length || record.isConfirmed)
+      await this.rules2.write(this.records);
   }
 
   save(): Promise<void> {
-    return this.storage.write(this.api.user, encodeRecords(this.wallets)).catch(storageFailed);
+    return this.rules1.write(this.wallets);
   }
 
   wallet(id: string): WalletRecord {
@@ -89,6 +92,14 @@ export class Call {
   /** Forget a finished ceremony, so that a later failure does not cancel it. */
   forgetRoom(): void {
     [this.connection, this.api.openRoomId] = [undefined, ""];
+  }
+
+  /** Return the error that rules 2 would give for the failure of a room under rules 1. */
+  async explainRules1(failure: WalletError): Promise<WalletError> {
+    // The coordinator closes the room when the signer leaves, perhaps before the device has read the reason.
+    const reported = failure.reason === "unknown_room" ? await this.api.fetchFailure() : "";
+    const code = failure instanceof PeerLeft ? failure.peerCode : reported;
+    return REFUSALS.includes(code) ? signerRefused(code) : failure;
   }
 
   /** Tell the wallet signer and the coordinator that this device has left the ceremony. */

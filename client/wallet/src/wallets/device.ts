@@ -1,8 +1,9 @@
 /** The user's device, which runs each operation with a time limit, under the lock, on freshly read state. */
 import { toWalletError, WalletError, type WalletErrorCode } from "../errors.js";
 import type { CallOptions, ClientOptions } from "../types.js";
-import { Call, storageFailed, type WalletStorage } from "./call.js";
+import { Call } from "./call.js";
 import { OPERATIONS, QUERIES } from "./operations.js";
+import { storageFailed, type WalletStorage } from "./stored_value.js";
 import { WalletApi } from "./wallet_api.js";
 
 const DEFAULT_TIMEOUT_MS = 120_000;
@@ -25,9 +26,9 @@ export function createDevice(clientOptions: ClientOptions, storage: WalletStorag
     if (callerSignal?.aborted) cancel();
     const options = guardCallbacks(clientOptions, end.signal);
     const api = new WalletApi(options, end.signal);
-    const call = new Call(options, api, storage, end.signal, (progress) => onProgress?.(progress));
     const run = async () => {
       try {
+        const call = new Call(options, api, storage, end.signal, (progress) => onProgress?.(progress));
         await call.load();
         return await Reflect.apply(OPERATIONS[name], undefined, [call, ...parameters]);
       } catch (error) {
@@ -37,7 +38,7 @@ export function createDevice(clientOptions: ClientOptions, storage: WalletStorag
     try {
       await api.logIn();
       if (name in QUERIES) return await run();
-      call.report({ step: "waiting" });
+      onProgress?.({ step: "waiting" });
       return await storage.withLock(api.user, end.signal, run).catch(storageFailed);
     } finally {
       clearTimeout(timer);

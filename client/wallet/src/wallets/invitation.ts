@@ -1,5 +1,5 @@
 /** The check of a room's purpose (protocol.md, section 10; R32). */
-import { ceremonyFailed, WalletError } from "../errors.js";
+import { ceremonyFailed, noShare, WalletError } from "../errors.js";
 import { parsePartyId, roomParty } from "../rooms/party.js";
 import { fetchPurpose } from "../rooms/relay_client.js";
 import { DOMAIN } from "../rooms/session_params.js";
@@ -27,6 +27,8 @@ export type Terms = { operation: "create" | "refresh" | "sign" | "export" } & Pa
 export async function acceptInvitation(call: Call, wallet: WalletRecord, roomId: string, terms: Terms) {
   const text = await fetchPurpose(call.options.url, roomId, call.signal);
   const claimed = parseJson(text);
+  // The room has a hello, so another device has moved the wallet to rules 2.
+  if (field(claimed, "signature") && !wallet.isDraft) throw noShare(wallet.id);
   const setHash = asText(field(parseJson(asText(field(claimed, "order"))), "share_set"));
   const serverId = asText(field(claimed, "server_ids", 0));
   const { name, addressType } = CHAINS[wallet.chain];

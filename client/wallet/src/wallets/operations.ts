@@ -194,7 +194,7 @@ export const QUERIES = {
     const { checkpoint, isRestored, exported, sets } = call.wallet(id);
     return {
       rules: 1,
-      needsRefresh: Boolean(checkpoint || isRestored || at(sets, 0).banned),
+      needsRefresh: Boolean(checkpoint || isRestored || at(sets, 0).banned || at(sets, 0).isStale),
       exported,
       backupFiles: sets.flatMap(({ backup }) => backup ?? []),
       requiresBackupSecret: false,
@@ -210,6 +210,7 @@ export const OPERATIONS = {
   openWallet: asking((call, options: OpenOptions) => {
     requireChain(options.chain);
     requireFiles(options.files);
+    call.dropInvalid();
     return openWallet(call, options.chain, deviceTerms(options), options.files);
   }),
 
@@ -222,9 +223,12 @@ export const OPERATIONS = {
     requireArgument(isUuid(walletId), "walletId must be a UUID in lower case.");
     requireFiles(files);
     const terms = deviceTerms(options);
+    call.dropInvalid();
     const record = (await findRules2(call, walletId)) ?? (await discoverRules2(call, walletId));
     if (record) return retrying(call, () => restoreFirst(call, [record], terms, files));
-    return describeRules1(await restore(call, await openBackups(call, walletId, currentSecret(call), files)));
+    return describeRules1(
+      await restore(call, await openBackups(call, walletId, currentSecret(call, walletId), files)),
+    );
   }),
 
   upgrade: asking(async (call, id: string, options: DeviceOptions) => {

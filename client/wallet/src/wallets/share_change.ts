@@ -40,9 +40,10 @@ async function changeShares(
     } catch (error) {
       const failure = toWalletError(error);
       if (isResumable(failure, wallet)) throw failure;
+      const explained = await call.explainRules1(failure);
       await abandon(call, wallet, failure);
       const isLeftOver = ["slot_taken", "unknown_room", "peer_left"].includes(failure.reason);
-      if (!isFirstTry || !(isLeftOver || (isResumed && failure.code === "refused"))) throw failure;
+      if (!isFirstTry || !(isLeftOver || (isResumed && failure.code === "refused"))) throw explained;
     }
   }
 }

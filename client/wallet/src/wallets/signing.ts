@@ -1,7 +1,7 @@
 /** The ceremonies that use a share set: signing and export. Their sessions live only in memory (R23). */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { randomBytes } from "@noble/hashes/utils.js";
-import { toWalletError, WalletError } from "../errors.js";
+import { refreshNeeded, toWalletError } from "../errors.js";
 import { at } from "../mpc/collections.js";
 import { toHex, utf8 } from "../mpc/encoding.js";
 import { BannedParticipant } from "../mpc/errors.js";
@@ -30,14 +30,7 @@ export function sign(
   return runCeremony(call, wallet, request, async (room, set) => {
     const { protocol } = CHAINS[wallet.chain];
     const isEcdsa = protocol === SIGN_ECDSA;
-    if (isEcdsa && (set.banned || !set.pairs)) {
-      const reason = set.banned ? "banned_peer" : "restored";
-      throw new WalletError(
-        "refresh_needed",
-        `The wallet must be refreshed before it signs (${reason}).`,
-        reason,
-      );
-    }
+    if (isEcdsa && (set.banned || !set.pairs)) throw refreshNeeded(set.banned ? "banned_peer" : "restored");
     const share = shareOf(set);
     const { path, tweaks } = walletKey(wallet.chain, share.statement);
     const context = signingContext(room, share.statement, protocol, { message: content, path, tweaks });
@@ -103,20 +96,29 @@ async function runCeremony<T>(
   { path, body, terms }: { path: string; body: object; terms: Terms },
   run: (room: RoomParams, set: ShareSet) => Promise<T>,
 ): Promise<T> {
+  let set: ShareSet | undefined;
   try {
     call.report({ step: "connecting" });
     const { roomId } = await call.api.startCeremony(`${wallet.id}/${path}`, body);
     const { room, setHash } = await acceptInvitation(call, wallet, roomId, terms);
-    const result = await run(room, requireSet(wallet, setHash));
+    set = requireSet(wallet, setHash);
+    const result = await run(room, set);
+    // The flag below can come from the coordinator's claim, which this signature has disproved.
+    const wasStale = set.isStale && terms.operation === "sign";
+    if (wasStale) set.isStale = undefined;
     // An export has no fresh nonce, so it does not show which set the wallet signer has now.
-    if (terms.operation === "sign" && wallet.sets.length > 1) {
+    if (terms.operation === "sign" && (wallet.sets.length > 1 || wasStale)) {
       eraseSuperseded(wallet, setHash);
       await call.save();
     }
     return result;
   } catch (error) {
-    const failure = toWalletError(error);
+    const failure = await call.explainRules1(toWalletError(error));
     if (failure.code !== "storage_failed") await call.leave(failure);
+    if (set && failure.code === "refresh_needed") {
+      set.isStale = true;
+      await call.save();
+    }
     throw failure;
   }
 }

@@ -32,7 +32,12 @@ export class WalletApi {
     const claims = attempt(() => base64urlnopad.decode(/^[\w-]+\.([\w-]+)\.[\w-]+$/.exec(token)?.[1] ?? ""));
     const claim = (name: string) => asText(field(parseJson(new TextDecoder().decode(claims)), name));
     const [issuer, subject] = [claim("iss"), claim("sub")];
-    if (!subject || (this.user && (this.issuer !== issuer || this.subject !== subject))) {
+    if (!subject)
+      throw new WalletError(
+        "unauthorized",
+        "getToken must return a JWT whose sub is a string, and not a number.",
+      );
+    if (this.user && (this.issuer !== issuer || this.subject !== subject)) {
       throw new WalletError(
         "unauthorized",
         "getToken must return a JWT with the same iss and sub throughout a call.",
@@ -68,7 +73,7 @@ export class WalletApi {
       const nonce = toHex(randomBytes(32));
       const response = await this.post(
         `${walletId}/rooms`,
-        { ...body, nonce },
+        { ...body, nonce, storesFiles: !this.options.backups },
         { "X-Idempotency-Key": nonce },
         signal,
       );
@@ -81,6 +86,12 @@ export class WalletApi {
   async fetchState(walletId: string): Promise<{ state: string; files: string[] }> {
     const response = await this.request(`waas/${walletId}/state`, {});
     return { state: asText(field(response, "state")), files: asList(field(response, "files")).map(asText) };
+  }
+
+  /** Return the code with which the open room's ceremony has failed, or "". */
+  async fetchFailure(): Promise<string> {
+    const ceremony = await this.request(`waas/ceremonies/${this.openRoomId}`, {}).catch(() => {});
+    return asText(field(ceremony, "code"));
   }
 
   async cancelCeremony(): Promise<void> {

@@ -81,6 +81,9 @@ function verify(tag: string, text: string, pinnedId: string): unknown {
 
 export const verifyState = (text: string, pinnedId: string) =>
   verify("quorate/wallet-state/v1", text, pinnedId) as State;
+/** Return whether a stored state is intact, even if the application now pins another signer. */
+export const isSelfSigned = (text: string) =>
+  Boolean(attempt(() => verifyState(text, nodeId(fromHex(asText(field(parseJson(text), "keys")))))));
 export const verifyHello = (text: string, pinnedId: string) =>
   verify("quorate/wallet-hello/v1", text, pinnedId) as Hello;
 export const channelId = (hello: string, partyId: string) =>

@@ -135,7 +135,7 @@ test("a wallet moves only with its password, and never moves back", async () => 
     assert.deepEqual([opened.address, (await opened.status()).rules], [wallet.address, rules]);
   }
   assert.deepEqual(await laptop.records(), []);
-  await assert.rejects((await copy.listWallets())[0].signMessage("hello"), { name: "WalletError" });
+  await assert.rejects((await copy.listWallets())[0].signMessage("hello"), { code: "no_share" });
   await laptop.setRecords(await copy.records());
   await wallet.signMessage("hello");
   await (await copy.openWallet({ chain, password })).signMessage("hello");

@@ -248,9 +248,9 @@ test("campaign: cleared storage, newer storage and malformed restores have their
 test("a restore never mixes two keys under one id", async () => {
   const phone = device();
   const { id: walletId } = await phone.createWallet({ chain, password });
-  const records = await phone.records();
-  records[0].party[0] ^= 1;
-  await phone.setRecords(records);
+  await phone.createWallet({ chain, ...noBackup });
+  const [, other] = await phone.records();
+  await phone.setRecords([{ ...other, id: walletId }]);
   await assert.rejects(phone.restoreWallet({ walletId, password }), { code: "bad_backup" });
 });
 

@@ -1,4 +1,5 @@
 // What the Python test passes to a script, and the tokens of the application that the script plays.
+import assert from "node:assert/strict";
 import { randomUUID, sign } from "node:crypto";
 
 export const settings = JSON.parse(process.env.WALLET_TEST);
@@ -23,3 +24,19 @@ export async function listedWallets(user) {
   const response = await fetch(`${url}/api/v0/sdk/${environmentId}/users`, { headers });
   return (await response.json()).verifiedCredentials;
 }
+
+const directFetch = globalThis.fetch;
+
+/** Return a function that calls the methods of the Python test's object behind `url`. */
+export const remote =
+  (url) =>
+  async (method, ...parameters) => {
+    const response = await directFetch(`${url}/${method}`, {
+      method: "POST",
+      body: JSON.stringify(parameters),
+    });
+    const text = await response.text();
+    assert.ok(response.ok, text);
+    return JSON.parse(text);
+  };
+export const servers = remote(settings.servers);

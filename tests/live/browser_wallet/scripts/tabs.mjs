@@ -45,6 +45,30 @@ test("IndexedDB holds only a ciphertext and a key that cannot be exported", asyn
   assert.deepEqual(found, [["key", "ciphertext"], false, false]);
 });
 
+test("a value with a changed bit is set aside, and the backup adds the device again", async () => {
+  const page = await openTab(browser, site, randomUUID());
+  const found = await page.evaluate(async () => {
+    const result = (request) =>
+      new Promise((resolve) => request.addEventListener("success", () => resolve(request.result)));
+    const database = await result(indexedDB.open("quorate-wallet"));
+    const store = () => database.transaction("users", "readwrite").objectStore("users");
+    let requests = 0;
+    navigator.storage.persist = async () => ++requests > 0;
+    const { address } = await client.openWallet({ chain: "solana", password });
+    const name = (await result(store().getAllKeys())).find((key) => key.startsWith("v2/"));
+    const stored = await result(store().get(name));
+    new Uint8Array(stored.ciphertext)[40] ^= 1;
+    await result(store().put(stored, name));
+    const again = await client.openWallet({ chain: "solana", password });
+    await again.signMessage("hello");
+    const aside = (await result(store().getAllKeys())).find((key) => key.startsWith("damaged/"));
+    const bytes = ({ ciphertext }) => new Uint8Array(ciphertext).join();
+    return [again.address === address, bytes(await result(store().get(aside))) === bytes(stored), requests];
+  });
+  assert.deepEqual(found, [true, true, 2]);
+  await page.close();
+});
+
 test("a tab waits for another tab, can cancel its wait, and runs when that tab closes", async () => {
   const other = await openTab(browser, site, user);
   await other.evaluate(async () => {
@@ -93,6 +117,7 @@ test("the manual's example signs on Vite's development server", async (context) 
     fillIn,
   );
   writeFileSync("page/manual.ts", `${source}\nexport default { address: wallet.address, signature };`);
+  writeFileSync("page/ask.ts", readFileSync("src/ask.ts"));
   writeFileSync("page/manual.html", '<script type="module" src="/manual.ts"></script>');
   const development = await servePage({ development: true });
   context.after(development.close);

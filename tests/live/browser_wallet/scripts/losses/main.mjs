@@ -1,8 +1,8 @@
 // Each round parks every user at a step of an operation, lets one store fail, and checks the users' wallets.
 import assert from "node:assert/strict";
 import { hash, randomUUID } from "node:crypto";
-import { settings } from "../settings.mjs";
-import { Attempt, directFetch } from "./network.mjs";
+import { remote, settings } from "../settings.mjs";
+import { Attempt } from "./network.mjs";
 import { User } from "./user.mjs";
 
 function picker(name) {
@@ -12,13 +12,7 @@ function picker(name) {
 }
 
 /** These call the methods of `Servers` in servers.py, and of `Parking` in parking_signer.py. */
-const [servers, signer] = [settings.servers, settings.signer].map((url) => async (method, ...parameters) => {
-  const response = await directFetch(`${url}/${method}`, {
-    method: "POST",
-    body: JSON.stringify(parameters),
-  });
-  assert.ok(response.ok, await response.text());
-});
+const [servers, signer] = [settings.servers, settings.signer].map(remote);
 
 const numbers = (count) => Array.from({ length: count }, (_, position) => position + 1);
 const messages = (...names) => names.flatMap((name) => [`send ${name}`, `receive ${name}`]);
@@ -99,8 +93,8 @@ async function parkInSigner(jobs) {
   for (const job of waiting.filter((each) => each === creation || each.operation !== "create")) {
     await signer("park", job.user.name, job.step);
     job.attempt.release("deliver");
-    const hasEnded = await Promise.race([signer("await_parking", job.user.name, job.step), job.outcome]);
-    assert.ok(!hasEnded, `${job.title}: the signer did not commit`);
+    const isParked = await Promise.race([signer("await_parking", job.user.name, job.step), job.outcome]);
+    assert.equal(isParked, true, `${job.title}: the signer did not commit`);
   }
 }
 
@@ -109,13 +103,14 @@ async function deliverWithheld(user) {
 }
 
 async function finish({ user, own, call, attempt, outcome, trick, retryStep }, [store, kind]) {
-  if (store === "device" || trick === "withhold") attempt.crash();
+  if (store === "device" || trick === "withhold" || user.keepsNothing) attempt.crash();
   attempt.release(trick);
   const outcomes = [await outcome];
   if (store === "device" && kind !== "crash") {
-    own.copies.push(kind === "loss" ? {} : user.pick(own.copies));
+    if (kind === "damage") user.damage(own);
+    else own.copies.push(kind === "loss" ? {} : user.pick(own.copies));
     own.certain = false;
-  } else if (outcomes[0] !== "done") {
+  } else if (outcomes[0] !== "done" && !user.keepsNothing) {
     // The user tries again, and the first attempt's messages arrive in the middle of the second.
     const retry = new Attempt(user, retryStep);
     retry.parked.promise.then(() => deliverWithheld(user)).then(retry.release);
@@ -147,7 +142,8 @@ const inParallel = (jobs, work) =>
 const pick = picker("schedule");
 const everybody = [];
 function newUser(chain = "solana") {
-  everybody.push(new User(chain, picker(everybody.length)));
+  const setUp = settings.setUps[everybody.length % settings.setUps.length];
+  everybody.push(new User(chain, setUp, picker(everybody.length)));
   return everybody.at(-1);
 }
 
@@ -175,7 +171,7 @@ for (const [round, fault] of settings.faults.entries()) {
       step,
       retryStep,
       trick,
-      title: `user ${position}: ${operation}, ${step}, ${trick}`,
+      title: `user ${position} (${users[position].setUp}): ${operation}, ${step}, ${trick}`,
     };
   });
   await inParallel(jobs, async (job) => Object.assign(job, await park(job)));
@@ -198,5 +194,9 @@ for (const user of everybody) {
   user.devices = [];
   await user.honestly(() => user.check());
 }
-console.log(`${everybody.length} wallets sign. ${parkings} calls were parked.`);
+const sum = (name) => everybody.reduce((total, user) => total + user[name], 0);
+console.log(
+  `${everybody.length} wallets sign, after ${parkings} parked calls, ${sum("typingErrors")} mistyped passwords` +
+    ` and ${sum("damages")} damaged values.`,
+);
 assert.ok(parkings >= 0.75 * settings.users * settings.faults.length, "STEPS no longer matches the package");

@@ -44,6 +44,7 @@ globalThis.fetch = async (url, request) => {
   const late = "round" in body && name !== 10 ? JSON.stringify({ ...body, wait_ms: 0 }) : request.body;
   const sendLate = async () => (await directFetch(url, { ...request, body: late, signal: undefined })).text();
 
+  if (url.endsWith("/keyShares/backup")) await attempt.reach("backup");
   const trick = await attempt.reach(`send ${name}`);
   if (attempt.signal.aborted) {
     user.withheld.push(sendLate);

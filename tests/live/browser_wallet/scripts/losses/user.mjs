@@ -32,8 +32,12 @@ export class User {
   withheld = [];
   traffic = new Map();
 
-  constructor(chain, pick) {
-    Object.assign(this, { chain, pick });
+  typingErrors = 0;
+  damages = 0;
+
+  /** In a "private window", the coordinator stores the backups as by "default", and no device survives a fault. */
+  constructor(chain, setUp, pick) {
+    Object.assign(this, { chain, setUp, pick, keepsNothing: setUp === "private window" });
   }
 
   honestly = (work) => new Attempt(this).run(work);
@@ -55,14 +59,39 @@ export class User {
       },
       withLock: (_name, _signal, work) => work(),
     };
-    const backups = {
+    const ownStore = {
       add: (_id, file) => writing("backup").then(() => this.files.push(file)),
       list: () => this.files,
     };
+    const backups = this.setUp === "own store" ? ownStore : undefined;
     this.devices.push(
       Object.assign(own, { client: device({ user: this.name, storage, backups, timeoutMs: 300_000 }) }),
     );
     return own;
+  }
+
+  /** Cut off one of the device's values, or overwrite a part of it. */
+  damage(own) {
+    const copy = own.copies.at(-1);
+    const names = Object.keys(copy).filter((name) => !name.startsWith("damaged/"));
+    if (!names.length) return;
+    const name = this.pick(names);
+    const [value, middle] = [Uint8Array.from(copy[name]), copy[name].length >> 1];
+    own.copies.push({
+      ...copy,
+      [name]: this.pick([value.slice(0, middle), value.fill(0, middle, middle + 9)]),
+    });
+    this.damages++;
+  }
+
+  /** A mistyped password is refused or not needed, and `#checkBackup` shows that it has replaced nothing. */
+  async #mistype(own) {
+    const typed = `${this.passwords[0]}x`;
+    const password = this.pick([typed, ({ purpose }) => (purpose === "enter" ? typed : null)]);
+    this.typingErrors++;
+    await own.client
+      .openWallet({ chain: this.chain, password })
+      .catch((error) => assert.ok(["wrong_password", "cancelled"].includes(error.code), error));
   }
 
   async open(own, options) {
@@ -79,20 +108,19 @@ export class User {
 
   /** Run `work` in a room, on a device that remembers nothing and so refuses nothing. */
   async #inRoom(operation, setId, work) {
+    const call = await this.#newCall();
+    const record = recordFor(call, this.state().wallet_id, this.chain);
+    return retrying(call, async () => work(await openRoom(call, record, operation, setId)));
+  }
+
+  async #newCall() {
     const [options, { signal }] = [
       { ...settings.client, getToken: () => token(this.name) },
       new AbortController(),
     ];
-    const call = new Call(
-      options,
-      new WalletApi(options, signal),
-      { write: async () => {} },
-      signal,
-      () => {},
-    );
-    await call.api.logIn();
-    const record = recordFor(call, this.state().wallet_id, this.chain);
-    return retrying(call, async () => work(await openRoom(call, record, operation, setId)));
+    const api = new WalletApi(options, signal);
+    await api.logIn();
+    return new Call(options, api, { write: async () => {} }, signal, () => {});
   }
 
   hello = () => this.#inRoom("status", "", ({ hello }) => hello);
@@ -118,7 +146,9 @@ export class User {
     const [hello, state] = [await this.hello(), this.state()];
     assert.deepEqual(bodyOf(hello.state), state);
     assert.deepEqual(hello.held.toSorted(), state.sets.map(({ hash }) => hash).sort());
-    const file = parseFile(this.files.find((each) => fileHash(each) === state.backup_files[0]));
+    const { files } =
+      this.setUp === "own store" ? this : await (await this.#newCall()).api.fetchState(state.wallet_id);
+    const file = parseFile(files.find((each) => fileHash(each) === state.backup_files[0]));
     const open = async (password) => ({ password, ...(await readBackup(file, state.wallet_id, password)) });
     const { password, sets } = await Promise.any(this.passwords.map(open));
     assert.equal(hashOf(sets[0]), state.sets.find(({ kind }) => kind === "backup").hash);
@@ -141,13 +171,15 @@ export class User {
   async check() {
     const hadState = this.states.size;
     if (hadState) await this.#checkBackup();
+    if (this.keepsNothing) this.devices = [];
     if (!this.devices.length) this.addDevice();
     for (const own of this.devices) {
+      if (!own.certain && this.addresses.size + hadState) await this.#mistype(own);
       await this.open(own);
       await this.sign(own);
       own.certain = true;
     }
-    if (!hadState) await this.#checkBackup();
+    await this.#checkBackup();
     assert.ok(
       !this.state().sets.some(({ device_id }) => this.revoked.includes(device_id)),
       "a revoked device is live",
