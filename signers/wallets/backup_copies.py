@@ -1,7 +1,7 @@
 """The second copies of users' backup files, which the signer keeps beside the records in its second store.
 
 The coordinator encrypts each copy under its own key, so the signer cannot guess the users' passwords. A copy
-gives no authority: devices accept only the files that the signed state or their own checks confirm.
+gives no authority, because devices check each file against the signer's state or share (R32).
 """
 
 from dataclasses import dataclass

@@ -68,14 +68,15 @@ def current_status(wallet: Wallet) -> str:
 @transaction.atomic
 def exchange(*, signer_id: str, request: CopyRequest) -> CopyResponse:
     """Restore the files that only the signer's copy has, and return a new copy if that one is outdated."""
-    wallets = Wallet.objects.filter(user__environment__signer=signer_id, pk=parse_id(request.wallet_id))
-    wallet = wallets.select_for_update(no_key=True, of=("self",)).first()
+    wallet_id, room_id = parse_id(request.wallet_id), parse_id(request.room_id)
+    wallets = Wallet.objects.select_for_update(no_key=True, of=("self",))
+    wallet = wallet_id and wallets.filter(user__environment__signer=signer_id, pk=wallet_id).first()
     if wallet is None:
         return CopyResponse(is_missing=bool(request.new_files))
     new = _named_files(wallet, request.new_files)
     if request.new_files:
         # A device uploads its files after it has opened the room, so a restore can lose either of them.
-        ceremony = wallet.ceremonies.filter(room_id=parse_id(request.room_id)).first()
+        ceremony = room_id and wallet.ceremonies.filter(room_id=room_id).first()
         if ceremony is None or (ceremony.expects_files and len(new) < len({*request.new_files})):
             return CopyResponse(is_missing=True)
     held = _open(wallet, request.sealed)

@@ -1,4 +1,4 @@
-"""The wallet signer retires nothing before it has a copy of the new backup, whatever the coordinator says."""
+"""The wallet signer retires nothing before it has a copy of the new backup (R32)."""
 
 from uuid import uuid4
 

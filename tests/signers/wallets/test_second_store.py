@@ -18,6 +18,7 @@ from signers.wallets.second_store import record_name
 from tests.signers.wallets.signer_rig import OldDevice, refusal, token
 from tests.signers.wallets.state_device import UserWallet, hash_of, id_of
 from verifier import quorate_recover
+from wire.wallets.wallet_report import COPIES_PATH, CopyResponse
 
 pytestmark = pytest.mark.security
 
@@ -158,6 +159,8 @@ def test_R26_a_failed_activation_is_not_acknowledged(rig):
         activation, sent = {"wallet_id": wallet.id, "share_set": share_set, "token": token(**claims)}, []
 
         def call(path, body, wait_s):
+            if path == COPIES_PATH:
+                return CopyResponse().to_json()
             offered = [] if sent else [activation]
             sent.append(body)
             return {"ceremonies": [], "activations": offered, "errors": list(errors), "server_time": 0}
