@@ -214,12 +214,15 @@ class Installation:
 
     def start_coordinator(self, program: Program, client: Program | None = None, **settings: str) -> None:
         """Migrate and restart the coordinator as `program`. `client` selects whose API client is used."""
-        for name in ("site", "worker", "beat"):
-            self._end(name)
+        self.stop_coordinator()
         self.run_on_coordinator(program, "manage.py", "migrate", "--no-input")
         for name in ("site",) if self._embedded else ("site", "worker", "beat"):
             self.restart(name, program, **settings)
         self.api = self.client(client or program)
+
+    def stop_coordinator(self) -> None:
+        for name in ("site", "worker", "beat"):
+            self._end(name)
 
     def restart(self, name: str, program: Program, **settings: str) -> None:
         """Restart one of the coordinator's processes as `program`."""
@@ -257,14 +260,14 @@ class Installation:
         expected = (now if parse_version(before.version) >= parse_version("0.3.0") else before).migrations()
         assert applied == expected, sorted(applied ^ expected)
 
-    def dump(self) -> None:
+    def dump(self) -> Path:
         file = self.folder / "quorate.dump"
         file.write_bytes(run_client("pg_dump", "--format=custom", self.environment["DATABASE_URL"]))
+        return file
 
     def load(self, file: Path) -> None:
         """Stop the coordinator, restore a backup, and review access as the runbook says."""
-        for name in ("site", "worker", "beat"):
-            self._end(name)
+        self.stop_coordinator()
         self.environment |= client_environment()
         self._manage("restored", "load", str(file))
         self._manage("restored", "access", "--reviewed")

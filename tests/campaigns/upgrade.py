@@ -5,7 +5,7 @@ first and the nodes follow one by one, as docs/operators/upgrading.md says. Ever
 refreshes them and signs with every scheme. New features are used and the requests are compacted. Everything
 is downgraded with the guide's commands, and then upgraded again and switched to a proved history. Finally,
 the current version opens the state folder of the released demo, and recovers a vault whose Main group is lost
-from backups of the release, before and after the switch.
+from backups of the release, before and after the switch. It also restores a dump of the release.
 
 Exits with status 0 on success, 1 if a step failed, and 2 if the release is unavailable.
 """
@@ -109,7 +109,6 @@ class Upgrade:
             *[self.the_nodes_go_first] * self._is_previous,
             self.everything_is_upgraded_again,
             self.histories_are_proved,
-            self.the_first_dump_is_restored,
         ):
             began = time.monotonic()
             step()
@@ -128,7 +127,6 @@ class Upgrade:
         at.sign(self._vault_id)
         if parse_version(self._before.version) >= parse_version("0.3.0"):
             self._pay_as_listed_requester(TODAY)
-        at.dump()
 
     def upgrade_the_coordinator_first(self) -> None:
         """today's coordinator, old nodes, old client: new key, PolicyChange, Refresh, signatures"""
@@ -264,17 +262,6 @@ class Upgrade:
         with pytest.raises(AssertionError, match="proved"):
             at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen", "--back-to", "0.4.0")
 
-    def the_first_dump_is_restored(self) -> None:
-        """`restored load` with the release's dump: the nodes hand back the newer shares, signatures"""
-        at, query = self._at, "SELECT epoch FROM vaults_group WHERE id = %s"
-        epoch = at.sql(query, self._group_id)
-        at.load(at.folder / "quorate.dump")
-        at.start_coordinator(TODAY)
-        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
-        at.wait_for("the newer shares", lambda: at.sql(query, self._group_id) == epoch)
-        assert at.root_keys(self._vault_id) == self._root_keys
-        at.sign(self._vault_id)
-
     def _all_of_it(self, name: str, ecdsa: str) -> None:
         self._at.key_gen(name, HOLDERS, 2)
         self._change_and_sign(ecdsa)
@@ -336,6 +323,31 @@ class Upgrade:
         """Restart nodes as `program`, and wait until they have reported that version to the coordinator."""
         self._at.start_nodes(program, *names)
         self._at.wait_for_versions(*names)
+
+
+def restore_dump(before: Program, folder: Path, say: Callable[[str], None]) -> None:
+    """`restored load` puts the release's dump over a current database, and its key signs"""
+    began, holders = time.monotonic(), HOLDERS[:2]
+    tables = "SELECT schemaname, tablename FROM pg_tables ORDER BY 1, 2"
+    with production_installation(folder) as at:
+        at.make_coordinator(before)
+        at.start_coordinator(before)
+        at.make_nodes(before, holders)
+        at.start_nodes(before, *holders)
+        vault_id, _ = at.key_gen("of the released version", holders, 2)
+        root_keys, dump = at.root_keys(vault_id), at.dump()
+        at.stop_coordinator()
+        at.run_on_coordinator(TODAY, "manage.py", "migrate", "--no-input")
+        later = ("--name", "Later", "--admin-username", "zoe")
+        at.run_on_coordinator(TODAY, "manage.py", "create_organisation", *later)
+        current = at.sql(tables)
+        at.load(dump)
+        assert (at.sql(tables), at.sql("SELECT count(*) FROM vaults_organisation")) == (current, [(1,)])
+        at.start_coordinator(TODAY)
+        at.start_nodes(TODAY, *holders)
+        assert at.root_keys(vault_id) == root_keys
+        at.sign(vault_id)
+    say(f"ok  {time.monotonic() - began:6.1f} s  {restore_dump.__doc__}")
 
 
 def open_demo(before: Program, folder: Path, say: Callable[[str], None]) -> None:
@@ -432,6 +444,7 @@ def main() -> int:
                 with production_installation(Path(folder, "production")) as at:
                     Upgrade(before, at, say).run()
                 open_demo(before, Path(folder, "demo"), say)
+                restore_dump(before, Path(folder, "restored"), say)
                 for when in ("after",) if before.proves_histories else ("before", "after"):
                     step_began = time.monotonic()
                     recover_from_backups(before, Path(folder, when), is_switched=when == "after")

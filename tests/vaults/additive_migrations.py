@@ -12,7 +12,13 @@ _NEVER_DELETED = {
     "tss.tssrequest",
 }
 # These functions of RunPython write only to new tables, or to a new column of a few rows.
-_FILL_NEW_TABLES = {"begin_upgrade", "copy_bans", "mark_replaced_holders", "exclude_replaced_voters"}
+_FILL_NEW_TABLES = {
+    "begin_upgrade",
+    "copy_bans",
+    "mark_replaced_holders",
+    "exclude_replaced_voters",
+    "mark_existing_installation",
+}
 
 
 def find_breaking(steps):

@@ -187,13 +187,13 @@ def test_an_entry_is_applied_only_once_and_only_to_its_own_user(team):
 def test_a_forged_record_grants_nothing_and_stops_nothing(team):
     for name in ("enabled code", "superuser", "role", "api_key"):
         WITHDRAWALS[name](team)
-    before, future = team.list_access(), 2**52
+    before, names = team.list_access(), (*kinds.APPLY, "other")
     subjects = (kinds.identify_user(team.user), team.member.pk, ApiKey.objects.get().pk, "x", "9" * 40)
-    values = (kinds.GRANTED, "admin", "root")
-    record.add({f"{k} {s} {v}": future for k in (*kinds.APPLY, "other") for s in subjects for v in values})
     record.add({"\0": 5, "api_key " + "x" * 500 + " -": 5, "api_key x -": 2**60})
-    assert not access.find_obstacle()
-    assert team.list_access() <= before
+    for time, value in enumerate((kinds.GRANTED, "admin", "root"), 2**52 - 2):
+        record.add({f"{kind} {subject} {value}": time for kind in names for subject in subjects})
+        assert not access.find_obstacle()
+        assert team.list_access() <= before
 
 
 def test_a_lost_record_is_refilled_and_has_no_secret(team, monkeypatch):
