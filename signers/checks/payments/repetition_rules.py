@@ -130,7 +130,8 @@ def _find_requester(intent: Intent, memory: PaymentMemory) -> VerifiedRequester:
     if problem := order.problem or next(_list_conflicts(intent, order, memory), ""):
         return VerifiedRequester(problem=problem)
     is_bitcoin = bool(order.transfer_hash and find_spend(intent))
-    flags = bool(order.is_complete), bool(order.sweep_gas), bool(order.is_cobo), is_bitcoin
+    is_complete = bool(order.is_complete or order.is_complete_0_7)
+    flags = is_complete, bool(order.sweep_gas), bool(order.is_cobo), is_bitcoin
     names_no_amount = order.transfer_hash.startswith(NO_AMOUNT)
     return VerifiedRequester(order.requester, order.external_id, "", *flags, names_no_amount)
 

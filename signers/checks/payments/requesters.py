@@ -16,7 +16,7 @@ from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec
 from wire.intents.intent import MAX_LIFETIME_MS, Intent
 from wire.signing.bitcoin_request import find_spend
-from wire.signing.signed_request import MAX_CREATION_DELAY_MS, hash_payments, verify
+from wire.signing.signed_request import MAX_CREATION_DELAY_MS, NO_AMOUNT, hash_payments, verify
 
 _API_KEY = re.compile(r"[0-9a-f]{64}|0[23][0-9a-f]{64}")
 _MAX_PROBLEM = 300
@@ -75,6 +75,7 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
     except WireError as error:
         problem = sanitize(f"the signed request is not valid for this intent: {error}", _MAX_PROBLEM)
     else:
+        needs_0_7 = bool(verified.output_ids) or verified.transfer_hash.startswith(NO_AMOUNT)
         record = SignedRequestRecord(
             digest=digest,
             message_hash=verified.message_hash,
@@ -86,7 +87,8 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
                 verified.signed_at - verified.first_signed_at > intent.expires - intent.not_before
             ),
             transfer_hash=verified.transfer_hash,
-            is_complete=int(verified.is_complete),
+            is_complete=int(verified.is_complete and not needs_0_7),
+            is_complete_0_7=int(verified.is_complete and needs_0_7),
             sweep_gas=verified.sweep_gas,
             is_cobo=int(verified.is_cobo),
             first_signed_at=verified.first_signed_at,

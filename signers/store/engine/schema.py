@@ -274,6 +274,7 @@ _WALLET_RECORDS = (
 _IS_COBO = "ALTER TABLE signed_requests ADD COLUMN is_cobo BIGINT NOT NULL DEFAULT 0"
 _FIRST_SIGNED_AT = "ALTER TABLE signed_requests ADD COLUMN first_signed_at BIGINT NOT NULL DEFAULT 0"
 _OUTPUT_IDS = "ALTER TABLE signed_requests ADD COLUMN output_ids TEXT NOT NULL DEFAULT ''"
+_IS_COMPLETE_0_7 = "ALTER TABLE signed_requests ADD COLUMN is_complete_0_7 BIGINT NOT NULL DEFAULT 0"
 _TRANSFER_HASH = "ALTER TABLE signed_requests ADD COLUMN transfer_hash TEXT NOT NULL DEFAULT ''"
 # This holds the attachments of vault policies (attachments.py). Older software refuses such policies.
 _ATTACHMENTS = """CREATE TABLE attachments (
@@ -374,6 +375,7 @@ STEPS = (
     SchemaStep("0.6.0", _WALLET_RECORDS, only_adds=True),
     SchemaStep("0.7.0", (_FIRST_SIGNED_AT,), only_adds=True),
     SchemaStep("0.7.0", (_OUTPUT_IDS,), only_adds=True),
+    SchemaStep("0.7.0", (_IS_COMPLETE_0_7,), only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.

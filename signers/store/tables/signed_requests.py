@@ -17,6 +17,8 @@ class SignedRequestRecord:
     unless the client requested a sweep. `is_cobo` is 1 if the client used Cobo's API. `first_signed_at`
     is the client's time of the first order, and is 0 in a row that release 0.6.0 or older has written.
     `output_ids` has a line for the external id of each output of a Bitcoin transfer.
+    `is_complete_0_7` replaces `is_complete` for an order with such ids or without an amount. Release 0.6.0
+    lacks the checks for these orders, and so must not take them as verified after a rollback.
     """
 
     digest: str
@@ -33,6 +35,7 @@ class SignedRequestRecord:
     is_cobo: int = 0
     first_signed_at: int = 0
     output_ids: str = ""
+    is_complete_0_7: int = 0
 
     @property
     def ids(self) -> list[str]:

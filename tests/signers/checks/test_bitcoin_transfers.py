@@ -162,3 +162,27 @@ def test_r35_a_consolidation_cannot_cancel_a_signed_payment(keyed):
     transfers = BitcoinTransfers(keyed, STRICT)
     assert transfers.sign_by("ab", transfers.offer(0))
     assert "another payment" in transfers.problem(transfers.offer(1, 0, id="merge", **CONSOLIDATE))
+
+
+@pytest.mark.security
+def test_r35_after_a_rollback_no_rule_verifies_an_order_that_the_older_release_cannot_read(keyed):
+    transfers = BitcoinTransfers(keyed, STRICT)
+    output = {"to": BODY["to"], "amount": BODY["amount"], "external_id": "withdrawal"}
+    requests = [
+        transfers.offer(0, id="plain"),
+        send_all(transfers, 2_000_000),
+        transfers.offer(1, 2, id="merge", **CONSOLIDATE),
+        transfers.offer(3, id="batch", body={"network": "btc", "outputs": [output]}),
+    ]
+    assert {transfers.verdict(each) for each in requests} == {"auto"}
+    # Release 0.6.0 verifies the requester of a Bitcoin transfer only if this column is 1.
+    rows = [keyed.store("a").signed_requests.get(each.intent.digest().hex()) for each in requests]
+    assert [each.is_complete for each in rows] == [1, 0, 0, 0]
+
+
+def test_r35_an_order_of_a_new_kind_must_name_its_group_too(keyed):
+    transfers = BitcoinTransfers(keyed, STRICT)
+    request = send_all(transfers, 2_000_000)
+    body = BODY | {"amount": "all", "external_id": "inv-17"}
+    request.signed_request = forwarded(transfers.call(f"/vaults/{VAULT}/transfers", body))
+    assert (transfers.problem(request), transfers.verdict(request)) == ("", "ask")
