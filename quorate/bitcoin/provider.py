@@ -154,9 +154,13 @@ class BitcoinProvider(FailoverClient):
         return self._ask_optional("getmempoolentry", partial(_read_descendant_fee, hashes))
 
     def _ask_optional(self, method: str, request: Callable[[str], T]) -> T | None:
-        current = [each for each in self._ranked() if not each.is_behind]
+        # Every new transfer asks, so none may wait for a dead URL only because the others cannot tell.
+        current = [
+            each for each in self._ranked() if not (each.is_behind or self._has_timed_out(each, method))
+        ]
+        working = [each for each in current if not self._is_demoted(each)]
         try:
-            return self._ask(current, method, request, is_optional=True)
+            return self._ask(working or current, method, request, is_optional=True)
         except (ProviderUnavailable, ProviderRefusal):
             return None
 

@@ -140,10 +140,10 @@ class FailoverClient(ABC):
             self._refresh_at = time.monotonic() + _REFRESH_S
             for endpoint in self._endpoints:
                 endpoint.refresh()
-        return sorted(
-            self._endpoints,
-            key=lambda each: (by_head and each.is_behind, each.age(self._failed) < _DEMOTED_S),
-        )
+        return sorted(self._endpoints, key=lambda each: (by_head and each.is_behind, self._is_demoted(each)))
+
+    def _is_demoted(self, endpoint: Endpoint) -> bool:
+        return endpoint.age(self._failed) < _DEMOTED_S
 
     def _has_timed_out(self, endpoint: Endpoint, method: str) -> bool:
         return endpoint.age(f"{self._purpose} timed out {method}") < _TIMED_OUT_PAUSE_S

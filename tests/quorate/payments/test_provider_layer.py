@@ -248,3 +248,12 @@ def test_the_manuals_example_of_a_header_works_in_the_settings_file(monkeypatch)
     (line,) = re.findall("`([^`]*#X-Api-Key=[^`]*)`", manual)
     monkeypatch.setenv("ETHEREUM_NODES", environment_file.parse(line, "site.env")["ETHEREUM_NODES"])
     assert read_rpc_providers("ETHEREUM_NODES") == {1: "https://node.example.com#X-Api-Key=KEY"}
+
+
+@pytest.mark.parametrize("network", ["bitcoin"], indirect=True)
+def test_a_dead_url_is_not_asked_for_what_the_other_url_cannot_tell(network):
+    network.first.die()
+    network.second.answer("getmempoolinfo", 403)
+    network.estimate_fee()
+    network.first.calls.clear()
+    assert (network.estimate_fee(), network.first.calls.total()) == (network.second.fee, 0)
