@@ -12,6 +12,7 @@ from foundation.runtime import db_clock
 from quorate.deposits.evm.selectors import followed_chains
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.payments.evm import accounts, addresses
+from quorate.payments.evm.provider import RpcProvider
 from quorate.payments.models import VaultRestore, WatchedAddress
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
@@ -36,7 +37,8 @@ def start_rescan(
 ) -> VaultScan:
     """Start a rescan in place of the vault's unfinished one, and compare all its balances with the chain.
 
-    It ends at the cursor, because later blocks are still to be scanned. Raises ServiceError 2006 or 2029.
+    It ends at the cursor, because later blocks are still to be scanned. Raises ServiceError 2006 or 2029, or
+    `ProviderUnavailable`.
     """
     require_followed(chain_id)
     addresses.require_evm_key(vault)
@@ -53,6 +55,7 @@ def start_rescan(
         raise invalid(
             "to_block", f"must be below {from_block + MAX_RESCAN_BLOCKS}; rescan the rest afterwards"
         )
+    _require_needed_blocks(scan, from_block, last, cursor.head_number)
     now = db_clock.now_for_write()
     _doubt_older_rescan(scan)
     VaultScan.objects.filter(pk=scan.pk).update(
@@ -86,6 +89,22 @@ def cancel_rescan(*, actor: Actor, vault: Vault, chain_id: int) -> None:
     rows.update(rescan_at=None, rescan_first=None, rescan_error="")
     detail = {"chain_id": chain_id, "block": scan.rescan_next}
     actor.record_audit_event("vault.rescan_cancelled", f"vault:{vault.pk}", detail, vault.organisation_id)
+
+
+def _require_needed_blocks(scan: VaultScan, first: int, last: int, head: int) -> None:
+    """Raise ServiceError 2006 if a new rescan drops blocks that the unfinished one reads for a restore."""
+    end = min(scan.rescan_last, head)
+    field, newest_dropped = ("to_block", end) if last < end else ("from_block", min(first - 1, end))
+    if not (scan.rescan_at and scan.lost_since) or newest_dropped < scan.rescan_next:
+        return
+    block = RpcProvider(scan.chain_id, "rescans").block(newest_dropped)
+    if block is None or block.time > scan.lost_since:
+        bound = f"at least {end}" if last < end else f"at most {scan.rescan_next}, or before that time"
+        raise invalid(
+            field,
+            f"must keep the blocks since {scan.lost_since:%Y-%m-%d %H:%M} UTC in the unfinished rescan,"
+            f" because a restore needs them; choose a block that is {bound}",
+        )
 
 
 def _doubt_older_rescan(scan: VaultScan) -> None:

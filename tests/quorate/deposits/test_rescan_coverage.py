@@ -66,6 +66,7 @@ def scan(rows, monkeypatch):
     monkeypatch.setattr(rescans.addresses, "require_evm_key", Mock())
     chain = LeasedChain(Lease.claim(ChainCursor.objects.filter(chain_id=CHAIN), seconds=3600))
     chain.provider = Mock(RpcProvider, chain_id=CHAIN, block=daily_header)
+    monkeypatch.setattr(RpcProvider, "block", lambda _, number: daily_header(number))
     chain.is_selective, chain.batch_size, chain.map = True, 0, map
     chain.update_cursor(final_hash=block_hash(20), head_number=20, starts_at=day(2))
     Vault.objects.update(created_at=day(2))
@@ -104,11 +105,7 @@ def test_cancelling_takes_back_what_an_older_release_has_granted_at_the_start(sc
     assert scan.coverage.complete_from >= day(30)
 
 
-@pytest.mark.security
-def test_after_a_restore_no_rescan_is_cancelled_until_the_blocks_since_the_backup_are_read(scan):
-    def is_warned():
-        return any("After a restore" in each for each in scan.coverage.warnings)
-
+def lose_addresses(scan):
     VaultRestore.objects.create(
         vault=scan.vault,
         cause=RestoreCause.LOST_COMMITS,
@@ -116,9 +113,35 @@ def test_after_a_restore_no_rescan_is_cancelled_until_the_blocks_since_the_backu
         entered_at=day(20),
         look_at=day(20),
     )
+    rescans.note_extension(scan.vault.pk, is_skipped=True)
+
+
+@pytest.mark.security
+def test_after_a_restore_a_moved_rescan_skips_no_unread_block_since_the_backup(scan):
+    lose_addresses(scan)
+    scan.start(1, 5)
+    scan.start(2, 3)
+    scan.start(1)
+    for first, last, field in ((12, None, "from_block"), (20, 20, "from_block"), (1, 19, "to_block")):
+        with pytest.raises(ServiceError, match="a restore needs") as caught:
+            scan.start(first, last)
+        assert caught.value.field == field
+    scan.start(11)
+    scan.start(10)
+    scan.finish()
+    assert VaultScan.objects.get().lost_since is None
+    scan.start(1)
+    scan.start(20)
+
+
+@pytest.mark.security
+def test_after_a_restore_no_rescan_is_cancelled_until_the_blocks_since_the_backup_are_read(scan):
+    def is_warned():
+        return any("After a restore" in each for each in scan.coverage.warnings)
+
+    lose_addresses(scan)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("quorate.deposits.statements.evm.addresses.read_state", lambda _: Mock(problem=""))
-        rescans.note_extension(scan.vault.pk, is_skipped=True)
         scan.start(15)
         with pytest.raises(ServiceError, match="a restore needs"):
             scan.cancel()
