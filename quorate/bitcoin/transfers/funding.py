@@ -59,7 +59,8 @@ class InsufficientCoins(ServiceError):
 class Funding:
     """A funded transaction. The first coin is the anchor, and `change` has the amounts of the change.
 
-    `coins_left` counts the spendable coins that did not fit into a transfer of everything.
+    `coins_left` counts the spendable coins that did not fit into a transfer of everything, unless they are
+    not worth another transfer.
     """
 
     coins: Sequence[Coin]
@@ -108,11 +109,19 @@ class CoinSelector:
         # Equal transfers of equal coins would look like a double payment to the holders.
         others = self.transfer.account.transfers.filter(kind=SEND_ALL, state__in=OPEN_STATES)
         count = MAX_ITEMS - others[: MAX_ITEMS // 2].count()
+        chosen = self._choose_largest(self._usable, count)
+        # A client goes on while coins are left. If those can pay nothing, it would take later deposits.
+        rest = self._usable.exclude(pk__in=[each.pk for each in chosen])
+        is_worthless = self._lacking(self._choose_largest(rest, count)) + DUST > 0
+        return self.spend_whole(chosen, 0 if is_worthless else rest.count())
+
+    def _choose_largest(self, rows: "QuerySet[Coin]", count: int) -> list[Coin]:
+        """Return the largest coins of the first pool that can pay a transfer, or else of the last pool."""
         for pool in self._list_pools(()):
-            chosen = coins.list_fitting(self._usable.filter(pool=pool).order_by("-amount"), 1, count=count)
+            chosen = coins.list_fitting(rows.filter(pool=pool).order_by("-amount"), 1, count=count)
             if self._lacking(chosen) + DUST <= 0:
                 break
-        return self.spend_whole(chosen, self._usable.count() - len(chosen))
+        return chosen
 
     def consolidate(self, max_coins: int) -> Funding:
         """Merge the smallest coins of the pool that has the most coins."""

@@ -163,6 +163,13 @@ def test_a_transfer_of_everything_reports_the_coins_that_do_not_fit(bitcoin):
     assert [each.coins_left for each in parts] == [66, 3, 0]
 
 
+def test_coins_that_are_not_worth_a_transfer_do_not_make_a_repeated_call_send_later_deposits(bitcoin):
+    bitcoin.deposit(64, BTC // 1000)
+    bitcoin.fund("0.000006")
+    assert bitcoin.create(amount="all").coins_left == 0
+    assert "insufficient funds" in message(bitcoin.post(amount="all"))
+
+
 def test_a_consolidation_merges_the_smallest_coins_only_below_its_rate(bitcoin):
     bitcoin.fund("40", "0.004", "0.003", "0.002", "0.001", "0.000001")
     assert "current fee rate is 2 sat/vB" in message(bitcoin.post(**consolidation("1.9")))

@@ -1,13 +1,20 @@
 """Coins are chosen by value: large ones stay free, large change is split, and a refusal names its cause."""
 
+import random
 from decimal import Decimal
+from uuid import uuid4
 
 import pytest
+from django.utils import timezone
 from embit.networks import NETWORKS
 from embit.script import Script
 
-from quorate.bitcoin.models import NetworkCursor
+from chains.bitcoin.transaction import TxOutput
+from chains.bitcoin.transfers import DUST, fee_at
+from quorate.bitcoin.models import BitcoinTransfer, Coin, NetworkCursor
+from quorate.bitcoin.transfers.funding import CoinSelector
 from tests.quorate.bitcoin.conftest import BTC
+from wire.intents.sign_batch import MAX_PSBT_BYTES
 
 pytestmark = pytest.mark.paired
 TAPROOT = Script(b"\x51\x20" + bytes(range(32))).address(NETWORKS["regtest"])
@@ -96,3 +103,48 @@ def test_insufficient_funds_says_what_holds_the_coins_and_when_they_are_free(bit
         " confirmations. 3 BTC is not final yet, and all of it is free in 2 blocks. 2 BTC is frozen."
         " 0.000001 BTC is on a recipient's address, or in coins below their own fee."
     )
+
+
+def fee_of_0_6(wallet, payments, rate):
+    """Return the least `max_fee` with which release 0.6.0 funded a payment from (amount, size), or None."""
+    amount, room, chosen = payments[0].amount, MAX_PSBT_BYTES - 600, []
+    usable = sorted(each for each in wallet if each[0] > fee_at(rate, 2, ()) - fee_at(rate, 1, ()))
+    singles = [each for each in usable if each[0] >= amount + fee_at(rate, 1, payments)]
+    for value, size in (*singles, *reversed(usable)):
+        if len(chosen) < 64 and size + 150 <= room:
+            chosen.append(value)
+            room -= size + 150
+            if (rest := sum(chosen) - amount) >= fee_at(rate, len(chosen), payments):
+                fee = fee_at(rate, len(chosen), payments, 1)
+                return fee if rest - fee >= DUST else rest
+    return None
+
+
+def test_generated_wallets_fund_all_that_0_6_funded_and_within_the_same_fee(bitcoin):
+    generator, account, funded = random.Random(1), bitcoin.account, 0
+    bitcoin.mine()
+    place = {"account": account, "block_number": 0}
+    common = {"address": account.addresses.first(), "position": 0, "matures_in_block": 0, "is_change": False}
+    for _ in range(12):
+        account.coins.all().delete()
+        sizes, scale = generator.choice([[300], [300, 300, 30_000, MAX_PSBT_BYTES]]), generator.uniform(3, 7)
+        amounts = {round(10 ** generator.gauss(scale, 0.8)) for _ in range(generator.choice([3, 20, 90]))}
+        wallet = [(each, generator.choice(sizes)) for each in sorted(amounts)]
+        parent = {"spent": 0, "mined_at": timezone.now(), **place}
+        parents = {each: account.transactions.create(id=uuid4(), size=each, **parent) for each in sizes}
+        Coin.objects.bulk_create(
+            Coin(id=uuid4(), outpoint=uuid4().hex, amount=amount, parent=parents[size], **common, **place)
+            for amount, size in wallet
+        )
+        for _ in range(10):
+            rate, top = (
+                generator.choice([1000, 20_000, 900_000]),
+                sorted(amounts)[-generator.randint(1, 64) :],
+            )
+            near = generator.choice([sum(top) - fee_at(rate, len(top), (), 1), top[0], top[0] // 2])
+            payments = [TxOutput(max(DUST, near - generator.choice([0, 1, 600])), bytes(22))]
+            if (fee := fee_of_0_6(wallet, payments, rate)) is not None:
+                for max_fee in (None, fee):
+                    CoinSelector(BitcoinTransfer(account=account, outputs=[]), payments, rate, max_fee).fund()
+                funded += 1
+    assert funded > 50
