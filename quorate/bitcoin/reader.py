@@ -136,6 +136,7 @@ class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
             [format_btc(each.amount) for each in payments if transfer.outcome == TransferState.CONFIRMED],
             f"{'Spend the anchor' if attempt.cancels else 'Merge coins'}, and pay only the fee.",
             {},
+            transfer.output_ids if payments else (),
         )
 
     def select_deposits(self) -> "QuerySet[BitcoinDeposit]":

@@ -1,5 +1,6 @@
 """An account's movements for statements, and the upkeep of their cached sums."""
 
+from collections import defaultdict
 from collections.abc import Iterator
 from datetime import datetime
 from functools import partial
@@ -14,12 +15,22 @@ from django.utils import timezone
 
 from foundation.runtime.leases import Lease
 from quorate.bitcoin import addresses
-from quorate.bitcoin.models import BitcoinAccount, BitcoinDayTotals, Coin, MinedTransaction, NetworkCursor
+from quorate.bitcoin.models import (
+    BitcoinAccount,
+    BitcoinDayTotals,
+    BitcoinTransfer,
+    Coin,
+    MinedTransaction,
+    NetworkCursor,
+)
 from quorate.bitcoin.naming import NETWORK_NAMES, format_script, get_coin
 from quorate.bitcoin.scanning.rescans import load_header
 from quorate.deposits.statements.cached_source import EARLIEST, ROWS_PER_QUERY, CachedSource, read_by_time
 from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, name_transfers
 from quorate.payments.models import TransferState
+
+# This has a transfer's output ids by recipient and signed amount, in the order of the outputs.
+_OutputIds = dict[tuple[str, int], list[str]]
 
 
 class BitcoinSource(CachedSource):
@@ -59,11 +70,30 @@ class BitcoinSource(CachedSource):
     def list_entries(self, start: datetime, end: datetime) -> Iterator[Entry]:
         entries = self.read_ledger(start, end)
         own = self._account.transfers.exclude(outcome=TransferState.REPLACED)
+        unused: dict[str, _OutputIds] = {}
         while chunk := list(islice(entries, ROWS_PER_QUERY)):
             sent = [each for each in chunk if each.kind != Kind.RECEIPT]
             rows = own.filter(included_hash__in={each.transaction_hash for each in sent})
-            name_transfers(sent, rows.defer("outputs"))
+            name_transfers(sent, transfers := list(rows.defer("outputs")))
+            # A transaction may have begun in the previous chunk.
+            unused = {
+                each.included_hash: unused.get(each.included_hash) or self._list_output_ids(each)
+                for each in transfers
+                if each.output_ids
+            }
+            for entry in sent:
+                recipient = entry.counterparty if entry.amount < 0 else entry.address
+                if ids := unused.get(entry.transaction_hash, {}).get((recipient, entry.amount)):
+                    entry.external_id = ids.pop(0) or entry.external_id
             yield from chunk
+
+    def _list_output_ids(self, transfer: BitcoinTransfer) -> _OutputIds:
+        found: _OutputIds = defaultdict(list)
+        for payment, output_id in zip(transfer.payments, transfer.output_ids, strict=True):
+            # A payment to the vault's own address has an entry for each direction.
+            for amount in (-payment.amount, payment.amount):
+                found[format_script(self.network, payment.script), amount].append(output_id)
+        return found
 
     def read_ledger(self, start: datetime, end: datetime) -> Iterator[Entry]:
         coins = Coin.objects.select_related("address__account")

@@ -60,6 +60,7 @@ class Booking(NamedTuple):
     received: Sequence[str]  # These amounts have arrived, for the first effects. They have no symbol.
     without_effects: str
     cells: Mapping[str, object]  # These replace the cells that the request gives.
+    external_ids: Sequence[str] = ()  # The first effects have these ids of their own, or "".
 
 
 class Place(NamedTuple):

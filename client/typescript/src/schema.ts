@@ -2480,7 +2480,7 @@ export type StatementMovement = {
   chain_id: number | null;
   counterparty: string | null;
   description: string;
-  /** Your id of the transfer, or else of the receiving address */
+  /** Your id of the output, the transfer, or the receiving address */
   external_id: string | null;
   kind: "receipt"
     | "payment"

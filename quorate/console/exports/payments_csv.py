@@ -200,6 +200,8 @@ def _attempt_cells(
     rows = rows or [{"what it does": booking.without_effects}]
     for row, amount in zip(rows, booking.received if counts else (), strict=False):
         row["amount received"] = amount
+    for row, external_id in zip(rows, booking.external_ids, strict=False):
+        row |= {"external id": external_id} if external_id else {}
     if outcome.fee is not None:
         rows[0] |= {"fee": format_amount(outcome.fee, line.coin.decimals), "fee currency": line.coin.symbol}
     common = {"chain": evm_networks.display_name(line.chain_key), "transfer": transfer.pk, **booking.cells}

@@ -61,7 +61,7 @@ class StatementMovement(StatementFigure):
     address: Annotated[str, doc("The vault's address")]
     counterparty: str | None
     transaction_hash: str | None
-    external_id: Annotated[str | None, doc("Your id of the transfer, or else of the receiving address")]
+    external_id: Annotated[str | None, doc("Your id of the output, the transfer, or the receiving address")]
     description: str
 
 

@@ -1,8 +1,11 @@
 """A statement follows the coins through payments, reorgs and rescans."""
 
+from datetime import UTC
+
 import pytest
 
 from quorate.bitcoin.models import BitcoinDayTotals
+from quorate.console.exports import payments_csv
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE
 
 PERIOD = "first_day=2000-01-01&last_day=2999-01-01"
@@ -54,3 +57,19 @@ def test_the_lines_add_up_to_the_coins(bitcoin):
     assert "rescan" in bitcoin.api.get(f"{bitcoin.path}/statement", PERIOD).json["error_message"]
     bitcoin.follow()
     assert read_lines(bitcoin) == expected
+
+
+@pytest.mark.paired
+def test_a_payment_has_the_id_of_its_output(bitcoin, monkeypatch):
+    monkeypatch.setattr("quorate.bitcoin.statement.ROWS_PER_QUERY", 2)
+    bitcoin.fund("1")
+    own = bitcoin.allocate("ann").json["address"]
+    rows = (PAYEE, "0.1", "a"), (PAYEE, "0.1", None), (own, "0.2", "b"), (PAYEE, "0.1", "c")
+    outputs = [dict(zip(("to", "amount", "external_id"), each, strict=True)) for each in rows]
+    transfer = bitcoin.send(to=None, amount=None, outputs=outputs, external_id="june")
+    bitcoin.mine()
+    movements = bitcoin.read("statement/movements", PERIOD)[1:]
+    assert [each["external_id"] for each in movements] == ["a", "june", "b", "b", "c", "june"]
+    filters = {"vault": None, "since": None, "until": None, "time_zone": UTC}
+    exported = payments_csv._payment_rows(transfer.organisation, filters)
+    assert [each["external id"] for each in exported] == ["a", "june", "b", "c"]
