@@ -22,18 +22,21 @@ class BackupCopies:
     transport: HttpTransport
     is_expected: bool = False
 
-    def exchange(self, wallet: StoredWallet, room_id: str = "", new_files: tuple[str, ...] = ()) -> bool:
+    def exchange(
+        self, wallet: StoredWallet, room_id: str = "", new_files: tuple[str, ...] = (), new_set: str = ""
+    ) -> bool:
         """Show the coordinator the wallet's copy, and return whether it was replaced. Raises NodeError.
 
-        `new_files` are the hashes of the files that the dealing in `room_id` is about to make current. Hold
-        the wallet's lock until that commit, or another exchange could drop them from the copy.
+        `new_files` are the hashes of the files that the dealing in `room_id` is about to make current, and
+        `new_set` is the set that is about to be activated under rules 1. Hold the wallet's lock until that
+        commit, or another exchange could drop the new files from the copy.
         """
         if not self.store.needs_copies:
             return False
         name = copy_name(wallet.wallet_id)
         number, sealed = self.store.second.read(name)
         request = CopyRequest(
-            wallet.wallet_id, wallet.revision, wallet.share_set, sealed.decode(), room_id, new_files
+            wallet.wallet_id, wallet.revision, wallet.share_set, sealed.decode(), room_id, new_files, new_set
         )
         try:
             body = self.transport.call(COPIES_PATH, request.to_json(), 0)

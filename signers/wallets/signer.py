@@ -320,7 +320,7 @@ class WalletSigner:
                 wallet = self._store.load(wallet_id)
                 _require_live(wallet, share_set)
                 try:
-                    self.upkeep.copies.exchange(wallet)
+                    self.upkeep.copies.exchange(wallet, new_set=share_set)
                     wallet = self._store.commit(wallet, replace(wallet, share_set=share_set))
                 except StoreDown:
                     # After a lost disk, the coordinator could activate a rival, and so erase this set (R26).

@@ -58,6 +58,7 @@ class CopyRequest(Record):
     """The signer's copy of a wallet's backup files, with the revision and the active set of its record.
 
     Before a dealing is committed, `room_id` names its room, and `new_files` the hashes of its files.
+    Before an activation under rules 1, `new_set` is the hash of the set.
     """
 
     wallet_id: Id
@@ -66,6 +67,7 @@ class CopyRequest(Record):
     sealed: _Sealed
     room_id: Text = ""
     new_files: Annotated[tuple[str, ...], texts(max_length=2)] = ()
+    new_set: Text = ""
 
 
 @dataclass(frozen=True)

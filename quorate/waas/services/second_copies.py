@@ -72,7 +72,10 @@ def exchange(*, signer_id: str, request: CopyRequest) -> CopyResponse:
     wallets = Wallet.objects.select_for_update(no_key=True, of=("self",))
     wallet = wallet_id and wallets.filter(user__environment__signer=signer_id, pk=wallet_id).first()
     if wallet is None:
-        return CopyResponse(is_missing=bool(request.new_files))
+        return CopyResponse(is_missing=bool(request.new_files or request.new_set))
+    if request.new_set and not _find_live_set(wallet, request.new_set):
+        # A restore has undone the activation since the signer heard of it, and may have lost the set's files.
+        return CopyResponse(is_missing=True)
     new = _named_files(wallet, request.new_files)
     if request.new_files:
         # A device uploads its files after it has opened the room, so a restore can lose either of them.
@@ -82,11 +85,14 @@ def exchange(*, signer_id: str, request: CopyRequest) -> CopyResponse:
     held = _open(wallet, request.sealed)
     _refill(wallet, held or [])
     current = _current_files(wallet)
-    if held is None and not new and not _has_first_copy(wallet):
-        # The earlier SECRET_KEY may return, and this copy may then be the user's only backup.
-        return _record_check(wallet, request, CopyStatus.UNREADABLE)
     # Only the signer retires a share set, so older files stay until both sides have the same record.
     is_settled = not request.new_files and _has_same_record(wallet, request)
+    if held is None and not new:
+        # The earlier SECRET_KEY may return, and this copy may then be the user's only backup.
+        if not _has_first_copy(wallet):
+            return _record_check(wallet, request, CopyStatus.UNREADABLE)
+        if not (is_settled or request.new_set):
+            return CopyResponse()
     wanted = _fit(wallet, [*new, *current, *([] if is_settled else held or [])])
     if held is None or {*wanted} != {*held}:
         return CopyResponse(sealed=_seal(wallet, wanted))

@@ -31,12 +31,14 @@ class Signer:
     share_set: str = "v2"
     sealed: str = ""
 
-    def exchange(self, *new_files, revision=None, room_id=""):
+    def exchange(self, *new_files, revision=None, room_id="", new_set=""):
         revision = (
             revision or Wallet.objects.filter(pk=self.wallet_id).values_list("revision", flat=True).first()
         )
         hashes = tuple(sha256(each.encode()).hexdigest() for each in new_files)
-        request = CopyRequest(self.wallet_id, revision or 0, self.share_set, self.sealed, room_id, hashes)
+        request = CopyRequest(
+            self.wallet_id, revision or 0, self.share_set, self.sealed, room_id, hashes, new_set
+        )
         status, body = asyncio.run(post_as_node(self.env.signer, COPIES_PATH, request.encode()))
         assert status == 200, body
         response = CopyResponse.from_json(body)
@@ -125,6 +127,14 @@ def test_another_key_replaces_the_copy_only_beside_the_first_copy(wallet_env, si
     assert (push(wallet_env)["wanted"], signer.refills(), listed()) == ([NOBODY], ["first"], [])
 
 
+def test_a_restored_database_keeps_an_unreadable_copy_of_a_newer_record(wallet_env, signer, settings):
+    signer.settle()
+    settings.SECRET_KEY = "another key " * 5
+    # This database has the files of its own state, but the signer's later state may name others.
+    assert signer.exchange(revision=2) == CopyResponse()
+    assert listed() == ["pending"]
+
+
 def test_another_signer_gets_no_copy_and_stores_no_file(signer):
     signer.settle()
     other = Signer(WalletTestEnvironment.make())
@@ -166,6 +176,24 @@ def test_a_copy_under_rules_1_keeps_the_files_of_the_signers_active_set(wallet_e
     assert signer.refills() == ["old"]
     (share,) = wallet_env.call(f"{wallet_id}/keyShares/recover").json["keyShares"]
     assert share["encryptedAccountCredential"] == "old"
+
+
+def test_an_activation_that_a_restore_has_undone_is_refused(wallet_env, settings):
+    wallet_id = wallet_env.wallet()
+    Wallet.objects.update(revision=1)
+    signer = Signer(wallet_env, wallet_id, ShareSet.objects.get().certificate_hash)
+    register(wallet_env, wallet_id, "old", ShareSet.objects.get().pk)
+    signer.settle()
+    new_id = wallet_env.opened(f"{wallet_id}/refresh")["shareSetId"]
+    wallet_env.finish()
+    new_set = ShareSet.objects.get(pk=new_id).certificate_hash
+    assert signer.exchange(new_set=new_set).is_missing
+    assert Signer(wallet_env).exchange(new_set=new_set).is_missing
+    register(wallet_env, wallet_id, "new", new_id)
+    # The activation also replaces a copy under an earlier key.
+    settings.SECRET_KEY = "another key " * 5
+    assert not signer.exchange(new_set=new_set).is_missing
+    assert signer.refills() == ["new"]
 
 
 def test_files_that_do_not_fit_are_reported_and_the_newest_are_copied(wallet_env, signer):

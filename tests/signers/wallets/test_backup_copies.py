@@ -65,10 +65,12 @@ def test_a_set_under_rules_1_is_not_activated_without_a_copy(rig):
     new = device.run("refresh", old)
     rig.answer_copy = fail_with(503)
     assert refusal(device.run, "sign", new) == "unreachable"
+    rig.answer_copy = lambda request: CopyResponse(is_missing=bool(request.new_set))
+    assert refusal(device.run, "sign", new) == "backup_missing"
     assert device.run("sign", old)
-    rig.answer_copy = lambda request: CopyResponse(request.share_set)
+    rig.answer_copy = lambda request: CopyResponse(f"{request.share_set} {request.new_set}")
     assert device.run("sign", new)
-    assert copy_of(rig, wallet) == hash_of(device.held(old))
+    assert copy_of(rig, wallet).split() == [hash_of(device.held(each)) for each in (old, new)]
 
 
 def test_a_wanted_copy_is_shown_and_replaced_and_changes_no_state(rig, wallet):

@@ -70,9 +70,10 @@ async function runWithAnswers(
     const request = result as SecretRequest & { error?: WalletError };
     try {
       if (request.isWrong) throw request.error ?? wrongPassword();
-      if (request.need === "next")
-        Object.assign(secrets, { next: await user.chooseSecret(next, request), isChosen: true });
-      else secrets.current[request.hash ?? ""] = await user.giveSecret(current, request, isRestore);
+      if (request.need === "next") {
+        secrets.next = await user.chooseSecret(next, request);
+        secrets.isChosen = !request.keepsPassword || Boolean(secrets.next.passkeyFile);
+      } else secrets.current[request.hash ?? ""] = await user.giveSecret(current, request, isRestore);
     } catch (error) {
       return { result: request.fallback, error: toWalletError(error) };
     }

@@ -11,7 +11,7 @@ export type BackupSecret = { password: string; passkeyFile?: string };
 export type Secrets = {
   current: Record<string, string>;
   next?: BackupSecret;
-  /** `next` answers a request. Otherwise it is a string that may only be a guess at the current password. */
+  /** `next` answers a request to choose a secret. Otherwise it may only be a guess at the current password. */
   isChosen?: boolean;
   offersPasskey?: boolean;
 };

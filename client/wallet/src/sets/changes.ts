@@ -12,6 +12,7 @@ import type { ListedSet, Terms } from "../wire/wallet_state.js";
 import { addFiles, openBackup, requireStored, syncFiles } from "./backup_files.js";
 import { dealSet } from "./dealing.js";
 import {
+  backupHash,
   counterOf,
   fileHash,
   hasPendingSet,
@@ -134,10 +135,12 @@ export const refreshDevice = (call: Call, record: StateRecord) =>
 export const openIfGuarded = async (call: Call, record: StateRecord) =>
   stateOf(record)?.guarded ? openBackup(call, record) : undefined;
 
-export const changeBackup = (call: Call, record: StateRecord, keepsPassword = false) =>
+/** Replace the backup. With `replaces`, which is the hash of a backup's set, leave any other backup alone. */
+export const changeBackup = (call: Call, record: StateRecord, keepsPassword = false, replaces = "") =>
   asDevice(call, record, "backup", async (room, own) => {
     // An earlier attempt of this call has committed, so the old secret would no longer open the backup.
     if (call.backedUp && !record.intended) return call.api.cancelCeremony();
+    if (replaces && replaces !== backupHash(record)) return call.api.cancelCeremony();
     await change(room, ["backup"], {
       source: own.set,
       backup: await openIfGuarded(call, record),

@@ -11,6 +11,7 @@ import type { Terms } from "../wire/wallet_state.js";
 import { currentSecret, openBackup, syncFiles } from "./backup_files.js";
 import { addDevice, changeBackup, establish, refreshDevice, revoke } from "./changes.js";
 import {
+  backupHash,
   counterOf,
   fileHash,
   findRecord,
@@ -114,9 +115,11 @@ export async function confirm(call: Call, record: StateRecord): Promise<WalletIn
     await openBackup(call, record);
   }
   // An attempt of this device can still commit, or has a secret that the user was told to replace.
+  const known = backupHash(record);
   if (!record.isConfirmed)
-    await changeBackup(call, record, Boolean(call.opened.size && call.secrets.current[""]));
-  return describe(record, own.set);
+    await changeBackup(call, record, Boolean(call.opened.size && call.secrets.current[""]), known);
+  // Another device may have changed the backup meanwhile, and then the user must know that secret.
+  return known === backupHash(record) ? describe(record, own.set) : confirm(call, record);
 }
 
 function heldSet(wallets: WalletRecord[], held: string[]) {

@@ -1,7 +1,7 @@
 // A prompt is told the role of its secret, and a secret that nothing has checked replaces no backup.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { device, noBackup, withholdingCommit } from "./devices.mjs";
+import { device, intercepting, noBackup, withholdingCommit } from "./devices.mjs";
 import { password } from "./settings.mjs";
 
 const [chain, newPassword, mistyped] = ["solana", "another long password", "correct horse batery"];
@@ -104,4 +104,35 @@ test("a password that is chosen while another device changes the backup replaces
   }
   await assert.rejects(laptop.openWallet({ chain, password: ask }), { code: "cancelled" });
   await open(newPassword);
+});
+
+test("a backup that another device changes just before the room opens is not replaced", async () => {
+  const laptop = device();
+  const create = (signal) => laptop.openWallet({ chain, password, signal });
+  const commit = await withholdingCommit(create, { reason: "outcome_unknown" });
+  const open = (typed) => device({ user: laptop.user }).openWallet({ chain, password: typed });
+  const ask = ({ purpose }) => (purpose === "enter" ? null : commit().then(() => mistyped));
+  let isChanged = false;
+  async function changeFirst({ body, forward }) {
+    if (body.operation === "backup" && !isChanged) {
+      isChanged = true;
+      await (await open(password)).changeBackup({ password: newPassword });
+    }
+    return forward();
+  }
+  const opening = intercepting(changeFirst, () => laptop.openWallet({ chain, password: ask }));
+  await assert.rejects(opening, { code: "cancelled" });
+  await open(newPassword);
+});
+
+test("a password that was entered for a move does not count as a chosen one", async () => {
+  const laptop = device();
+  await laptop.createWallet({ chain, password });
+  const move = (signal) => laptop.openWallet({ chain, password, signal });
+  const commit = await withholdingCommit(move, { reason: "outcome_unknown" });
+  // Node.js has no passkeys, so the password serves instead.
+  const passkey = { userName: "alice", showCode: assert.fail };
+  const opening = laptop.openWallet({ chain, passkey, password: () => commit().then(() => mistyped) });
+  await assert.rejects(opening, { code: "wrong_password" });
+  await device({ user: laptop.user }).openWallet({ chain, password });
 });
