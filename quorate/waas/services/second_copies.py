@@ -70,7 +70,7 @@ def exchange(*, signer_id: str, request: CopyRequest) -> CopyResponse:
     """Restore the files that only the signer's copy has, and return a new copy if that one is outdated."""
     wallet_id, room_id = parse_id(request.wallet_id), parse_id(request.room_id)
     wallets = Wallet.objects.select_for_update(no_key=True, of=("self",))
-    wallet = wallet_id and wallets.filter(user__environment__signer=signer_id, pk=wallet_id).first()
+    wallet = wallets.filter(user__environment__signer=signer_id, pk=wallet_id).first() if wallet_id else None
     if wallet is None:
         return CopyResponse(is_missing=bool(request.new_files or request.new_set))
     if request.new_set and not _find_live_set(wallet, request.new_set):
@@ -79,7 +79,7 @@ def exchange(*, signer_id: str, request: CopyRequest) -> CopyResponse:
     new = _named_files(wallet, request.new_files)
     if request.new_files:
         # A device uploads its files after it has opened the room, so a restore can lose either of them.
-        ceremony = room_id and wallet.ceremonies.filter(room_id=room_id).first()
+        ceremony = wallet.ceremonies.filter(room_id=room_id).first() if room_id else None
         if ceremony is None or (ceremony.expects_files and len(new) < len({*request.new_files})):
             return CopyResponse(is_missing=True)
     held = _open(wallet, request.sealed)
