@@ -20,6 +20,8 @@ function setUp() {
   async function request({ method, params }) {
     if (method === "eth_getTransactionCount") return numberToHex(node.count);
     if (method === "eth_chainId") return numberToHex(node.chainId);
+    if (method === "eth_getBlockByNumber") return { timestamp: numberToHex(node.headSeconds) };
+    if (method === "eth_getTransactionByHash") return node.hasDropped ? null : { hash: params[0] };
     assert.equal(method, "eth_sendRawTransaction");
     if (node.refuses) throw new Error("insufficient funds");
     node.nonces.push(parseTransaction(params[0]).nonce);
@@ -55,12 +57,19 @@ test("a refused payment uses no nonce, and a given nonce is honoured and then sk
   assert.deepEqual(node.nonces, [5, 4, 6, 4]);
 });
 
-test("a payment that the node has dropped is sent again before the next one", async (context) => {
+test("a nonce is used again only if a node with a later block has dropped its payment", async (context) => {
   context.mock.timers.enable({ apis: ["Date"] });
   const { node, pay } = setUp();
-  await Promise.all([pay(), pay()]);
-  context.mock.timers.tick(61_000);
-  node.count = 5;
   await pay();
-  assert.deepEqual(node.nonces, [4, 5, 5, 6]);
+  context.mock.timers.tick(3_600_000);
+  for (const [headSeconds, hasDropped] of [
+    [30, true],
+    [3600, false],
+    [3600, true],
+    [3600, true],
+  ]) {
+    Object.assign(node, { headSeconds, hasDropped });
+    await pay();
+  }
+  assert.deepEqual(node.nonces, [4, 5, 6, 4, 7]);
 });

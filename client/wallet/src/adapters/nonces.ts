@@ -1,14 +1,16 @@
 /** The nonces of a page's transactions, which a lagging node would otherwise give out twice. */
 import type { Account, Chain, Hex, SendTransactionParameters, Transport, WalletClient } from "viem";
+import { field } from "../wire/json.js";
 
-// A node that still lacks a transaction after this time has probably dropped it.
-const RESEND_AFTER_MS = 60_000;
+// A transaction needs far less than this time to reach all of a provider's nodes.
+const SPREAD_MS = 60_000;
 
 type Client = WalletClient<Transport, Chain, Account>;
+type Sent = { hash: Hex; time: number };
 
 /** The transactions of one account on one chain. */
 class Sender {
-  private readonly sent = new Map<number, { raw: Hex; time: number }>();
+  private readonly sent = new Map<number, Sent>();
   private next = 0;
   private queue: Promise<unknown> = Promise.resolve();
 
@@ -19,27 +21,36 @@ class Sender {
 
   private async sendNow(client: Client, transaction: SendTransactionParameters<Chain>): Promise<Hex> {
     const nonce = transaction.nonce ?? (await this.nextNonce(client));
-    const request = await client.prepareTransactionRequest({ ...transaction, nonce } as never);
-    const raw = await client.signTransaction({ ...request, nonce } as never);
-    const hash = await client.sendRawTransaction({ serializedTransaction: raw });
+    const hash = await client.sendTransaction({ ...transaction, nonce } as never);
     // A failed call keeps no nonce, so that its repetition cannot pay a second time.
-    this.sent.set(nonce, { raw, time: Date.now() });
+    this.sent.set(nonce, { hash, time: Date.now() });
     if (transaction.nonce === undefined) this.next = nonce + 1;
     return hash;
   }
 
   private async nextNonce(client: Client): Promise<number> {
-    const params = [client.account.address, "pending"];
-    const count = Number(await client.request({ method: "eth_getTransactionCount", params } as never));
-    // A dropped transaction would block all later ones.
-    for (const [nonce, { raw, time }] of this.sent) {
-      if (nonce >= count && Date.now() - time > RESEND_AFTER_MS)
-        await client.sendRawTransaction({ serializedTransaction: raw }).catch(() => {});
+    const count = Number(await ask(client, "eth_getTransactionCount", client.account.address, "pending"));
+    // A dropped transaction would block all later ones, and must not be paid beside its repetition.
+    for (const [nonce, sent] of this.sent) {
+      if (nonce < count || !(await wasDropped(client, sent))) continue;
+      this.sent.delete(nonce);
+      this.next = Math.min(this.next, nonce);
     }
     let nonce = Math.max(count, this.next);
     while (this.sent.has(nonce)) nonce++;
     return nonce;
   }
+}
+
+const ask = (client: Client, method: string, ...params: unknown[]): Promise<unknown> =>
+  client.request({ method, params } as never);
+
+/** Return whether the node lacks a transaction although it has a much later block, and so does not lag. */
+async function wasDropped(client: Client, { hash, time }: Sent): Promise<boolean> {
+  if (Date.now() < time + SPREAD_MS) return false;
+  const headTime =
+    1000 * Number(field(await ask(client, "eth_getBlockByNumber", "latest", false), "timestamp"));
+  return headTime > time + SPREAD_MS && (await ask(client, "eth_getTransactionByHash", hash)) === null;
 }
 
 // Providers share these, because frameworks make a new provider for each render.
