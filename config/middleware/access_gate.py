@@ -19,6 +19,8 @@ from vaults.errors import ErrorCode, ServiceError
 _VALID_S = 0.25
 # No credential that the database stores opens these paths.
 _UNGATED = ("/livez", "/readyz", "/metrics", "/static/", "/.well-known/", "/relay/", "/v2/openapi.json")
+# A node's own key is never withdrawn. Only these of its requests use credentials that may have been.
+_NODE_API, _WITH_CREDENTIALS = "/node/v1/", ("/node/v1/enrol", "/node/v1/passkeys")
 _open_until = 0.0
 
 
@@ -30,11 +32,21 @@ def access_gate(get_response: AsyncGetResponse) -> AsyncGetResponse:
         global _open_until
         if (now := time.monotonic()) >= _open_until and not request.path_info.startswith(_UNGATED):
             if obstacle := await run_in_thread(access.find_obstacle):
-                return _refuse(request, obstacle)
-            _open_until = now + _VALID_S
+                if not _is_exempt(request.path_info, obstacle):
+                    return _refuse(request, obstacle)
+            else:
+                _open_until = now + _VALID_S
         return await get_response(request)
 
     return middleware
+
+
+def _is_exempt(path: str, obstacle: str) -> bool:
+    """Return whether this is a node's request that is safe in spite of the obstacle."""
+    if obstacle == access.UNREADABLE:
+        return path.startswith(_NODE_API) and path not in _WITH_CREDENTIALS
+    # Nodes would end the state Restored before the review. An unfinished load would lose even a freeze.
+    return obstacle == access.UNREVIEWED and path == f"{_NODE_API}freeze"
 
 
 def _refuse(request: HttpRequest, obstacle: str) -> HttpResponse:

@@ -21,6 +21,7 @@ from quorate.cobo.publishing import publish
 from quorate.payments.attempts import will_be_retried
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.lifecycle import ACTOR
+from quorate.payments.restore import access
 from quorate.payments.restore.state import require_not_restored
 from quorate.payments.restore_guard import copy_identity
 from tss.models import OPEN_STATES, State
@@ -94,6 +95,9 @@ def _pass_callback(lease: Lease[Order]) -> None:
         return
     if timezone.now() > order.created_at + PATIENCE:
         raise wrong_state(f"The order expired before the holders were asked. {entry.reason}".strip())
+    # The order's API key may have been revoked after the backup.
+    if obstacle := access.find_obstacle():
+        raise callbacks.NoDecision(obstacle)
     if not order.callback_status:
         _record_decision(lease, callbacks.ask(order))
     if order.callback_status != "Approved":

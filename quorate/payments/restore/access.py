@@ -21,11 +21,12 @@ from vaults.models import AccessChange, Organisation
 from vaults.withdrawals import changes, record
 
 _ACTOR, _MARKER = Actor.system("restore"), "marker "
-# Every restore changes this: a dump creates new tables, and restored files need a start of the server.
+# Every restore changes the first column: a dump creates new tables, and restored files need a start of the
+# server. The second column says whether a load is unfinished.
 _INSTANCE = f"""concat_ws(
     '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
-    'payments_accesscheck'::regclass::oid, to_regnamespace('{restore_guard.PREVIOUS_SCHEMA}')::oid
-)"""
+    'payments_accesscheck'::regclass::oid
+), to_regnamespace('{restore_guard.PREVIOUS_SCHEMA}') IS NOT NULL"""
 _STATUS = """
 SELECT {}, (SELECT instance FROM payments_accesscheck), (SELECT awaits_operator FROM payments_accesscheck),
     count(*), coalesce(max(time), 0)
@@ -42,20 +43,20 @@ UNREADABLE = (
 def find_obstacle() -> str:
     """Apply the withdrawals that the database lacks, and return why no request may be served, or ""."""
     try:
-        instance, compared, awaits_operator, *summary = _read_status()
+        instance, is_loading, compared, awaits_operator, *summary = _read_status()
     except ProgrammingError:
         # The dump of an older release lacks the tables until it is migrated.
         if not restore_guard.is_loading():
             raise
         return UNFINISHED
-    if instance != compared and restore_guard.is_loading():
+    if is_loading:
         return UNFINISHED
     try:
         if instance != compared or tuple(summary) != record.summarise():
             catch_up()
     except record.RecordUnavailable:
         # A database without the row is new, and one that has run since the last comparison has lost nothing.
-        if compared not in (None, instance):
+        if compared not in (None, instance) and not awaits_operator:
             return UNREADABLE
     return UNREVIEWED if awaits_operator else ""
 
@@ -142,5 +143,5 @@ def _select_markers() -> "QuerySet[AccessChange]":
 
 def _read_status() -> tuple[Any, ...]:
     with connection.cursor() as cursor:
-        cursor.execute(_STATUS.format(_INSTANCE if connection.vendor == "postgresql" else "'sqlite'"))
+        cursor.execute(_STATUS.format(_INSTANCE if connection.vendor == "postgresql" else "'sqlite', 0"))
         return tuple(cursor.fetchone())

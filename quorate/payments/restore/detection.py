@@ -22,7 +22,8 @@ def load_counter() -> CommitCounter:
         return counter
     # This may be the backup of an older release, which is known to be complete only up to its last request.
     newest = TssRequest.objects.order_by("-pk").values_list("updated_at", flat=True).first()
-    values = {"counted_at": newest or timezone.now(), "database_identity": restore_guard.copy_identity()}
+    identity = "" if restore_guard.is_loading() else restore_guard.copy_identity()
+    values = {"counted_at": newest or timezone.now(), "database_identity": identity}
     return CommitCounter.objects.get_or_create(pk=1, defaults=values)[0]
 
 

@@ -16,6 +16,7 @@ from quorate.payments.models import AccessCheck, BaseCounter, CommitCounter, Res
 from quorate.payments.restore import access, detection, postgres_dump, sqlite_dump, state
 from vaults.actors import Actor
 from vaults.errors import wrong_state
+from vaults.models import Organisation
 from vaults.withdrawals import kinds, record
 
 
@@ -39,6 +40,7 @@ def load(*, actor: Actor, file: Path, is_move: bool, ignores_sessions: bool) -> 
             _save_evidence()
             with dump.replacing_data(file) as skipped_tables:
                 _migrate()
+                _check_complete()
                 outcome = Outcome(skipped_tables)
                 with transaction.atomic():
                     if is_move:
@@ -79,6 +81,14 @@ def _migrate() -> None:
     if newer := sorted(f"{app}.{name}" for app, name in unknown if app in loader.migrated_apps):
         raise wrong_state(f"The dump is from a newer release, with {newer[0]}. Install that release first.")
     call_command("migrate", interactive=False, ignore_sessions=True, verbosity=0, stdout=StringIO())
+
+
+def _check_complete() -> None:
+    tables = connection.introspection
+    if missing := sorted({*tables.django_table_names()} - {*tables.table_names(include_views=True)}):
+        raise wrong_state(f"The dump lacks the table {missing[0]}. Use a dump of the whole database.")
+    if not Organisation.objects.exists():
+        raise wrong_state("The dump has no organisation, so it is from a coordinator that was never used.")
 
 
 def _finish_restore(actor: Actor, outcome: Outcome) -> None:

@@ -13,8 +13,9 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
+from io import BytesIO
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from django.apps import apps
 from django.db import DatabaseError, connection, transaction
@@ -36,6 +37,7 @@ _RIGHTS = """
 # This is a line of `pg_restore --list --verbose`, and the ids of the entries that it depends on.
 _ENTRY = re.compile(r"^(\d+); \d+ \d+ (.*)\n(?:;\s+depends on:(.*))?", re.MULTILINE)
 _LOCK = 0x71756F72617465
+_HEADER_SIZE = 1024
 
 
 @contextmanager
@@ -102,19 +104,27 @@ def undo() -> None:
 
 def _choose_entries(file: Path, schema: str) -> tuple[str, list[str]]:
     """Return the list of the coordinator's entries for `pg_restore`, and the names of the other tables."""
-    listing = _run_pg_restore(file, "--list", "--verbose", stdout=subprocess.PIPE).stdout
+    _run_pg_restore(file, "--list", "--verbose", output=(buffer := BytesIO()))
+    listing = buffer.getvalue().decode(errors="replace")
     own = {f"TABLE {schema} {name}" for name in _list_own_tables()} | {f"FUNCTION {schema} {_FUNCTION}"}
-    if f" TABLE DATA {schema} vaults_organisation " not in listing:
+    # Without its constraints, a database would let an id be paid twice.
+    if not all(f" {kind} {schema} vaults_organisation " in listing for kind in ("TABLE DATA", "CONSTRAINT")):
         raise wrong_state(f"{file} is no complete dump of a coordinator in the schema {schema}.")
-    chosen, skipped = dict[str, str](), []
+    chosen, skipped = dict[str, str](), dict[str, str]()
     for number, text, needs in _ENTRY.findall(listing):
         kind, name = text.partition(" ")[0], " ".join(text.split()[:3])
-        is_part = not chosen.keys().isdisjoint(needs.split()) and kind not in ("VIEW", "MATERIALIZED", "RULE")
-        if name in own or is_part:
+        is_table = kind == "TABLE" and not text.startswith(("TABLE DATA ", "TABLE ATTACH "))
+        # A foreign key of another program's table depends on that table too.
+        is_part = not chosen.keys().isdisjoint(needs.split()) and skipped.keys().isdisjoint(needs.split())
+        if is_table and name not in own:
+            skipped[number] = ".".join(text.split()[1:3])
+        elif is_table and f" TABLE DATA {schema} {text.split()[2]} " not in listing:
+            raise wrong_state(
+                f"{file} lacks the rows of {text.split()[2]}. Use a dump of the whole database."
+            )
+        elif name in own or (is_part and kind not in ("VIEW", "MATERIALIZED", "RULE")):
             chosen[number] = f"{number}; {text}\n"
-        elif kind == "TABLE" and not text.startswith("TABLE DATA "):
-            skipped.append(".".join(text.split()[1:3]))
-    return "".join(chosen.values()), skipped
+    return "".join(chosen.values()), list(skipped.values())
 
 
 def _check_removable(schema: str) -> None:
@@ -145,14 +155,14 @@ def _load(file: Path, entries: str, clearing: str) -> None:
         command = ["psql", "-Xqw", "-vON_ERROR_STOP=1", "-vVERBOSITY=terse", "service=own"]
         streams: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL, "stderr": errors}
         try:
-            with suppress(BrokenPipeError), subprocess.Popen(command, env=env, bufsize=0, **streams) as psql:
+            with suppress(BrokenPipeError), subprocess.Popen(command, env=env, **streams) as psql:
                 pipe: Any = psql.stdin
                 extensions = (
                     "CREATE EXTENSION IF NOT EXISTS pg_trgm; CREATE EXTENSION IF NOT EXISTS btree_gin"
                 )
                 pipe.write(f"BEGIN; SET client_min_messages = error; {extensions}; {clearing}\n".encode())
                 only_own = "--use-list", f"{folder}/list", "--no-owner", "--no-privileges", "--no-tablespaces"
-                _run_pg_restore(file, *only_own, "--file=-", stdout=pipe)
+                _run_pg_restore(file, *only_own, "--file=-", output=pipe)
                 # With `--single-transaction`, psql would also commit an input that a crash has cut off.
                 pipe.write(b"\nCOMMIT;\n")
         finally:
@@ -161,13 +171,18 @@ def _load(file: Path, entries: str, clearing: str) -> None:
                 raise wrong_state(f"The dump was not loaded: {errors.read().strip()}")
 
 
-def _run_pg_restore(file: Path, *options: str, stdout: Any) -> "subprocess.CompletedProcess[str]":
+def _run_pg_restore(file: Path, *options: str, output: IO[bytes]) -> None:
     command = ["pg_restore", *options, "--", str(file)]
-    done = subprocess.run(command, stdout=stdout, stderr=subprocess.PIPE, text=True, check=False)
-    if done.returncode:
-        reason = done.stderr.strip().rpartition("\n")[2]
-        raise wrong_state(f"{file} is no readable dump from `pg_dump --format=custom`. {reason}")
-    return done
+    with tempfile.TemporaryFile("w+", errors="replace") as errors:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors) as process:
+            script: Any = process.stdout
+            # From version 17 on, the script begins with a setting that older servers refuse.
+            output.write(script.read(_HEADER_SIZE).replace(b"\nSET transaction_timeout = 0;", b"", 1))
+            shutil.copyfileobj(script, output)
+        if process.returncode:
+            errors.seek(0)
+            reason = errors.read().strip().rpartition("\n")[2]
+            raise wrong_state(f"{file} is no readable dump from `pg_dump --format=custom`. {reason}")
 
 
 @cache

@@ -24,7 +24,7 @@ from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.representation import milliseconds
 from tss.sync.notify_nodes import wake_nodes
 from vaults.actors import Actor
-from vaults.errors import ServiceError
+from vaults.errors import ServiceError, wrong_state
 from vaults.models import Node, Vault
 from wire.codec.fields import WireError
 
@@ -71,8 +71,13 @@ def must_wait(request: TssRequest, **_: Any) -> bool:
 
 
 def notice_evidence() -> None:
-    """Enter the state if the coordinator has its own evidence. Workers call this before they emit events."""
+    """Enter the state if the coordinator has its own evidence. Workers call this before they emit events.
+
+    Raises ServiceError 2029 while a load is unfinished, because its next attempt deletes this data.
+    """
     if detection.find_evidence():
+        if restore_guard.is_loading():
+            raise wrong_state(access.UNFINISHED)
         with transaction.atomic():
             lock_counter()
             if cause := detection.find_evidence():

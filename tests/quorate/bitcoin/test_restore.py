@@ -1,11 +1,15 @@
 """After a restore of the database, real nodes and the chain bring the Bitcoin transfers back."""
 
 import pytest
+from django.core.management import call_command
+from django.utils import timezone
 
+from quorate.bitcoin import addresses
 from quorate.bitcoin.models import BitcoinTransfer
 from quorate.bitcoin.transfers.restore import explain_unknown_spends
+from quorate.payments import restore_guard
 from quorate.payments.restore import state
-from tests.quorate.bitcoin.conftest import BTC, PAYEE, RULES, Bitcoin, consolidation
+from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, RULES, Bitcoin, consolidation
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 from tests.signers.world import DEMO_POLICY
@@ -83,6 +87,28 @@ def test_a_block_reveals_a_forgotten_restore_and_an_unknown_spend_needs_an_admin
     bitcoin.site.end_by_hand()
     bitcoin.follow()
     assert bitcoin.state(transfer) == "Confirmed"
+
+
+@pytest.mark.security
+def test_late_proof_of_a_loss_stops_allocation_until_the_first_free_index_is_stated(bitcoin, monkeypatch):
+    bitcoin.fund("1")
+    bitcoin.allocate("before")
+    bitcoin.site.back_up()
+    lost_at, lost = timezone.now(), bitcoin.allocate("lost").json
+    bitcoin.site.restore(command=False, keeps_mark=False)
+    monkeypatch.setattr(restore_guard, "database_identity", lambda: "another/1/5/7")
+    answer(bitcoin)
+    call_command("address_allocation", "resume")
+    assert not bitcoin.site.is_restored
+    state.notice_lost_commit(lost_at)
+    answer(bitcoin)
+    assert not bitcoin.site.is_restored
+    call_command("address_allocation", "resume")
+    assert bitcoin.allocate("next").json["error_code"] == 2029
+    index = lost["index"] + 1
+    addresses.state_first_free_index(actor=SYSTEM, vault=bitcoin.site.vault, network=NETWORK, index=index)
+    state.notice_lost_commit(lost_at)
+    assert bitcoin.allocate("next").json["index"] == index
 
 
 def test_an_expired_request_does_not_end_a_transfer_that_an_unread_block_has_paid(bitcoin):

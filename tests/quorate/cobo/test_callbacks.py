@@ -13,6 +13,7 @@ from django.utils import timezone
 
 from quorate.cobo import worker
 from quorate.cobo.models import Order
+from quorate.payments.restore import access
 from tests.quorate.cobo.backend import KINDS, succeeded
 from tests.quorate.deposits.sweeping import Customers
 from tests.quorate.payments.conftest import RECIPIENT
@@ -100,6 +101,16 @@ def test_an_order_that_is_withdrawn_during_its_callback_is_not_carried_out(backe
         assert (count_requests(), backend.events(id)) == (0, ["created", "failed"])
         assert Order.objects.get(entry=id).callback_status == "Approved"
         assert reason in Order.objects.get(entry=id).entry.reason
+
+
+@pytest.mark.security
+def test_an_order_waits_while_a_restore_may_have_revived_its_key(backend, receiver):
+    id = backend.create()
+    with patch.object(access, "find_obstacle", return_value=access.UNREADABLE):
+        backend.work()
+    assert (backend.get(id)["status"], receiver.received, count_requests()) == ("Submitted", [], 0)
+    backend.work()
+    assert count_requests() == 1
 
 
 def test_an_outage_and_a_crash_after_the_approval_lose_and_double_nothing(backend, pipeline, receiver):

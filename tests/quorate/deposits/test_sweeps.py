@@ -14,6 +14,7 @@ from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import AddressBalance
 from quorate.payments.evm.sweeps import batches, creation, planning, worker
 from quorate.payments.models import AddressCounter, Attempt, Sweep, Transfer, WatchedAddress
+from quorate.payments.restore import access
 from tests.quorate.deposits.recorded import allocate, deposit, record_block
 from tests.quorate.deposits.sweeping import Customers, advance
 from tests.quorate.payments.conftest import RECIPIENT
@@ -247,6 +248,14 @@ def test_a_sweep_requests_nothing_once_its_key_or_its_token_is_gone(customers, m
     for _ in range(3):
         advance()
     assert (Sweep.objects.get().state, sign_requests().count()) == ("Finished", 0)
+
+
+@pytest.mark.security
+def test_a_sweep_waits_while_a_restore_may_have_revived_its_key(customers, monkeypatch):
+    customers.post()
+    monkeypatch.setattr(access, "find_obstacle", lambda: access.UNREADABLE)
+    advance()
+    assert (Sweep.objects.get().state_reason, sign_requests().count()) == (access.UNREADABLE, 0)
 
 
 @pytest.mark.core

@@ -16,6 +16,7 @@ from quorate.payments.evm.provider import has_provider
 from quorate.payments.evm.queue import ENDED_UNSIGNED
 from quorate.payments.evm.sweeps.batches import Batch
 from quorate.payments.models import OPEN_STATES, Attempt, Sweep, SweepSender
+from quorate.payments.restore import access
 from quorate.payments.restore.state import is_restored
 from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import TssRequest
@@ -46,6 +47,9 @@ def _advance(lease: Lease[Sweep]) -> str:
     sweep = lease.row
     if is_restored(sweep.vault_id):
         return "The database was restored, and the vault waits for its nodes."
+    # The sweep's requester may have lost access after the backup.
+    if obstacle := access.find_obstacle():
+        return obstacle
     _stop_if_refused_or_stuck(lease)
     pending = list(sweep.senders.filter(SweepSender.IS_PENDING).select_related("top_up")[:MAX_ROWS])
     if not pending:

@@ -1,8 +1,11 @@
 """`restored load` replaces the data with a dump, or else keeps it."""
 
 import os
+import shutil
 import subprocess
 import sys
+from contextlib import suppress
+from unittest.mock import patch
 
 import psycopg
 import pytest
@@ -15,7 +18,7 @@ from foundation.events import event_feed, renumbering
 from quickstart.processes import ROOT
 from quorate.payments import restore_guard
 from quorate.payments.evm import addresses
-from quorate.payments.models import AddressCounter, VaultRestore
+from quorate.payments.models import AccessCheck, AddressCounter, CommitCounter, VaultRestore
 from quorate.payments.restore import access, detection, loading, state
 from tests.quorate.payments.restore.dumps import (
     KILLED_LOAD,
@@ -151,6 +154,51 @@ def test_other_programs_keep_their_current_tables(database):
     assert database.run("SELECT id FROM audit_statements") == [7]
 
 
+def test_a_foreign_key_of_another_programs_table_is_not_loaded(database, monkeypatch):
+    database.run("CREATE TABLE invoices (vault uuid REFERENCES vaults_vault)")
+    database.back_up()
+    database.lose_everything(monkeypatch)
+    assert database.load()["skipped_tables"] == ["public.invoices"]
+
+
+def test_a_newer_pg_restore_loads_into_an_older_server(database, tmp_path):
+    """From version 17 on, the script sets a parameter that older servers refuse."""
+    path = client_environment()["PATH"]
+    real = shutil.which("pg_restore", path=path)
+    wrapper = tmp_path / "pg_restore"
+    wrapper.write_text(
+        f"#!/bin/sh\n{real} \"$@\" | sed 's/^SET lock_timeout = 0;/&\\nSET transaction_timeout = 0;/'\n"
+    )
+    wrapper.chmod(0o700)
+    database.file.write_bytes(database.dump)
+    with patch.dict(os.environ, client_environment() | {"PATH": f"{tmp_path}:{path}"}):
+        assert manage("restored", "load", database.file)["restored"] == 1
+
+
+@pytest.mark.security
+@pytest.mark.parametrize(
+    ("reason", "options"),
+    [
+        ("lacks the table accounts_passkey", ["--exclude-table=accounts_passkey*"]),
+        ("lacks the rows of accounts_passkey", ["--exclude-table-data=accounts_passkey"]),
+        ("no complete dump", ["--section=pre-data", "--section=data"]),
+    ],
+)
+def test_a_partial_dump_does_not_replace_the_data(database, reason, options):
+    with pytest.raises(CommandError, match=reason):
+        load(database.file, run_client("pg_dump", "--format=custom", *options, database.url))
+    assert (names(), restore_guard.is_loading()) == (["After", "Before"], False)
+
+
+@pytest.mark.security
+def test_the_dump_of_an_unused_coordinator_does_not_replace_the_data(transactional_db, tmp_path):
+    with own_database() as url:
+        unused = run_client("pg_dump", "--format=custom", url)
+        with pytest.raises(CommandError, match="has no organisation"):
+            load(Database(url, tmp_path / "quorate.dump").file, unused)
+        assert names() == ["After", "Before"]
+
+
 def test_a_refused_load_says_why_and_changes_nothing(database, monkeypatch):
     def refuses(reason, dump=database.dump):
         with pytest.raises(CommandError, match=reason):
@@ -159,6 +207,8 @@ def test_a_refused_load_says_why_and_changes_nothing(database, monkeypatch):
 
     refuses("no readable dump", b"-- PostgreSQL database dump\n")
     refuses("no readable dump", database.dump[:-200])
+    refuses("no readable dump", b"")
+    refuses("no readable dump", database.dump[:-3000] + bytes(2000) + database.dump[-1000:])
     refuses("no complete dump", run_client("pg_dump", "--format=custom", "--schema-only", database.url))
     refuses("was not loaded", run_client("pg_dump", "--format=custom", "-T", "vaults_vault", database.url))
     with psycopg.connect(database.url):
@@ -194,6 +244,26 @@ def test_an_interrupted_load_serves_nothing_and_can_be_undone(database, monkeypa
     assert not state.is_restored(database.vault.pk)
 
 
+@pytest.mark.security
+@pytest.mark.parametrize("has_counter", [True, False])
+def test_a_worker_that_starts_after_an_interrupted_load_opens_nothing(database, monkeypatch, has_counter):
+    """A power cut starts the coordinator by itself, and the next attempt would delete what it has done."""
+    if not has_counter:
+        # Releases before 0.6.0 have no counter.
+        CommitCounter.objects.all().delete()
+        database.back_up()
+    with monkeypatch.context() as patch:
+        patch.setattr(loading, "_migrate", sys.exit)
+        with pytest.raises(SystemExit):
+            database.load()
+    with suppress(ServiceError):
+        state.notice_evidence()
+    access.catch_up()
+    assert access.find_obstacle() == access.UNFINISHED
+    assert state.is_restored(database.vault.pk)
+    assert not VaultRestore.objects.exists(), "the state could end, and would renumber the events"
+
+
 @pytest.mark.story
 @pytest.mark.timeout(600)
 def test_a_command_that_is_killed_at_any_step_keeps_the_previous_data_and_can_be_repeated(database):
@@ -225,5 +295,8 @@ def test_an_unannounced_restore_is_not_served_until_the_record_is_readable(datab
         assert not access.find_obstacle(), "an outage of Redis alone stops nothing"
         run_client("pg_restore", "--clean", "--no-owner", "--dbname", database.url, stdin=database.dump)
         assert access.find_obstacle() == access.UNREADABLE
+        AccessCheck.objects.update(awaits_operator=True)
+        assert access.find_obstacle() == access.UNREVIEWED, "this obstacle also stops nodes"
+        AccessCheck.objects.update(awaits_operator=False)
     assert not access.find_obstacle()
     assert ApiKey.objects.get().revoked_at

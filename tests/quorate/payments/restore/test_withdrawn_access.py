@@ -222,6 +222,19 @@ def test_no_entrance_is_served_before_the_review(team):
     assert team.browser.get("/livez").status_code == 200
 
 
+@pytest.mark.parametrize(
+    ("obstacle", "served"),
+    [(access.UNREADABLE, ["freeze", "sync"]), (access.UNREVIEWED, ["freeze"]), (access.UNFINISHED, [])],
+    ids=["unreadable", "unreviewed", "unfinished"],
+)
+def test_nodes_are_served_as_far_as_that_is_safe(team, monkeypatch, obstacle, served):
+    monkeypatch.setattr(access_gate, "_VALID_S", 3600)
+    monkeypatch.setattr(access, "find_obstacle", lambda: obstacle)
+    names = "freeze", "sync", "enrol", "passkeys"
+    assert [each for each in names if team.browser.post(f"/node/v1/{each}").status_code != 503] == served
+    assert team.api.get("/vaults").status == 503
+
+
 def test_requests_share_one_comparison(team, monkeypatch):
     monkeypatch.setattr(access_gate, "_VALID_S", 3600)
     with patch.object(access, "find_obstacle", return_value="") as comparison:
