@@ -17,9 +17,13 @@ from tests.live.stack import Stack
 
 
 @pytest.fixture(scope="package", autouse=True)
-def _libraries() -> None:
+def _libraries() -> Iterator[None]:
     """Append the chain libraries to the path, so that the test environment's own versions take precedence."""
     sys.path += map(str, ROOT.glob(".venv-chains/lib/python*/site-packages"))
+    limit = sys.getrecursionlimit()
+    yield
+    # py_ecc raises the limit to 100,000. Deeply nested JSON in a later test would then overflow the C stack.
+    sys.setrecursionlimit(limit)
 
 
 @dataclass(frozen=True)
