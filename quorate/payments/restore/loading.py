@@ -116,4 +116,4 @@ def _finish_move() -> None:
     CommitCounter.objects.update(database_identity=restore_guard.copy_identity())
     if access.catch_up() or any(restore_guard.read_mark(key) > count for key, count in _list_counts()):
         raise wrong_state("The dump lacks commits that the coordinator has made. Load it without --move.")
-    transaction.on_commit(_raise_marks)
+    transaction.on_commit(lambda: _raise_marks(), robust=True)

@@ -185,6 +185,7 @@ OTHERWISE = {
         ("external_id", "chain_id"),
     ),
     ("POST /vaults/{vault_id}/transfers", "target_group_id"),
+    *((f"POST /vaults/{{vault_id}}/transfers{end}", "outputs[].external_id") for end in ("", "/estimate")),
     ("POST /transfers/{transfer_id}/cancel", "external_id"),
     ("POST /transfers/{transfer_id}/speed_up", "external_id"),
     *((f"GET /vaults/{{vault_id}}/balances{path}", "chain_id") for path in ("", "/total", "/addresses")),
