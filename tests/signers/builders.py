@@ -46,6 +46,15 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
+def next_request_date(previous: int) -> int:
+    """Return a `not_before` that lies a second in the past, but after the date of the previous request.
+
+    Nodes order the changes of the Main group by this date (R16), and a fast processor builds two requests in
+    one millisecond. The coordinator keeps the same order in `tss/builders/intents.py`.
+    """
+    return max(now_ms() - 1000, previous + 1)
+
+
 def vault_policy(vault_id: str = VAULT, **changes: Any) -> VaultPolicy:
     """Return a policy under which anybody may request anything and retired shares are erased at once."""
     policy = VaultPolicy(
@@ -71,7 +80,7 @@ def by_kind(*, proved: Any, unproved: Any) -> Any:
 
 
 def key_gen(manifest: Manifest, policy: VaultPolicy, **changes: Any) -> Request:
-    intent = _intent(KEY_GEN, manifest, policy, **{"history": first_link(), **changes})
+    intent = _intent(KEY_GEN, manifest, policy, next_request_date(0), **{"history": first_link(), **changes})
     return Request(intent, manifest, policy)
 
 
@@ -80,6 +89,7 @@ class RequestBuilder:
 
     def __init__(self, world: "World") -> None:
         self._world = world
+        self._asked_at = 0
         self.policy = vault_policy()
 
     def share_to(
@@ -188,7 +198,8 @@ class RequestBuilder:
         }
         if (tip := self._world.mailbox.tip) and type != SIGN:
             fields["history"] = HistoryLink(tip)
-        intent = _intent(type, manifest, self.policy, **{**fields, **changes})
+        self._asked_at = next_request_date(self._asked_at)
+        intent = _intent(type, manifest, self.policy, self._asked_at, **{**fields, **changes})
         return self._world.mailbox.add(Request(intent, manifest, self.policy, source.manifest))
 
 
@@ -204,8 +215,7 @@ def _reference(manifest: Manifest, certificate_hash: bytes = b"") -> GroupRefere
     )
 
 
-def _intent(type: str, manifest: Manifest, policy: VaultPolicy, **changes: Any) -> Intent:
-    not_before = now_ms() - 1000
+def _intent(type: str, manifest: Manifest, policy: VaultPolicy, date: int, **changes: Any) -> Intent:
     intent = Intent(
         organisation_id=manifest.organisation_id,
         vault_id=manifest.vault_id,
@@ -217,8 +227,8 @@ def _intent(type: str, manifest: Manifest, policy: VaultPolicy, **changes: Any) 
         min_software="0.1.0",
         policy_hash=policy.hash(),
         requester=IntentRequester("robot", "robot-1", "ab" * 32),
-        not_before=not_before,
-        expires=not_before + DAY,
+        not_before=date,
+        expires=date + DAY,
         nonce=secrets.token_bytes(32),
         description="A key for the tests",
         operators_needed=2,

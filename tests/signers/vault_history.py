@@ -31,7 +31,7 @@ from signers.store.tables.requests import ASK, OPERATOR, RequestRecord
 from signers.store.tables.shares import FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode
 from signers.workflow.shares.share_lifecycle import record_certified_set
-from tests.signers.builders import first_link, now_ms
+from tests.signers.builders import first_link, next_request_date, now_ms
 from tests.signers.empty_store import create_empty_store
 from wire.ceremonies.ceremony_context import allowed_protocols, session_context
 from wire.history import proofs
@@ -327,8 +327,7 @@ class VaultHistory:
     def _propose(self, type: str, manifest: Manifest, source: str = "", **fields: Any) -> Proposal:
         dealing = self.sets[source] if source else None
         held = self.sets.get(manifest.group_id)
-        # Main group changes are ordered by this time (R16), and several may be created in one millisecond.
-        self._asked_at = not_before = max(now_ms() - 1000, self._asked_at + 1)
+        self._asked_at = not_before = next_request_date(self._asked_at)
         intent = Intent(
             organisation_id=ORGANISATION,
             vault_id=VAULT,

@@ -1,5 +1,6 @@
 """What a compromised coordinator leaves behind must not keep honest holders from using their vault (R39)."""
 
+import time
 from contextlib import closing
 
 import pytest
@@ -137,7 +138,9 @@ def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
     assert (main_group(world, "s"), status(world, "s").conflict) == (NEW, "")
 
 
-def test_r40_former_main_holders_cannot_retire_a_sleeping_recovery_group_as_a_main_group(unproved):
+def test_r40_former_main_holders_cannot_retire_a_sleeping_recovery_group_as_a_main_group(
+    unproved, monkeypatch
+):
     def invent(request):
         return as_completed(world, request, invent_set(world, request, first, "cd"))
 
@@ -147,6 +150,9 @@ def test_r40_former_main_holders_cannot_retire_a_sleeping_recovery_group_as_a_ma
     mailbox.entries[dealing.digest] = invent(dealing)
     announce(world, "f")
     del mailbox.groups[SPARE]
+    # Both Recoveries are built in one millisecond, as on a fast processor.
+    now = time.time_ns()
+    monkeypatch.setattr(time, "time_ns", lambda: now)
     mailbox.decrees.append(invent(world.ask.recovery_into(SPARE, "cd", INVENTED)))
     second = world.ask.recovery_into(NEW, "cd", INVENTED, old_main=SPARE)
     mailbox.decrees.append(invent(with_intent(world, second, retires=(RetiredSets(SPARE, 9, bytes(32)),))))
