@@ -3,8 +3,10 @@
 from embit.script import Script
 
 from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.signers.checks.client_requests import Transfers, load_requester, unsigned_request
 from tests.signers.world import GROUP, VAULT
 from tests.wire.cobo_bodies import source
+from tests.wire.signed_requests import forwarded
 from wire.intents.intent import ExpectedKey
 from wire.intents.payloads import derive_items
 from wire.intents.sign_batch import SignBatch, SignPayload
@@ -47,3 +49,21 @@ def transfer_psbt(root, coins=(0,), payments=(PAID,), fee=1410, change=("1/0",),
 def psbt_batch(root, *psbts):
     payloads = tuple(SignPayload("psbt", each.serialize()) for each in psbts)
     return derive_items(SignBatch("ecdsa", "", (), payloads), root.extended())
+
+
+class BitcoinTransfers(Transfers):
+    def offer(self, *coins, then="", id="inv-17", body=BODY, **shape):
+        """Present an attempt with these coins, and with fresh signatures of the client."""
+        calls = [
+            self.call(f"/vaults/{VAULT}/transfers", body | {"external_id": id, "target_group_id": GROUP})
+        ]
+        calls += [self.replace(then, external_id=id)] if then else []
+        shape |= {"payments": ()} if then == "cancel" else {}
+        root = root_key(self.world)
+        request = unsigned_request(self.world, psbt_batch(root, transfer_psbt(root, coins, **shape)))
+        request.signed_request = forwarded(*calls)
+        return request
+
+    def problem(self, request):
+        assert self.verdict(request) == "ask"
+        return load_requester(self.world.store("a"), request.intent).problem

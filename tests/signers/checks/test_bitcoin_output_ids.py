@@ -2,37 +2,18 @@
 
 import pytest
 
-from tests.signers.checks.bitcoin_transfers import BODY, psbt_batch, root_key, transfer_psbt
-from tests.signers.checks.client_requests import (
-    ASK,
-    CLIENT,
-    RULE,
-    Transfers,
-    load_requester,
-    unsigned_request,
-)
+from tests.signers.checks.bitcoin_transfers import BODY, BitcoinTransfers
+from tests.signers.checks.client_requests import ASK, CLIENT, RULE
 from tests.signers.node_records import stored_record
-from tests.signers.world import GROUP, VAULT
-from tests.wire.signed_requests import forwarded
 
 pytestmark = pytest.mark.security
 RULES = f'version = 6\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "1" }}\naction = "auto"\n{ASK}'
 
 
-class Batches(Transfers):
+class Batches(BitcoinTransfers):
     def offer(self, coin, id, output_id=None, then="", **shape):
         output = {"to": BODY["to"], "amount": BODY["amount"], "external_id": output_id}
-        body = {"network": "btc", "outputs": [output], "external_id": id, "target_group_id": GROUP}
-        calls = [self.call(f"/vaults/{VAULT}/transfers", body)]
-        calls += [self.replace(then, external_id=id)] if then else []
-        root = root_key(self.world)
-        request = unsigned_request(self.world, psbt_batch(root, transfer_psbt(root, [coin], **shape)))
-        request.signed_request = forwarded(*calls)
-        return request
-
-    def problem(self, request):
-        assert self.verdict(request) == "ask"
-        return load_requester(self.world.store("a"), request.intent).problem
+        return super().offer(coin, then=then, id=id, body={"network": "btc", "outputs": [output]}, **shape)
 
 
 @pytest.fixture

@@ -3,17 +3,10 @@
 import pytest
 
 from tests.chains.psbt_builders import PAYEE, Coin
-from tests.signers.checks.bitcoin_transfers import BODY, COBO_BODY, psbt_batch, root_key, transfer_psbt
-from tests.signers.checks.client_requests import (
-    ASK,
-    CLIENT,
-    RULE,
-    Transfers,
-    load_requester,
-    unsigned_request,
-)
+from tests.signers.checks.bitcoin_transfers import BODY, COBO_BODY, BitcoinTransfers
+from tests.signers.checks.client_requests import ASK, CLIENT, RULE
 from tests.signers.node_records import description_after_sync, stored_record
-from tests.signers.world import GROUP, VAULT, now_ms
+from tests.signers.world import VAULT, now_ms
 from tests.wire.signed_requests import forwarded
 
 pytestmark = pytest.mark.security
@@ -21,24 +14,6 @@ pytestmark = pytest.mark.security
 RULES = (
     f'version = 6\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "0.025" }}\naction = "auto"\n{ASK}'
 )
-
-
-class BitcoinTransfers(Transfers):
-    def offer(self, *coins, then="", id="inv-17", body=BODY, **shape):
-        """Present an attempt with these coins, and with fresh signatures of the client."""
-        calls = [
-            self.call(f"/vaults/{VAULT}/transfers", body | {"external_id": id, "target_group_id": GROUP})
-        ]
-        calls += [self.replace(then, external_id=id)] if then else []
-        shape |= {"payments": ()} if then == "cancel" else {}
-        root = root_key(self.world)
-        request = unsigned_request(self.world, psbt_batch(root, transfer_psbt(root, coins, **shape)))
-        request.signed_request = forwarded(*calls)
-        return request
-
-    def problem(self, request):
-        assert self.verdict(request) == "ask"
-        return load_requester(self.world.store("a"), request.intent).problem
 
 
 @pytest.fixture
