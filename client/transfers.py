@@ -236,7 +236,9 @@ class TransferSteps(Generic[T]):
         # With several ids in the filter, only the coordinator says which transfer has which.
         wanted = filters.get("external_id") or ""
         external_id, *others = [wanted] if isinstance(wanted, str) else wanted
-        return [self._wrap(row, "" if others else external_id) for row in rows]
+        # The filter also finds a batch by the id of an output, which does not name the transfer.
+        output_ids = {each.get("external_id") for row in rows for each in row.get("outputs", ())}
+        return [self._wrap(row, "" if others or external_id in output_ids else external_id) for row in rows]
 
     def replace(
         self,

@@ -288,6 +288,13 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     async_to_sync(compare)()
 
 
+def test_a_batch_that_was_found_by_the_id_of_an_output_can_be_cancelled(world, bitcoin):
+    account = world.client().vault("Treasury").bitcoin(NETWORK)
+    bitcoin.fund("1")
+    account.transfer(outputs=[{"to": PAYEE, "amount": "0.5", "external_id": "row"}], external_id="batch")
+    assert account.transfers(external_id="row")[0].cancel().state == "Cancelled"
+
+
 def test_a_bitcoin_account_manages_its_coins(world, bitcoin):
     account = world.client().vault("Treasury").bitcoin(NETWORK)
     (frozen,) = bitcoin.fund("1")

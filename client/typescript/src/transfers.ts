@@ -76,7 +76,9 @@ export async function listTransfers<Data extends AnyData>(
   // With several ids in the filter, only the coordinator says which transfer has which.
   const [externalId, ...others] = [filters.external_id].flat();
   const rows = await connection.list<Data>(`${vaultPath}/transfers`, filters);
-  return rows.map((row) => new Transfer(connection, row, others.length ? undefined : externalId));
+  // The filter also finds a batch by the id of an output, which does not name the transfer.
+  const isOutput = (row: AnyData) => "outputs" in row && row.outputs.some((each) => each.external_id === externalId);
+  return rows.map((row) => new Transfer(connection, row, others.length || isOutput(row) ? undefined : externalId));
 }
 
 /** The wait timed out, and the transfer may still be paid. */

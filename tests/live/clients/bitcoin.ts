@@ -14,13 +14,15 @@ assert.equal((await account.deposit(deposit.deposit_id)).to, (await vault.addres
 await assert.rejects(vault.bitcoin().deposit(deposit.deposit_id), /Do not credit/);
 await assert.rejects(quorate.deposit(deposit.deposit_id), /is on btc-regtest/);
 assert.deepEqual((await account.addressBalances()).map((each) => [each.address, each.balance]), [[deposit.to, "1"]]);
-const payment = { outputs: [{ to: own.address, amount: "0.5" }], external_id: "a", fee_rate: "3" };
+const outputs = [{ to: own.address, amount: "0.5", external_id: "row" }];
+const payment = { outputs, external_id: "a", fee_rate: "3" };
 const { fee } = await account.estimate(payment);
 assert.equal((await account.transfer(payment)).data.attempts[0].fee, fee);
 assert.equal((await account.balance()).reserved, "1");
 const [transfer] = await account.transfers({ external_id: "a" });
 await assert.rejects(transfer.speedUp({ fee_rate: "9" }), /not signed yet/);
-await assert.rejects((await transfer.cancel()).wait(), TransferNotPaid);
+const [byOutput] = await account.transfers({ external_id: "row" });
+await assert.rejects((await byOutput.cancel()).wait(), TransferNotPaid);
 const [{ outpoint }] = await account.coins({ state: "available" });
 assert.equal((await account.freezeCoin({ outpoint, reason: "Court order" })).frozen, true);
 await assert.rejects(account.sendAll({ to: own.address, external_id: "b" }), /1 BTC is frozen/);
