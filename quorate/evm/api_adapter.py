@@ -95,9 +95,11 @@ class EvmAdapter(ApiAdapter):
             addresses.allocate_address(actor=actor, vault=vault, external_id=external_id, label=label)
         )
 
-    def start_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> deposit_responses.Rescan:
-        scan = rescans.start_rescan(actor=self.request.actor, vault=vault, **fields)
-        return representation.serialize_rescan(scan)
+    def prepare_rescan(
+        self, vault: Vault, fields: Mapping[str, Any]
+    ) -> Callable[[], deposit_responses.Rescan]:
+        start = rescans.prepare_rescan(actor=self.request.actor, vault=vault, **fields)
+        return lambda: representation.serialize_rescan(start())
 
     def cancel_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> None:
         rescans.cancel_rescan(actor=self.request.actor, vault=vault, **fields)

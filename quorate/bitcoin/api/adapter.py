@@ -92,9 +92,12 @@ class BitcoinAdapter(ApiAdapter):
         )
         return representation.serialize_address(address)
 
-    def start_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> responses.BitcoinRescan:
-        scan = rescans.start_rescan(actor=self.request.actor, vault=vault, **fields)
-        return representation.serialize_rescan(scan)
+    def prepare_rescan(
+        self, vault: Vault, fields: Mapping[str, Any]
+    ) -> Callable[[], responses.BitcoinRescan]:
+        return lambda: representation.serialize_rescan(
+            rescans.start_rescan(actor=self.request.actor, vault=vault, **fields)
+        )
 
     def cancel_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> None:
         rescans.cancel_rescan(actor=self.request.actor, vault=vault, **fields)

@@ -62,16 +62,17 @@ def rescan(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-@transaction.atomic
 def _describe_size(ctx: MemberContext, vault: Vault, network: str, fields: dict[str, Any]) -> str:
     """Start the rescan and roll that back, so that no check is missed."""
     arguments = {"actor": ctx.actor, "vault": vault, **fields}
-    size = (
-        serialize_bitcoin_rescan(bitcoin.start_rescan(network=network, **arguments))
-        if network
-        else serialize_rescan(rescans.start_rescan(**arguments))
-    )
-    transaction.set_rollback(True)
+    start = None if network else rescans.prepare_rescan(**arguments)
+    with transaction.atomic():
+        size = (
+            serialize_rescan(start())
+            if start
+            else serialize_bitcoin_rescan(bitcoin.start_rescan(network=network, **arguments))
+        )
+        transaction.set_rollback(True)
     count, cost = size["remaining_blocks"], "Each block needs about three requests to the RPC provider."
     if network:
         cost = "A full block is a download of about 3 MB. The network has no statement until the rescan ends."

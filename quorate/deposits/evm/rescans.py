@@ -2,6 +2,8 @@
 
 from collections.abc import Callable
 from datetime import datetime
+from functools import partial
+from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -12,7 +14,7 @@ from foundation.runtime import db_clock
 from quorate.deposits.evm.selectors import followed_chains
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.payments.evm import accounts, addresses
-from quorate.payments.evm.provider import RpcProvider
+from quorate.payments.evm.provider import Block, RpcProvider
 from quorate.payments.models import VaultRestore, WatchedAddress
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
@@ -31,47 +33,65 @@ def require_followed(chain_id: int) -> None:
         )
 
 
-@transaction.atomic
-def start_rescan(
-    *, actor: Actor, vault: Vault, chain_id: int, from_block: int, to_block: int | None = None
-) -> VaultScan:
-    """Start a rescan in place of the vault's unfinished one, and compare all its balances with the chain.
+def start_rescan(**arguments: Any) -> VaultScan:
+    return prepare_rescan(**arguments)()
 
-    It ends at the cursor, because later blocks are still to be scanned. Raises ServiceError 2006 or 2029, or
-    `ProviderUnavailable`.
+
+def prepare_rescan(
+    *, actor: Actor, vault: Vault, chain_id: int, from_block: int, to_block: int | None = None
+) -> Callable[[], VaultScan]:
+    """Ask the provider, outside a transaction. Raises ServiceError 2006 or 2029, or `ProviderUnavailable`.
+
+    The result starts a rescan in place of the vault's unfinished one, and compares all its balances with the
+    chain. The rescan ends at the cursor, because later blocks are still to be scanned.
     """
+    check = partial(_check_range, vault, chain_id, from_block, to_block)
+    scan, last, head = check(VaultScan.objects.all())
+    dropped = _find_dropped(scan, from_block, last, head)
+    dated = None if dropped is None else RpcProvider(chain_id, "rescans").block(dropped)
+
+    @transaction.atomic
+    def start() -> VaultScan:
+        scan, last, head = check(VaultScan.objects.select_for_update(no_key=True))
+        _require_needed_blocks(scan, from_block, last, head, dated)
+        now = db_clock.now_for_write()
+        _doubt_older_rescan(scan)
+        VaultScan.objects.filter(pk=scan.pk).update(
+            rescan_first=from_block,
+            rescan_next=from_block,
+            rescan_reaches_head=last == head,
+            rescan_last=last,
+            rescan_at=now,
+            rescan_error="",
+            check_at=now,
+            check_index=0,
+        )
+        detail = {"chain_id": chain_id, "block": from_block, "last_block": last}
+        actor.record_audit_event("vault.rescan_started", f"vault:{vault.pk}", detail, vault.organisation_id)
+        scan.refresh_from_db()
+        return scan
+
+    return start
+
+
+def _check_range(
+    vault: Vault, chain_id: int, first: int, to_block: int | None, scans: "QuerySet[VaultScan]"
+) -> tuple[VaultScan, int, int]:
+    """Return the vault's scan, the rescan's last block and the newest known block."""
     require_followed(chain_id)
     addresses.require_evm_key(vault)
     cursor = ChainCursor.objects.filter(chain_id=chain_id).first()
-    scan = VaultScan.objects.filter(vault=vault, chain_id=chain_id).first()
+    scan = scans.filter(vault=vault, chain_id=chain_id).first()
     if cursor is None or cursor.final_number is None or scan is None:
         raise wrong_state(f"The first scan of chain {chain_id} has not begun. Try again later.", "chain_id")
-    if from_block > cursor.head_number:
+    if first > cursor.head_number:
         raise invalid("from_block", f"must be at most {cursor.head_number}, the newest known block")
-    if to_block is not None and to_block < from_block:
-        raise invalid("to_block", f"must be at least the first block, {from_block}")
+    if to_block is not None and to_block < first:
+        raise invalid("to_block", f"must be at least the first block, {first}")
     last = cursor.head_number if to_block is None else min(to_block, cursor.head_number)
-    if last - from_block >= MAX_RESCAN_BLOCKS:
-        raise invalid(
-            "to_block", f"must be below {from_block + MAX_RESCAN_BLOCKS}; rescan the rest afterwards"
-        )
-    _require_needed_blocks(scan, from_block, last, cursor.head_number)
-    now = db_clock.now_for_write()
-    _doubt_older_rescan(scan)
-    VaultScan.objects.filter(pk=scan.pk).update(
-        rescan_first=from_block,
-        rescan_next=from_block,
-        rescan_reaches_head=last == cursor.head_number,
-        rescan_last=last,
-        rescan_at=now,
-        rescan_error="",
-        check_at=now,
-        check_index=0,
-    )
-    detail = {"chain_id": chain_id, "block": from_block, "last_block": last}
-    actor.record_audit_event("vault.rescan_started", f"vault:{vault.pk}", detail, vault.organisation_id)
-    scan.refresh_from_db()
-    return scan
+    if last - first >= MAX_RESCAN_BLOCKS:
+        raise invalid("to_block", f"must be below {first + MAX_RESCAN_BLOCKS}; rescan the rest afterwards")
+    return scan, last, cursor.head_number
 
 
 @transaction.atomic
@@ -91,17 +111,22 @@ def cancel_rescan(*, actor: Actor, vault: Vault, chain_id: int) -> None:
     actor.record_audit_event("vault.rescan_cancelled", f"vault:{vault.pk}", detail, vault.organisation_id)
 
 
-def _require_needed_blocks(scan: VaultScan, first: int, last: int, head: int) -> None:
-    """Raise ServiceError 2006 if a new rescan drops blocks that the unfinished one reads for a restore."""
+def _find_dropped(scan: VaultScan, first: int, last: int, head: int) -> int | None:
+    """Return the newest unread block that a new rescan drops from a rescan after a restore, or None."""
     end = min(scan.rescan_last, head)
-    field, newest_dropped = ("to_block", end) if last < end else ("from_block", min(first - 1, end))
-    if not (scan.rescan_at and scan.lost_since) or newest_dropped < scan.rescan_next:
+    newest = end if last < end else min(first - 1, end)
+    return newest if scan.rescan_at and scan.lost_since and newest >= scan.rescan_next else None
+
+
+def _require_needed_blocks(scan: VaultScan, first: int, last: int, head: int, dated: Block | None) -> None:
+    """Raise ServiceError 2006 unless the block `dated` shows that the restore needs no dropped block."""
+    if (dropped := _find_dropped(scan, first, last, head)) is None or scan.lost_since is None:
         return
-    block = RpcProvider(scan.chain_id, "rescans").block(newest_dropped)
-    if block is None or block.time > scan.lost_since:
+    if dated is None or dated.number < dropped or dated.time > scan.lost_since:
+        end = min(scan.rescan_last, head)
         bound = f"at least {end}" if last < end else f"at most {scan.rescan_next}, or before that time"
         raise invalid(
-            field,
+            "to_block" if last < end else "from_block",
             f"must keep the blocks since {scan.lost_since:%Y-%m-%d %H:%M} UTC in the unfinished rescan,"
             f" because a restore needs them; choose a block that is {bound}",
         )

@@ -61,7 +61,8 @@ class ApiAdapter(ABC):
     def allocate_address(self, vault: Vault, external_id: str, label: str) -> Any: ...
 
     @abstractmethod
-    def start_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> Any: ...
+    def prepare_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> Callable[[], Any]:
+        """Ask the provider, if that is needed. The result starts the rescan."""
 
     @abstractmethod
     def cancel_rescan(self, vault: Vault, fields: Mapping[str, Any]) -> None: ...

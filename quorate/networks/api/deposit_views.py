@@ -1,5 +1,7 @@
 """API views for deposits, rescans and recorded balances."""
 
+from collections.abc import Callable
+
 from django.db import transaction
 from django.db.models import Q
 
@@ -10,7 +12,7 @@ from quorate.networks.api import adapter
 from quorate.networks.api.adapter import on_all_networks
 from quorate.payments.api import query
 from quorate.payments.api.schemas import CHAIN_ID
-from vaults.api.base import ApiRequest, ApiView
+from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
@@ -48,7 +50,14 @@ class DepositDetailView(ApiView):
         return kind.serialize_deposits([deposit])[0]
 
 
-class RescanView(ApiView):
+class _RescanStartView(PreparingApiView[Callable[[], responses.Rescan]]):
+    def prepare(self, request: ApiRequest, **ids: str) -> Callable[[], responses.Rescan]:
+        vault = require_vault(request, ids["vault_id"])
+        kind = adapter.choose_by_body(request)
+        return kind.prepare_rescan(vault, kind.read_body(request.body(), NEW_RESCAN))
+
+
+class RescanView(_RescanStartView):
     @on_all_networks()
     @ApiOperation(
         "mpc_vault.update",
@@ -58,12 +67,10 @@ class RescanView(ApiView):
         description="This moves an unfinished rescan. The vault's total balances show the progress.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Rescan:
-        vault = require_vault(request, ids["vault_id"])
-        kind = adapter.choose_by_body(request)
-        return kind.start_rescan(vault, kind.read_body(request.body(), NEW_RESCAN))
+        return self.prepared()()
 
 
-class RescanEstimateView(ApiView):
+class RescanEstimateView(_RescanStartView):
     @on_all_networks()
     @ApiOperation(
         "mpc_vault.update",
@@ -74,7 +81,7 @@ class RescanEstimateView(ApiView):
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Rescan:
         with transaction.atomic():
-            rescan = RescanView().handle_post(request, **ids)
+            rescan = self.prepared()()
             transaction.set_rollback(True)
         return rescan
 

@@ -7,6 +7,7 @@ from itertools import count
 from typing import NamedTuple
 
 import httpx2
+from django.db import connection
 from embit import compact
 from embit.hashes import double_sha256
 from embit.transaction import Transaction
@@ -46,12 +47,15 @@ class SimulatedNode(RegtestNode):
     def respond(self, request):
         call = json.loads(request.content)
         assert request.headers["Authorization"].startswith("Basic ")
+        assert all(each._from_testcase for each in connection.atomic_blocks), "The caller may hold locks."
         try:
             result = self.overrides.get(call["method"], getattr(self, f"_{call['method']}"))(*call["params"])
         except RpcError as error:
             return httpx2.Response(
                 500, json={"result": None, "error": dict(zip(("code", "message"), error.args, strict=True))}
             )
+        if isinstance(result, httpx2.Response):
+            return result
         return httpx2.Response(200, json={"result": result, "error": None})
 
     def rpc(self, method, *params):

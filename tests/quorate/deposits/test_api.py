@@ -1,12 +1,16 @@
 """The lists of deposits and balances, the marks on senders, and the requests for a rescan."""
 
 import uuid
+from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from django.conf import settings
+from django.db import connection
 from django.utils import timezone
 
 from foundation.events.models import OutboxEvent
+from quorate.console.deposits import rescan_forms
 from quorate.deposits import metrics
 from quorate.deposits.evm import worker
 from quorate.deposits.evm.matching import deposit_id
@@ -14,6 +18,7 @@ from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
 from quorate.payments import tasks
 from quorate.payments.evm import accounts, addresses
+from quorate.payments.evm.provider import RpcProvider
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, deposit, imitate, record_block
 from tests.quorate.payments.conftest import BOOK, RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
@@ -122,6 +127,26 @@ def test_a_rescan_needs_a_followed_chain_and_a_bounded_range(pipeline, vault, mo
     assert backlog.samples[0].value == 10
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_DEPOSITS", (1,))
     assert rescan(to_block=6).error == (400, 2029, "chain_id")
+
+
+def test_moving_a_rescan_that_a_restore_needs_asks_the_provider_outside_a_transaction(
+    pipeline, vault, monkeypatch
+):
+    def read_block(_, number):
+        assert all(each._from_testcase for each in connection.atomic_blocks)
+        return Mock(number=number, time=backup + timedelta(hours=number - 10))
+
+    backup = timezone.now()
+    monkeypatch.setattr(RpcProvider, "block", read_block)
+    worker.create_cursors()
+    ChainCursor.objects.update(final_number=20, head_number=20)
+    VaultScan.objects.create(vault=vault, chain_id=1, lost_since=backup, rescan_at=backup, rescan_last=20)
+    for route in (f"{pipeline.path}/deposits/rescan/estimate", f"{pipeline.path}/deposits/rescan"):
+        assert pipeline.api.post(route, {"chain_id": 1, "from_block": 12}).error == (400, 2006, "from_block")
+        assert pipeline.api.post(route, {"chain_id": 1, "from_block": 5}).json["next_block"] == 5
+    form = {"chain_id": 1, "from_block": 11}
+    assert "read 10 blocks" in rescan_forms._describe_size(Mock(actor=SYSTEM), vault, "", form)
+    assert VaultScan.objects.get().rescan_next == 5
 
 
 @pytest.mark.core

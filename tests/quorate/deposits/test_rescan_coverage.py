@@ -135,6 +135,21 @@ def test_after_a_restore_a_moved_rescan_skips_no_unread_block_since_the_backup(s
 
 
 @pytest.mark.security
+def test_a_rescan_that_grows_while_the_provider_is_asked_keeps_the_blocks_that_a_restore_needs(
+    scan, monkeypatch
+):
+    def read_block(_, number):
+        VaultScan.objects.update(rescan_last=20)
+        return daily_header(number)
+
+    lose_addresses(scan)
+    scan.start(1, 5)
+    monkeypatch.setattr(RpcProvider, "block", read_block)
+    with pytest.raises(ServiceError, match="a restore needs"):
+        scan.start(15)
+
+
+@pytest.mark.security
 def test_after_a_restore_no_rescan_is_cancelled_until_the_blocks_since_the_backup_are_read(scan):
     def is_warned():
         return any("After a restore" in each for each in scan.coverage.warnings)

@@ -193,7 +193,7 @@ class TallyAdapter(ApiAdapter):
         "NewTransfer": Component("NewTallyTransfer", strict_object({"network": choice(NETWORK)}))
     }
     # The tests only read.
-    allocate_address = start_rescan = cancel_rescan = prepare_transfer = estimate_transfer = None
+    allocate_address = prepare_rescan = cancel_rescan = prepare_transfer = estimate_transfer = None
 
     def filter_transfers(self, rows):
         return rows
