@@ -14,6 +14,7 @@ from mpc.curves import SECP256K1
 from mpc.xpub import ExtendedPublicKey
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor
 from quorate.bitcoin.provider import configured_networks, require_configured
+from quorate.bitcoin.scanning.deep_reorgs import ReorgUnverified
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import VaultRestore
 from vaults import upgrades
@@ -101,6 +102,8 @@ def get_current_cursor(network: str) -> NetworkCursor:
         halt = ProviderUnavailable(network, "a reorganisation has removed a final block", is_permanent=True)
         halt.message = cursor.error or halt.message
         raise halt
+    if cursor.is_in_doubt:
+        raise ReorgUnverified(network)
     if cursor.caught_up_at is None or db_clock.now() - cursor.caught_up_at > MAX_SCAN_DELAY:
         raise ProviderUnavailable(network, f"the scan has not caught up, and is at block {cursor.tip_number}")
     return cursor

@@ -31,6 +31,8 @@ class NetworkCursor(Leased):
     error = models.CharField(max_length=500, blank=True)
     # The providers' chain lacks a final block.
     is_halted = models.BooleanField(default=False)
+    # A provider has denied a final block, and the scan has not caught up since. This needs no operator.
+    is_in_doubt = models.BooleanField(default=False, db_default=False)
     # This is when the scan last left final blocks by itself, for a chain with more work.
     left_final_at = models.DateTimeField(null=True, blank=True)
     # This is the provider's estimate at the newest block, in satoshis per 1000 virtual bytes.
@@ -38,6 +40,10 @@ class NetworkCursor(Leased):
 
     def __str__(self) -> str:
         return self.network
+
+    @property
+    def is_stopped(self) -> bool:
+        return self.is_halted or self.is_in_doubt
 
 
 class ScannedBlock(models.Model):

@@ -19,6 +19,7 @@ from quorate.payments.failover import (
     FailoverClient,
     Misconfigured,
     NotAllowed,
+    Outage,
     OverLimit,
     explain_error,
     parse_result,
@@ -296,6 +297,8 @@ def _read(url: str, parse: Callable[[Any], T], method: str, *parameters: Any) ->
     except ProviderRefusal as error:
         if "pruned" in error.message:
             raise Misconfigured("it has pruned the block") from None
+        if error.rpc_code in _OVERLOAD_CODES:
+            raise Outage(str(explain_error(error, method))) from None
         raise explain_error(error, method) from None
 
 
@@ -310,7 +313,7 @@ def _post(url: str, method: str, *parameters: Any) -> Any:
         raise
     except ProviderRefusal as error:
         if error.rpc_code == _STARTING:
-            raise BadResponse(f"it is still starting: JSON-RPC error {_STARTING}") from None
+            raise Outage(f"it is still starting: JSON-RPC error {_STARTING}") from None
         if error.rpc_code == _INVALID_REQUEST:
             raise NotAllowed(f"it does not allow {method}: JSON-RPC error {_INVALID_REQUEST}") from None
         if isinstance(problem := explain_error(error, method), Misconfigured):

@@ -54,7 +54,7 @@ class BitcoinSource(CachedSource):
         warnings = {
             "After a restore, you must state the first free index.": may_lack_addresses,
             "The figures include movements that are not final yet.": recent.exists(),
-            "A reorganisation has removed a final block, so the figures may be wrong.": cursor.is_halted,
+            "A reorganisation has removed a final block, so the figures may be wrong.": cursor.is_stopped,
         }
         # A stalled provider still answers, so only the newest block shows how far the records reach.
         tip = load_header(self.network, cursor.tip_number)

@@ -57,7 +57,7 @@ def _run_steps(lease: Lease[NetworkCursor]) -> bool:
         error = outage.message
     cursor.refresh_from_db()
     has_all_blocks = not (has_more or error)
-    rows = rows.none() if cursor.is_halted else rows
+    rows = rows.none() if cursor.is_stopped else rows
     for account in rows.filter(pk__in=rows.filter(transfers__state__in=OPEN_STATES)):
         try:
             tracking.track_transfers(lease, account, has_all_blocks=has_all_blocks)

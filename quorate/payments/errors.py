@@ -8,6 +8,9 @@ from vaults.errors import ErrorCode, ServiceError
 class ProviderUnavailable(ServiceError):
     """No RPC provider gave a usable response, so the outcome of the request is unknown."""
 
+    # Every URL was unreachable or overloaded, so none has given a wrong answer.
+    is_outage = False
+
     def __init__(self, chain_id: int | str, problem: str, *, is_permanent: bool = False) -> None:
         advice = "Ask the operator to correct this." if is_permanent else "Try again later."
         message = f"The RPC provider of chain {chain_id} is unavailable ({problem}). {advice}"

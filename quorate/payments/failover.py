@@ -62,7 +62,11 @@ class BadResponse(Exception):
     """One URL gave no usable response. The text never contains the URL, which may have a password in it."""
 
 
-class _NoResponse(BadResponse):
+class Outage(BadResponse):
+    """One URL is down or overloaded, which says nothing about its data."""
+
+
+class _NoResponse(Outage):
     """One URL could not be reached."""
 
 
@@ -70,7 +74,7 @@ class _TimedOut(_NoResponse):
     """One URL did not respond in time."""
 
 
-class OverLimit(BadResponse):
+class OverLimit(Outage):
     """One URL refused a request because of its rate limit."""
 
 
@@ -246,14 +250,16 @@ class FailoverClient(ABC):
         failures, problem, is_permanent = endpoint.get(self._failed, (0, "", False))
         if failures < _FAILURES_BEFORE_PAUSE or endpoint.age(self._failed) >= _PAUSE_S:
             return None
-        return Misconfigured(problem) if is_permanent else BadResponse("it failed repeatedly just now")
+        return Misconfigured(problem) if is_permanent else Outage("it failed repeatedly just now")
 
     def _explain_outage(self, problems: list[BadResponse]) -> ProviderUnavailable:
         """Name the permanent answers first, because another URL's outage must not hide them."""
         permanent = [each for each in problems if isinstance(each, Misconfigured)]
         texts = list(dict.fromkeys(map(str, permanent + problems)))[:_MAX_PROBLEMS]
         problem = "; ".join(texts) or "no URL has the method"
-        return ProviderUnavailable(self._chain, problem, is_permanent=0 < len(permanent) == len(problems))
+        error = ProviderUnavailable(self._chain, problem, is_permanent=0 < len(permanent) == len(problems))
+        error.is_outage = all(isinstance(each, Outage) for each in problems)
+        return error
 
 
 def parse_result(parse: Callable[[Any], T], result: Any) -> T:
@@ -316,7 +322,9 @@ def _explain_status(status: int, method: str) -> BadResponse:
             return NotAllowed(f"it does not allow {method}: {problem}")
         case 429:
             return OverLimit(problem)
-    return BadResponse(problem)
+    return (
+        Outage(problem) if status == httpx2.codes.REQUEST_TIMEOUT or status >= 500 else BadResponse(problem)
+    )
 
 
 def _exchange(url: str, body: dict[str, Any], scale: int) -> tuple[int, bytes]:

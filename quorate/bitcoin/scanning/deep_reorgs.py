@@ -25,8 +25,18 @@ class FinalBlockRemoved(ProviderUnavailable):
         )
 
 
+class ReorgUnverified(ProviderUnavailable):
+    """A provider's chain lacks a final block, and an outage has interrupted its verification."""
+
+    def __init__(self, network: str) -> None:
+        super().__init__(network, "a reorganisation of final blocks is not verified yet")
+
+
 def find_harmless_fork(cursor: NetworkCursor, provider: BitcoinProvider, head: int) -> int:
-    """Return the last common block if the scan may follow the provider. Raises `FinalBlockRemoved`."""
+    """Return the last common block if the scan may follow the provider.
+
+    Raises `FinalBlockRemoved` or `ReorgUnverified`.
+    """
     rows = ScannedBlock.objects.filter(
         network=cursor.network, number__gte=cursor.tip_number - MAX_FINAL_REORG
     )
@@ -44,7 +54,9 @@ def find_harmless_fork(cursor: NetworkCursor, provider: BitcoinProvider, head: i
             # Headers do not show that the provider has the chain's blocks.
             provider.block(common + 1, own[common])
             return common
-    except ProviderUnavailable:
+    except ProviderUnavailable as error:
+        if error.is_outage:
+            raise ReorgUnverified(cursor.network) from error
         problem = "the other chain could not be verified"
     raise FinalBlockRemoved(cursor, problem, common)
 

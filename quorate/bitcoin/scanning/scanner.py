@@ -13,7 +13,12 @@ from quorate.bitcoin.blocks import Block, Header
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor, ScannedBlock
 from quorate.bitcoin.provider import REGTEST, BitcoinProvider
 from quorate.bitcoin.scanning import recording
-from quorate.bitcoin.scanning.deep_reorgs import MAX_FINAL_REORG, FinalBlockRemoved, find_harmless_fork
+from quorate.bitcoin.scanning.deep_reorgs import (
+    MAX_FINAL_REORG,
+    FinalBlockRemoved,
+    ReorgUnverified,
+    find_harmless_fork,
+)
 from quorate.bitcoin.scanning.rescans import load_header, rescan_lost_key, rescan_since
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.restore import state
@@ -48,12 +53,14 @@ def scan_new_blocks(lease: Lease[NetworkCursor]) -> bool:
             # Another URL agrees with the records only because it has not seen the longer chain.
             lease.fenced_row().update(is_halted=True, error=halt.message)
             raise
+        except ReorgUnverified:
+            raise
         except ProviderUnavailable as error:
             errors.append(error)
             continue
         if cursor.tip_number < head:
             return True
-        lease.fenced_row().update(caught_up_at=started, is_halted=False)
+        lease.fenced_row().update(caught_up_at=started, is_halted=False, is_in_doubt=False)
         state.select_open().filter(entered_at__gte=cursor.caught_up_at or started).update(look_at=started)
         return False
     raise errors[-1]
@@ -121,6 +128,7 @@ def _undo_replaced_blocks(lease: Lease[NetworkCursor], provider: BitcoinProvider
             provider.block(number + 1, header)
             break
     else:
+        lease.fenced_row().update(is_in_doubt=True)
         number = find_harmless_fork(cursor, provider, head)
     with transaction.atomic():
         lease.renew()

@@ -1,9 +1,19 @@
 """The scan leaves final blocks by itself only for more verified work, and if no record is touched."""
 
+import itertools
+from copy import copy
+from unittest.mock import Mock
+
+import httpx2
 import pytest
+from django.conf import settings
+from django.utils import timezone
 
 from quorate.bitcoin import metrics
 from quorate.bitcoin.scanning import deep_reorgs
+from quorate.bitcoin.statement import BitcoinSource
+from quorate.payments import failover
+from tests.bitcoin_nodes import RpcError
 from tests.quorate.bitcoin.conftest import BTC, NETWORK
 
 pytestmark = [pytest.mark.paired, pytest.mark.security]
@@ -70,8 +80,57 @@ def test_work_that_a_header_only_claims_halts_the_network(funded, monkeypatch):
 def test_headers_without_blocks_halt_the_network(funded):
     funded.node.reorg(7)
     funded.node.mine(8)
-    funded.node.overrides = {"getblock": lambda *_: None}
-    assert_halted(funded, "could not be verified", 12)
+    for answer in (Mock(side_effect=RpcError(-5, "Block not found")), Mock(return_value=None)):
+        funded.node.overrides = {"getblock": answer}
+        assert_halted(funded, "could not be verified", 12)
+    funded.node.overrides = {"getblock": Mock(side_effect=httpx2.ReadTimeout(""))}
+    funded.follow()
+    assert read_alerts() == ["halted"]
+
+
+def test_an_outage_during_the_verification_pauses_the_network_without_a_halt(funded):
+    funded.create()
+    funded.node.reorg(7)
+    funded.node.pay({funded.address(): 2 * BTC})
+    funded.node.mine(8)
+    funded.pipeline.sign()
+    for method, answer in (
+        ("getblockheader", httpx2.ReadTimeout("")),
+        ("getblockheader", httpx2.Response(429)),
+        ("getblockheader", RpcError(-28, "Loading block index")),
+        ("getblock", RpcError(-32005, "Busy")),
+        ("getblock", httpx2.Response(503)),
+        ("getblockcount", httpx2.ConnectError("")),
+    ):
+        funded.node.overrides = {method: Mock(side_effect=itertools.repeat(answer))}
+        funded.follow()
+        assert (read_alerts(), funded.node.mempool) == ([], {}), answer
+        assert funded.total("block_number", "balance") == (19, "1")
+        assert funded.total("error").endswith("Try again later.")
+        refusal = funded.post(fee_rate="2")
+        assert (refusal.status, "is not verified yet" in refusal.json["error_message"]) == (503, True)
+    assert "figures may be wrong" in str(BitcoinSource(funded.account).load_coverage(timezone.now()).warnings)
+    funded.node.overrides = {}
+    funded.follow()
+    assert (read_alerts(), funded.total("error", "available")) == (["deep_reorg"], (None, "2"))
+    assert (len(funded.node.mempool), funded.post().status) == (1, 201)
+
+
+def test_a_url_on_the_old_chain_does_not_end_the_pause(funded, monkeypatch):
+    stalled = copy(funded.node)
+    stalled.blocks, stalled.url = list(stalled.blocks), "http://quorate:secret@stalled.example"
+    client = httpx2.Client(
+        transport=httpx2.MockTransport(
+            lambda request: (stalled if "stalled" in request.url.host else funded.node).respond(request)
+        )
+    )
+    monkeypatch.setattr(failover, "_client", lambda: client)
+    monkeypatch.setitem(settings.QUORATE, "BITCOIN_NODES", {NETWORK: [stalled.url, funded.node.url]})
+    funded.node.reorg(7)
+    funded.node.mine(8)
+    funded.node.overrides = {"getblockheader": Mock(side_effect=httpx2.ReadTimeout(""))}
+    funded.follow()
+    assert (read_alerts(), funded.post().status) == ([], 503)
 
 
 def test_a_fork_beyond_the_limit_halts_the_network(funded, monkeypatch):
