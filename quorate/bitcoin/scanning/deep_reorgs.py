@@ -2,6 +2,7 @@
 
 from bisect import bisect_left
 
+from foundation.runtime.leases import Lease
 from quorate.bitcoin.blocks import Header
 from quorate.bitcoin.models import BitcoinDeposit, MinedTransaction, NetworkCursor, ScannedBlock
 from quorate.bitcoin.provider import BitcoinProvider
@@ -32,17 +33,21 @@ class ReorgUnverified(ProviderUnavailable):
         super().__init__(network, "a reorganisation of final blocks is not verified yet")
 
 
-def find_harmless_fork(cursor: NetworkCursor, provider: BitcoinProvider, head: int) -> int:
+def find_harmless_fork(lease: Lease[NetworkCursor], provider: BitcoinProvider, head: int) -> int:
     """Return the last common block if the scan may follow the provider.
 
     Raises `FinalBlockRemoved` or `ReorgUnverified`.
     """
-    rows = ScannedBlock.objects.filter(
-        network=cursor.network, number__gte=cursor.tip_number - MAX_FINAL_REORG
-    )
+    cursor = lease.row
+    lowest = max(0, cursor.tip_number - MAX_FINAL_REORG)
+    rows = ScannedBlock.objects.filter(network=cursor.network, number__gte=lowest)
     own = {each.number: Header(bytes.fromhex(each.header)) for each in rows.order_by("number")}
-    numbers, common = [each for each in own if each < cursor.final_number], None
+    common = None
     try:
+        # A young scan knows few blocks. Nodes keep the headers of a chain that they have left.
+        while (first := min(own)) > lowest and own[first].hash != provider.block_hash(first):
+            own[first - 1] = store_parent(lease, provider, first, own[first])
+        numbers = sorted(each for each in own if each < cursor.final_number)
         shared = bisect_left(numbers, True, key=lambda each: own[each].hash != provider.block_hash(each))
         if not shared:
             problem = f"the chains have no common block among the last {len(own):,} that the scan knows"
@@ -59,6 +64,18 @@ def find_harmless_fork(cursor: NetworkCursor, provider: BitcoinProvider, head: i
             raise ReorgUnverified(cursor.network) from error
         problem = "the other chain could not be verified"
     raise FinalBlockRemoved(cursor, problem, common)
+
+
+def store_parent(
+    lease: Lease[NetworkCursor], provider: BitcoinProvider, number: int, child: Header
+) -> Header:
+    """Store the header before the oldest known block. The link proves it, so nobody can invent it."""
+    header = provider.header(child.parent_hash)
+    lease.renew()
+    ScannedBlock.objects.create(
+        network=provider.network, number=number - 1, header=header.raw.hex(), scanned_at=None
+    )
+    return header
 
 
 def _has_records_after(network: str, number: int) -> bool:

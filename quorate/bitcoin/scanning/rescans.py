@@ -13,6 +13,7 @@ from quorate.bitcoin import accounts
 from quorate.bitcoin.blocks import Block, Header
 from quorate.bitcoin.models import BitcoinAccount, BitcoinDeposit, NetworkCursor, ScannedBlock
 from quorate.bitcoin.provider import BitcoinProvider
+from quorate.bitcoin.scanning.deep_reorgs import store_parent
 from quorate.bitcoin.scanning.recording import BlockRecorder, drop_unverified_coins
 from quorate.payments.errors import ProviderUnavailable
 from tss.models import State
@@ -180,12 +181,9 @@ def continue_rescan(lease: Lease[NetworkCursor], account: BitcoinAccount) -> boo
 def _extend_headers(lease: Lease[NetworkCursor], provider: BitcoinProvider, number: int) -> Header | None:
     """Follow the links back towards a block, which nobody can then invent. Return its header if reached."""
     block = ScannedBlock.objects.filter(network=provider.network).earliest("number")
-    for each in range(block.number - 1, number - 1, -1)[:_HEADERS_PER_PASS]:
-        header = provider.header(Header(bytes.fromhex(block.header)).parent_hash)
-        lease.renew()
-        block = ScannedBlock.objects.create(
-            network=block.network, number=each, header=header.raw.hex(), scanned_at=None
-        )
+    header = Header(bytes.fromhex(block.header))
+    for each in range(block.number, number, -1)[:_HEADERS_PER_PASS]:
+        header = store_parent(lease, provider, each, header)
     return load_header(provider.network, number)
 
 

@@ -129,7 +129,7 @@ def _undo_replaced_blocks(lease: Lease[NetworkCursor], provider: BitcoinProvider
             break
     else:
         lease.fenced_row().update(is_in_doubt=True)
-        number = find_harmless_fork(cursor, provider, head)
+        number = find_harmless_fork(lease, provider, head)
     with transaction.atomic():
         lease.renew()
         if number < cursor.final_number:

@@ -38,7 +38,7 @@ class SimulatedNode(RegtestNode):
     url = "http://quorate:secret@bitcoin.example"
 
     def __init__(self):
-        self._coins, self._serial = deque(), count()
+        self._coins, self._serial, self._stale = deque(), count(), []
         self.blocks, self.mempool, self.overrides, self._seen = [Block(GENESIS, bytes(80), {})], {}, {}, {}
         for _ in range(8):
             reward = self.mine_only()
@@ -76,9 +76,9 @@ class SimulatedNode(RegtestNode):
         return self.blocks[-1].hash
 
     def _getblockheader(self, block_hash, verbose=True):
-        height = self._height(block_hash)
         if not verbose:
-            return self.blocks[height].raw[:80].hex()
+            return next(each for each in self.blocks + self._stale if each.hash == block_hash).raw[:80].hex()
+        height = self._height(block_hash)
         return {
             "hash": block_hash,
             "height": height,
@@ -123,6 +123,7 @@ class SimulatedNode(RegtestNode):
         }
 
     def _invalidateblock(self, block_hash):
+        self._stale += self.blocks[self._height(block_hash) :]
         del self.blocks[self._height(block_hash) :]
 
     def _spent(self):

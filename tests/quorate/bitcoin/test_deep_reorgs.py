@@ -10,6 +10,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from quorate.bitcoin import metrics
+from quorate.bitcoin.models import ScannedBlock
 from quorate.bitcoin.scanning import deep_reorgs
 from quorate.bitcoin.statement import BitcoinSource
 from quorate.payments import failover
@@ -141,3 +142,15 @@ def test_a_fork_beyond_the_limit_halts_the_network(funded, monkeypatch):
     monkeypatch.setattr(deep_reorgs, "MAX_FINAL_REORG", 7)
     funded.follow()
     assert read_alerts() == ["deep_reorg"]
+
+
+def test_a_fork_from_before_the_first_scanned_block_is_followed_within_the_limit(bitcoin, monkeypatch):
+    assert bitcoin.total("block_number") == ScannedBlock.objects.earliest("number").number + 3 == 8
+    bitcoin.node.reorg(6)
+    bitcoin.node.mine(7)
+    monkeypatch.setattr(deep_reorgs, "MAX_FINAL_REORG", 5)
+    bitcoin.follow()
+    assert (read_alerts(), "no common block" in bitcoin.total("error")) == (["halted"], True)
+    monkeypatch.setattr(deep_reorgs, "MAX_FINAL_REORG", 6)
+    bitcoin.follow()
+    assert (read_alerts(), bitcoin.total("error", "block_number")) == (["deep_reorg"], (None, 9))
