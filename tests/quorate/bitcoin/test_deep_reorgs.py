@@ -90,11 +90,11 @@ def test_headers_without_blocks_halt_the_network(funded):
 
 
 def test_an_outage_during_the_verification_pauses_the_network_without_a_halt(funded):
-    funded.create()
+    funded.send()
+    funded.node.mempool.clear()
     funded.node.reorg(7)
     funded.node.pay({funded.address(): 2 * BTC})
     funded.node.mine(8)
-    funded.pipeline.sign()
     for method, answer in (
         ("getblockheader", httpx2.ReadTimeout("")),
         ("getblockheader", httpx2.Response(429)),
