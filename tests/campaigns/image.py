@@ -1,5 +1,6 @@
 """Build the image of docker/Dockerfile, and run the services of docker/compose.yaml from it until a KeyGen
-succeeds: migrate, site, worker, sweeper, the demo's three nodes and the service signer.
+succeeds: migrate, site, worker, sweeper, the demo's three nodes and the service signer. Then restore a dump
+with the commands of docs/operators/containers.md.
 
 No container engine is needed: buildah builds and runs the image, on a base that debootstrap makes from this
 machine's Debian packages. Needs root and about 4 GB in the folder for temporary files ($TMPDIR). Exits with
@@ -10,6 +11,7 @@ import argparse
 import ast
 import ctypes
 import fcntl
+import json
 import os
 import platform
 import re
@@ -21,14 +23,17 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
+
+import psycopg
 
 from product import VERSION
 from quickstart.processes import ProcessDied, die_with_parent
 from tests.docker.boot import SERVERS, Boot
 from tests.docker.docker_files import DOCKER, ROOT
 from tests.services import ServiceError, programs, provide_postgres
+from tests.services.migrated_database import run_client
 
 IMAGE = f"quorate:{VERSION}"
 # The Dockerfile expects a base image that has `python` and its venv module. This base has no package sources,
@@ -186,6 +191,36 @@ class Containers(Boot):
         configuration = file.replace("/run/secrets", str(self.secrets))
         self.processes.start("redis", programs.redis().command(program, configuration))
 
+    def restore_a_dump(self, postgres):
+        """Make a dump as the superuser, revoke the API key, and load the dump in the service `migrate`."""
+        url = f"{postgres.url.rpartition('/')[0]}/quorate_coordinator"
+        dump = self.volumes["dump"] = self._workshop.folder / "quorate.dump"
+        dump.touch(mode=0o600)
+        dump.write_bytes(run_client("pg_dump", "--format=custom", url))
+        shutil.chown(dump, 10001)
+        with psycopg.connect(url) as database:
+            [(key,)] = database.execute("SELECT public_key FROM vaults_apikey")
+        self.succeed("site", "quorate", "manage", "access", "revoke-key", "--public-key", key)
+        names = "site", "worker", "sweeper"
+        for name in names:
+            # A signal to buildah alone would leave the service running.
+            process = self.processes.children.pop(name).process
+            for pid in _list_descendants(process.pid):
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            process.wait()
+        self.services["migrate"]["volumes"] = ["dump:/quorate.dump:ro"]
+        done = self.run("migrate", "quorate", "manage", "restored", "load", "/quorate.dump")
+        assert done.returncode == 0, done.stdout + done.stderr
+        result = json.loads(done.stdout)
+        assert (result["restored"], len(result["withdrawn_again"]), "access" in result) == (1, 1, False), (
+            result
+        )
+        for name in ("migrate", *names):
+            self.up(name)
+        status = "site", "quorate", "manage", "restored", "status"
+        self.wait_for(lambda: not json.loads(self.run(*status).stdout)["vaults"], "the state Restored to end")
+
     def check_nothing_was_written(self):
         """Check that no service wrote a file that a read-only file system would have refused."""
         user = int(self.services["site"]["user"].split(":")[0])
@@ -194,6 +229,12 @@ class Containers(Boot):
         if written:
             names = ", ".join(f"/{path.relative_to(self.root)}" for path in written)
             raise StepFailed(f"written beside the volumes: {names}")
+
+
+def _list_descendants(pid):
+    files = Path(f"/proc/{pid}/task").glob("*/children")
+    children = [int(each) for file in files for each in file.read_text().split()]
+    return [each for child in children for each in (*_list_descendants(child), child)]
 
 
 def run_options(service, secrets, volumes):
@@ -205,7 +246,7 @@ def run_options(service, secrets, volumes):
     for name in service.get("secrets", []):
         options += ["--volume", f"{secrets / name}:/run/secrets/{name}:ro"]
     for volume in service.get("volumes", []):
-        name, target = volume.split(":")
+        name, target = volume.split(":", 1)
         options += ["--volume", f"{volumes[name]}:{target}"]
     for entry in service["tmpfs"]:
         target, _, settings = entry.partition(":")
@@ -252,6 +293,9 @@ def run(base, folder, say):
                 containers.make_a_key()
             with timed(say, "audit log verified, nothing written in the image"):
                 containers.check_afterwards()
+                containers.check_nothing_was_written()
+            with timed(say, "a dump restored, a revoked key stays revoked, the state Restored ended"):
+                containers.restore_a_dump(postgres)
                 containers.check_nothing_was_written()
         finally:
             containers.processes.stop()
