@@ -119,6 +119,7 @@ def test_the_nodes_page_is_served_and_its_access_code_is_not_logged(cluster):
 
 
 def test_an_upgrade_migrates_and_replaces_every_pod_without_failing_a_request(cluster):
+    earlier = set(cluster.kubelet.pods)
     old_pods, results, done = cluster.kubelet.find(NAMESPACE), Counter(), threading.Event()
 
     def send_requests():
@@ -138,7 +139,9 @@ def test_an_upgrade_migrates_and_replaces_every_pod_without_failing_a_request(cl
         done.set()
         client.join()
     assert results.keys() == {200}
-    assert sum("migration" in pod.name for pod in cluster.kubelet.pods.values()) == 2
+    assert (
+        sum("migration" in pod.name for key, pod in cluster.kubelet.pods.items() if key not in earlier) == 1
+    )
 
 
 def test_the_disruption_budget_keeps_one_web_pod(cluster):
@@ -191,3 +194,15 @@ def test_a_node_whose_volume_is_lost_is_restored_from_its_backup(cluster):
     cluster.upgrade("carol", maintenance=False)
     assert "node.pid" in cluster.ready_pod("carol").execute("ls", "/var/lib/quorate/node")
     assert root_keys(cluster, "carol") == keys
+
+
+def test_the_coordinators_database_is_restored_in_the_maintenance_pod(cluster):
+    old_pods = cluster.kubelet.find(NAMESPACE)
+    cluster.upgrade(NAMESPACE, maintenance=True)
+    cluster.kubelet.wait_for(lambda: not any(pod.thread.is_alive() for pod in old_pods), "the old pods")
+    pod = cluster.ready_pod(NAMESPACE, "quorate-maintenance")
+    pod.execute("sh", "-c", 'pg_dump --format=custom --file /tmp/quorate.dump "$(cat $DATABASE_URL_FILE)"')
+    assert '"restored": 1' in pod.execute("quorate", "manage", "restored", "load", "/tmp/quorate.dump")
+    cluster.upgrade(NAMESPACE, maintenance=False)
+    cluster.kubelet.wait_for(lambda: not pod.thread.is_alive(), "the maintenance pod to end")
+    cluster.kubelet.wait_for(lambda: not cluster.manage("restored", "status")["vaults"], "the nodes' answers")

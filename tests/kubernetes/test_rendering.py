@@ -145,3 +145,16 @@ def test_a_separate_queue_gets_its_own_workers_and_every_process_knows_it(helm):
     assert deployments["test-quorate-chains"]["replicas"] == 3
     assert "test-quorate-chains" in of_kind(objects, "PodDisruptionBudget")
     assert all({"name": "SEPARATE_QUEUES", "value": "chains"} in each["env"] for each in containers.values())
+
+
+def test_maintenance_stops_the_coordinator_and_leaves_a_pod_with_its_settings(helm):
+    running = helm.render(COORDINATOR, COORDINATOR_EVERYTHING)
+    stopped = helm.render(COORDINATOR, COORDINATOR_EVERYTHING | {"maintenance": True})
+    kinds = [{each["kind"] for each in objects} for objects in (running, stopped)]
+    assert kinds[1] == kinds[0] - {"Deployment", "Job", "HorizontalPodAutoscaler"} | {"Pod"}
+    assert "Pod" not in kinds[0]
+    pod = of_kind(stopped, "Pod")["test-quorate-maintenance"]["spec"]
+    job = of_kind(running, "Job")["test-quorate-migration"]["spec"]["template"]["spec"]
+    for field in ("image", "env", "volumeMounts", "securityContext", "resources"):
+        assert pod["containers"][0][field] == job["containers"][0][field]
+    assert pod["volumes"] == [{"name": "tmp", "emptyDir": {}}, *job["volumes"][1:]]

@@ -84,6 +84,9 @@ beat:
     requests: {cpu: 50m, memory: 192Mi}
     limits: {memory: 512Mi}
 
+# With true, the coordinator is stopped, and one idle pod has its settings. Use this to restore the database.
+maintenance: false
+
 # The Job that migrates the database before each installation and upgrade.
 migration:
   enabled: true

@@ -61,7 +61,12 @@ imagePullSecrets:
 {{- end }}
 volumes:
   - name: tmp
+    {{- if eq .component "maintenance" }}
+    # A dump is too large for memory.
+    emptyDir: {}
+    {{- else }}
     emptyDir: {medium: Memory, sizeLimit: 64Mi}
+    {{- end }}
   - name: secrets
     projected:
       defaultMode: 288 # 0440
@@ -97,7 +102,7 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 resources:
-  {{- toYaml (get $values .component | default $values.worker).resources | nindent 2 }}
+  {{- toYaml (get $values (eq .component "maintenance" | ternary "migration" .component) | default $values.worker).resources | nindent 2 }}
 env:
   - name: DJANGO_SETTINGS_MODULE
     value: config.settings.production

@@ -1,6 +1,6 @@
 {{- range $component := list "web" "worker" }}
 {{- $own := get $.Values $component }}
-{{- if $own.autoscaling.enabled }}
+{{- if and $own.autoscaling.enabled (not $.Values.maintenance) }}
 {{- if not (dig "requests" "cpu" "" $own.resources) }}
 {{- fail (printf "Autoscaling compares CPU usage with the request. Set %s.resources.requests.cpu." $component) }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.migration.enabled }}
+{{- if and .Values.migration.enabled (not .Values.maintenance) }}
 {{- $migration := dict "root" . "component" "migration" -}}
 # Helm runs this Job before it changes any other object, so the Job must not depend on one.
 apiVersion: batch/v1

@@ -1,4 +1,5 @@
 {{- $web := dict "root" . "component" "web" -}}
+{{- if not .Values.maintenance }}
 {{ include "quorate.deployment" $web }}
       containers:
         - {{- include "quorate.container" $web | nindent 10 }}
@@ -33,6 +34,7 @@
             preStop:
               exec:
                 command: [sleep, {{ quote .Values.web.drainSeconds }}]
+{{- end }}
 ---
 apiVersion: v1
 kind: Service
