@@ -52,6 +52,7 @@ MIDDLEWARE = [
     "quorate.accounts.sessions.SessionRevocationMiddleware",
     "config.middleware.page_rate_limit.PageRateLimitMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
+    "config.middleware.access_warnings.access_warnings",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "config.middleware.field_limit.FieldLimitMiddleware",
     "config.middleware.time_zone.TimeZoneMiddleware",

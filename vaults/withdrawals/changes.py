@@ -1,8 +1,10 @@
 """Noting a change of access, and applying the changes that a restore has lost."""
 
+import logging
 import time
 from collections.abc import Mapping
 from contextlib import suppress
+from contextvars import ContextVar
 
 from django.contrib.auth.models import User
 from django.core.exceptions import ValidationError
@@ -12,6 +14,15 @@ from django.db.models import Max
 from vaults.actors import Actor
 from vaults.models import AccessChange
 from vaults.withdrawals import kinds, record
+
+logger = logging.getLogger(__name__)
+
+UNRECORDED = (
+    "The change of access is in force, but it could not be recorded outside the database. Ask the operator to"
+    " check Redis. If the database is restored from a backup before that is repaired, make the change again."
+)
+# A web request sets this to a set, which receives the warnings for its user.
+request_warnings: ContextVar[set[str]] = ContextVar("request_warnings")
 
 
 def note(kind: str, subject: object, value: str = kinds.NOTHING) -> None:
@@ -24,7 +35,13 @@ def note(kind: str, subject: object, value: str = kinds.NOTHING) -> None:
     latest = AccessChange.objects.aggregate(latest=Max("time", default=0))["latest"]
     entries = {f"{kind} {name} {value}": max(time.time_ns() // 1000, latest + 1)}
     store(entries)
-    transaction.on_commit(lambda: record.add(entries), robust=True)
+
+    def copy() -> None:
+        if not record.add(entries) and kind in kinds.APPLY and value != kinds.GRANTED:
+            logger.warning("%s The entry is: %s", UNRECORDED, *entries)
+            request_warnings.get(set()).add(UNRECORDED)
+
+    transaction.on_commit(lambda: copy(), robust=True)
 
 
 def store(entries: Mapping[str, int]) -> None:

@@ -16,6 +16,7 @@ from django.db import connection
 from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
 
+SERVER = "server "
 _NAME, _TIMEOUT_S = "withdrawn-access", 1.0
 _ENTRY = re.compile(r"[a-z_.]{1,30} [!-~]{1,80} [!-~]{1,80}")
 # Redis stores a time as a floating-point number, which is exact below 2**53.
@@ -54,17 +55,37 @@ def summarise() -> tuple[int, int]:
         return _redis().zcard(f"quorate:{_NAME}"), int(newest[0][1]) if newest else 0
 
 
-def add(entries: Mapping[str, int]) -> None:
-    """Add entries after their commit. If that fails, the next comparison with the database adds them."""
+def name_server() -> str:
+    """Return an entry that changes when Redis restarts or fails over. Raises RecordUnavailable."""
+    name = "-"
+    # A Redis user may lack the right to run INFO.
+    with _as_unavailable(), suppress(redis.ResponseError):
+        if connection.vendor == "postgresql":
+            name = _redis().info("replication").get("master_replid", name)
+    return f"{SERVER}{name} -"
+
+
+def has(entry: str) -> bool:
+    """Return whether the record has this entry. Raises RecordUnavailable."""
+    if connection.vendor != "postgresql":
+        return entry in read()
+    with _as_unavailable():
+        return _redis().zscore(f"quorate:{_NAME}", entry) is not None
+
+
+def add(entries: Mapping[str, int]) -> bool:
+    """Add entries after their commit, or return False. The next comparison with the database adds them."""
     with suppress(RecordUnavailable), _as_unavailable():
         if connection.vendor == "postgresql":
             _redis().eval(_ADD, 1, f"quorate:{_NAME}", *(each for pair in entries.items() for each in pair))
-            return
+            return True
         with open(_file(), "a", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
             # The line break comes first, so that a line which a crash has cut off spoils no other.
             file.write("".join(f"\n{entry} {time}" for entry, time in entries.items()))
             file.flush()
             os.fsync(file.fileno())
+        return True
+    return False
 
 
 @contextmanager

@@ -1,7 +1,8 @@
 """The comparison of the database with the record of withdrawn access, and the review if that is lost.
 
 The record gets a marker when it begins, and after each gap. It is complete for a backup that has its newest
-marker.
+marker. A Redis that has restarted may have missed or forgotten entries. That is a gap, unless a database that
+has lost nothing refills the record first, and adds an entry for the new server.
 """
 
 from contextlib import suppress
@@ -52,7 +53,8 @@ def find_obstacle() -> str:
     if is_loading:
         return UNFINISHED
     try:
-        if instance != compared or tuple(summary) != record.summarise():
+        is_equal = instance == compared and tuple(summary) == record.summarise()
+        if not is_equal or not record.has(record.name_server()):
             catch_up()
     except record.RecordUnavailable:
         # A database without the row is new, and one that has run since the last comparison has lost nothing.
@@ -61,18 +63,24 @@ def find_obstacle() -> str:
     return UNREVIEWED if awaits_operator else ""
 
 
-def catch_up() -> list[str]:
+def catch_up(*, is_copy: bool = False) -> list[str]:
     """Apply the withdrawals that the database lacks, and describe them. Raises RecordUnavailable."""
-    recorded = record.read()
-    # A record that is refilled from a backup must not count as complete for that backup.
-    return _catch_up(recorded, has_gap=_is_copy() and _find_marker_time(recorded) is None)
+    server, recorded = record.name_server(), record.read()
+    is_unknown, is_copy = _find_marker_time(recorded) is None, is_copy or _is_copy()
+    if _was_interrupted(server, recorded):
+        counter = detection.load_counter()
+        has_gap = is_unknown or is_copy or restore_guard.read_mark(counter.key) > counter.count
+    else:
+        # A record that is refilled from a backup must not count as complete for that backup.
+        has_gap = is_unknown and is_copy
+    return _catch_up(server, recorded, has_gap=has_gap)
 
 
 def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
     """Do the same before the commit counter is reset, and also return whether the record is complete."""
     counter = detection.load_counter()
     try:
-        recorded = record.read()
+        server, recorded = record.name_server(), record.read()
     except record.RecordUnavailable:
         AccessCheck.objects.update_or_create(pk=1, defaults={"instance": ""})
         mark_gap()
@@ -83,17 +91,20 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
     covers_backup = since is not None and since <= counter.counted_at.timestamp() * 10**6
     # Processes of older releases record nothing.
     is_complete = is_current and covers_backup and upgrades.is_finished("0.7.0")
-    return _catch_up(recorded, has_gap=not is_complete), is_complete
+    is_complete = is_complete and not _was_interrupted(server, recorded)
+    return _catch_up(server, recorded, has_gap=not is_complete), is_complete
 
 
 @transaction.atomic
-def _catch_up(recorded: dict[str, int], *, has_gap: bool) -> list[str]:
+def _catch_up(server: str, recorded: dict[str, int], *, has_gap: bool) -> list[str]:
     # The migration creates the row in a database whose earlier withdrawals were not recorded.
     _, is_new = AccessCheck.objects.select_for_update().get_or_create(pk=1)
     if is_new and not has_gap and not _select_markers().exists():
         changes.store({f"{_MARKER}{uuid4()} -": 1})
     elif has_gap or not _select_markers().exists():
         mark_gap()
+    # This reaches the record in one step with the entries that the record has missed.
+    changes.store({server: 1})
     withdrawn = changes.catch_up(_ACTOR, recorded)
     AccessCheck.objects.update(instance=_read_status()[0])
     return withdrawn
@@ -109,6 +120,10 @@ def _find_marker_time(recorded: dict[str, int]) -> int | None:
     own = _select_markers().order_by("time").last()
     newest = max((time for entry, time in recorded.items() if entry.startswith(_MARKER)), default=0)
     return newest if own and recorded.get(own.entry) == newest else None
+
+
+def _was_interrupted(server: str, recorded: dict[str, int]) -> bool:
+    return server not in recorded and any(entry.startswith(record.SERVER) for entry in recorded)
 
 
 def _is_copy() -> bool:

@@ -114,6 +114,7 @@ def _finish_move() -> None:
             )
     detection.load_counter()
     CommitCounter.objects.update(database_identity=restore_guard.copy_identity())
-    if access.catch_up() or any(restore_guard.read_mark(key) > count for key, count in _list_counts()):
+    is_revived = access.catch_up(is_copy=True)
+    if is_revived or any(restore_guard.read_mark(key) > count for key, count in _list_counts()):
         raise wrong_state("The dump lacks commits that the coordinator has made. Load it without --move.")
     transaction.on_commit(lambda: _raise_marks(), robust=True)

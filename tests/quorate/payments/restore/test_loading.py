@@ -5,13 +5,14 @@ import shutil
 import subprocess
 import sys
 from contextlib import suppress
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import psycopg
 import pytest
+import redis
 from django.contrib.sessions.backends.db import SessionStore
 from django.contrib.sessions.models import Session
-from django.core.management import CommandError
+from django.core.management import CommandError, call_command
 from django.db import connection
 
 from foundation.events import event_feed, renumbering
@@ -67,7 +68,7 @@ class Database:
             return [value for (value,) in cursor] if cursor.description else None
 
     def lose_everything(self, monkeypatch):
-        self.run("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+        self.run("DROP OWNED BY CURRENT_USER CASCADE")
         lose_redis(monkeypatch)
 
 
@@ -111,6 +112,51 @@ def test_without_the_record_nothing_is_served_until_the_operator_has_reviewed_ac
     assert not manage("restored", "access", "--confirm", database.organisation.pk)["access_to_review"]
 
 
+def change_redis_server(monkeypatch):
+    """Let Redis keep its data, but report the new replication id of a restart or a failover."""
+    monkeypatch.setattr(type(record._redis()), "info", lambda *_: {"master_replid": "f" * 40})
+
+
+@pytest.mark.security
+@pytest.mark.parametrize(
+    "afterwards", ["nothing", "a new coordinator starts", "a snapshot starts", "a dump starts"]
+)
+def test_a_withdrawal_that_a_restarted_redis_has_missed_leads_to_the_review(
+    database, monkeypatch, afterwards
+):
+    detection.count_on_commit()
+    if afterwards == "a snapshot starts":
+        CommitCounter.objects.update(count=1)
+    elif afterwards == "a dump starts":
+        CommitCounter.objects.update(database_identity="another")
+    else:
+        with monkeypatch.context() as patch:
+            patch.setattr(record, "_redis", lambda: record.redis_client("redis://127.0.0.1:1", 1.0))
+            services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key)
+    change_redis_server(monkeypatch)
+    if afterwards == "nothing":
+        database.run("DROP OWNED BY CURRENT_USER CASCADE")
+    else:
+        if afterwards == "a new coordinator starts":
+            call_command("flush", interactive=False)
+        assert not access.find_obstacle()
+    assert [each["name"] for each in database.load()["access"]["api_keys"]] == ["leaked"]
+    assert access.find_obstacle() == access.UNREVIEWED
+
+
+def test_a_restart_of_redis_that_the_database_survives_needs_no_review(database, monkeypatch):
+    change_redis_server(monkeypatch)
+    assert not access.find_obstacle()
+    database.run("DROP OWNED BY CURRENT_USER CASCADE")
+    assert "access" not in database.load()
+
+
+def test_a_redis_that_refuses_info_still_keeps_the_record(database, monkeypatch):
+    monkeypatch.setattr(type(record._redis()), "info", Mock(side_effect=redis.exceptions.NoPermissionError))
+    services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key)
+    assert database.load()["withdrawn_again"] == ["api_key: leaked"]
+
+
 def test_a_move_keeps_event_numbers_allocation_and_the_rollback(database, monkeypatch):
     database.lose_everything(monkeypatch)
     assert database.load("--move")["next_steps"] == ["Start the coordinator."]
@@ -120,6 +166,8 @@ def test_a_move_keeps_event_numbers_allocation_and_the_rollback(database, monkey
     assert event_feed.newest_sequence() < renumbering.FIRST_RENUMBERED
     assert not addresses.read_state(database.vault).problem
     assert not access.find_obstacle()
+    detection.count_on_commit()
+    database.back_up()
     assert "access" not in database.load(), "the move has refilled the record"
     database.lose_everything(monkeypatch)
     database.load("--move")
@@ -127,6 +175,14 @@ def test_a_move_keeps_event_numbers_allocation_and_the_rollback(database, monkey
     assert "access" in database.load(), "older releases record nothing"
     with pytest.raises(ServiceError, match="restored access"):
         upgrades.reopen(SYSTEM, "0.6.0")
+
+
+@pytest.mark.security
+def test_a_mistaken_move_does_not_make_a_lost_record_complete(database, monkeypatch):
+    services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key)
+    database.lose_everything(monkeypatch)
+    database.load("--move")
+    assert "access" in database.load()
 
 
 @pytest.mark.security

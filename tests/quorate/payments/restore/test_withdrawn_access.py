@@ -1,7 +1,7 @@
 """A restore brings back no access that was withdrawn after the backup."""
 
 from datetime import timedelta
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 from django.contrib.auth.models import User
@@ -211,6 +211,21 @@ def test_a_withdrawal_that_is_rolled_back_is_not_recorded(team):
         WITHDRAWALS["api_key"](team)
         transaction.set_rollback(True)
     assert team.api.get("/vaults").status == 200
+
+
+@pytest.mark.parametrize("is_down", [True, False])
+def test_the_person_is_told_if_a_withdrawal_is_not_recorded(team, monkeypatch, caplog, is_down):
+    ada = recently_logged_in("ada")
+    if is_down:
+        for name in ("_redis", "_file"):
+            monkeypatch.setattr(record, name, Mock(side_effect=OSError))
+    page = ada.post(reverse("desk:revoke_key", args=[ApiKey.objects.get().pk]), follow=True)
+    assert ApiKey.objects.get().revoked_at
+    assert ("make the change again" in page.text) == is_down
+    caplog.clear()
+    manage("access", "revoke-token", "--token-id", ReadToken.objects.get().pk)
+    assert ("make the change again" in caplog.text) == is_down
+    assert ("make the change again" in ada.post("/account/logout", follow=True).text) == is_down
 
 
 def test_no_entrance_is_served_before_the_review(team):
