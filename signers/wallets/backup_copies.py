@@ -35,22 +35,15 @@ class BackupCopies:
             return False
         name = copy_name(wallet.wallet_id)
         number, sealed = self.store.second.read(name)
-        request = CopyRequest(
-            wallet.wallet_id, wallet.revision, wallet.share_set, sealed.decode(), room_id, new_files, new_set
-        )
-        try:
-            body = self.transport.call(COPIES_PATH, request.to_json(), 0)
-        except TransportError as error:
-            # A coordinator from before 0.7.0 has no such route. A proxy without its backend says 404 too.
-            if error.status == 404 and not self.is_expected:
-                return False
-            raise
-        response = parse_response(body, CopyResponse.from_json)
-        if response.is_missing:
-            raise RefusalError("backup_missing", "the coordinator has lost the new backup file: start again")
-        if response.sealed:
-            self.store.second.write(name, number + 1, response.sealed.encode())
-        return bool(response.sealed)
+        if copy := self._ask(wallet, sealed.decode(), room_id, new_files, new_set):
+            self.store.second.write(name, number + 1, copy.encode())
+            self.store.disk.delete_copy(wallet.wallet_id)
+        return bool(copy)
+
+    def keep_on_disk(self, wallet: StoredWallet, new_set: str) -> None:
+        """Store the copy for an activation on the disk, while the second store is down. Raises NodeError."""
+        if copy := self._ask(wallet, "", "", (), new_set):
+            self.store.disk.save_copy(wallet.wallet_id, copy)
 
     def renew(self, wallet_id: str) -> None:
         """Refill the coordinator with a wallet's files, or copy them from there. Raises NodeError."""
@@ -59,3 +52,22 @@ class BackupCopies:
             if wallet.subject and not wallet.is_frozen and self.exchange(wallet):
                 # The new revision reveals a later rollback of the second store or of the coordinator.
                 self.store.commit(wallet, wallet)
+
+    def _ask(
+        self, wallet: StoredWallet, sealed: str, room_id: str, new_files: tuple[str, ...], new_set: str
+    ) -> str:
+        """Return the copy that replaces both `sealed` and the one on the disk, or ""."""
+        record = wallet.wallet_id, wallet.revision, wallet.share_set
+        interim = self.store.disk.read_copy(wallet.wallet_id)
+        request = CopyRequest(*record, sealed, room_id, new_files, new_set, interim)
+        try:
+            body = self.transport.call(COPIES_PATH, request.to_json(), 0)
+        except TransportError as error:
+            # A coordinator from before 0.7.0 has no such route. A proxy without its backend says 404 too.
+            if error.status == 404 and not self.is_expected:
+                return ""
+            raise
+        response = parse_response(body, CopyResponse.from_json)
+        if response.is_missing:
+            raise RefusalError("backup_missing", "the coordinator has lost the new backup file: start again")
+        return response.sealed

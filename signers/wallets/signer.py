@@ -326,6 +326,7 @@ class WalletSigner:
                     # After a lost disk, the coordinator could activate a rival, and so erase this set (R26).
                     if wallet.has_copied_rival(share_set):
                         raise
+                    self.upkeep.copies.keep_on_disk(wallet, share_set)
                     wallet = self._store.restrict(wallet, replace(wallet, share_set=share_set))
             if not wallet.dirty:
                 # The commit has erased the usable keys, and this erases the unfinished ones.

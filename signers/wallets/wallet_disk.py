@@ -20,6 +20,7 @@ from wire.wallets.wallet_order import DOMAIN, ROLE
 
 # This setting holds the value of RECORDS_LOST_AT at the last complete sweep.
 _SWEPT = "wallets_swept"
+_COPY = "wallet_copy:"
 
 
 class WalletSummary(NamedTuple):
@@ -129,6 +130,16 @@ class WalletDisk(Table):
             upsert(
                 self._database, "settings", "name", {"name": _SWEPT, "value": self._setting(RECORDS_LOST_AT)}
             )
+
+    def read_copy(self, wallet_id: str) -> str:
+        """Return the copy of a wallet's backup files that awaits the second store, or ""."""
+        return self._setting(_COPY + wallet_id)
+
+    def save_copy(self, wallet_id: str, sealed: str) -> None:
+        upsert(self._database, "settings", "name", {"name": _COPY + wallet_id, "value": sealed})
+
+    def delete_copy(self, wallet_id: str) -> None:
+        self._execute("DELETE FROM settings WHERE name = ?", _COPY + wallet_id)
 
     def _setting(self, name: str) -> str:
         return self._value("SELECT value FROM settings WHERE name = ?", name, default="")

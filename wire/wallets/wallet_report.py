@@ -58,7 +58,8 @@ class CopyRequest(Record):
     """The signer's copy of a wallet's backup files, with the revision and the active set of its record.
 
     Before a dealing is committed, `room_id` names its room, and `new_files` the hashes of its files.
-    Before an activation under rules 1, `new_set` is the hash of the set.
+    Before an activation under rules 1, `new_set` is the hash of the set. `interim` is a copy that the signer
+    has put on its disk while its second store was down.
     """
 
     wallet_id: Id
@@ -68,6 +69,7 @@ class CopyRequest(Record):
     room_id: Text = ""
     new_files: Annotated[tuple[str, ...], texts(max_length=2)] = ()
     new_set: Text = ""
+    interim: _Sealed = ""
 
 
 @dataclass(frozen=True)

@@ -82,8 +82,10 @@ def exchange(*, signer_id: str, request: CopyRequest) -> CopyResponse:
         ceremony = wallet.ceremonies.filter(room_id=room_id).first() if room_id else None
         if ceremony is None or (ceremony.expects_files and len(new) < len({*request.new_files})):
             return CopyResponse(is_missing=True)
-    held = _open(wallet, request.sealed)
-    _refill(wallet, held or [])
+    stored, interim = _open(wallet, request.sealed), _open(wallet, request.interim)
+    readable = [*(interim or []), *(stored or [])]
+    held = None if stored is None or interim is None else readable
+    _refill(wallet, readable)
     current = _current_files(wallet)
     # Only the signer retires a share set, so older files stay until both sides have the same record.
     is_settled = not request.new_files and _has_same_record(wallet, request)
@@ -93,8 +95,8 @@ def exchange(*, signer_id: str, request: CopyRequest) -> CopyResponse:
             return _record_check(wallet, request, CopyStatus.UNREADABLE)
         if not (is_settled or request.new_set):
             return CopyResponse()
-    wanted = _fit(wallet, [*new, *current, *([] if is_settled else held or [])])
-    if held is None or {*wanted} != {*held}:
+    wanted = _fit(wallet, [*new, *current, *([] if is_settled else readable)])
+    if held is None or request.interim or {*wanted} != {*held}:
         return CopyResponse(sealed=_seal(wallet, wanted))
     status = CopyStatus.COPIED if {*current} <= {*held} else CopyStatus.TOO_LARGE
     return _record_check(wallet, request, status if current else CopyStatus.NOT_STORED)

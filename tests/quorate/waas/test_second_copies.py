@@ -31,13 +31,13 @@ class Signer:
     share_set: str = "v2"
     sealed: str = ""
 
-    def exchange(self, *new_files, revision=None, room_id="", new_set=""):
+    def exchange(self, *new_files, revision=None, room_id="", new_set="", interim=""):
         revision = (
             revision or Wallet.objects.filter(pk=self.wallet_id).values_list("revision", flat=True).first()
         )
         hashes = tuple(sha256(each.encode()).hexdigest() for each in new_files)
         request = CopyRequest(
-            self.wallet_id, revision or 0, self.share_set, self.sealed, room_id, hashes, new_set
+            self.wallet_id, revision or 0, self.share_set, self.sealed, room_id, hashes, new_set, interim
         )
         status, body = asyncio.run(post_as_node(self.env.signer, COPIES_PATH, request.encode()))
         assert status == 200, body
@@ -65,8 +65,9 @@ def listed(*options):
 
 
 def open_room(env, **fields):
+    earlier = list(Ceremony.objects.values_list("pk", flat=True))
     env.call(f"{NOBODY}/rooms", ROOM | {"operation": "backup"} | fields)
-    return str(Ceremony.objects.latest("created_at").room_id)
+    return str(Ceremony.objects.exclude(pk__in=earlier).get().room_id)
 
 
 @pytest.fixture
@@ -133,6 +134,37 @@ def test_a_restored_database_keeps_an_unreadable_copy_of_a_newer_record(wallet_e
     # This database has the files of its own state, but the signer's later state may name others.
     assert signer.exchange(revision=2) == CopyResponse()
     assert listed() == ["pending"]
+
+
+@pytest.mark.parametrize("is_refilled_first", [True, False])
+def test_a_copy_from_the_signers_disk_joins_that_of_the_second_store(wallet_env, signer, is_refilled_first):
+    signer.settle()
+    earlier = Wallet.objects.values().get()
+    store(wallet_env, NOBODY, "second")
+    report = state_report(wallet_env, 2, "second")
+    push(wallet_env, report)
+    interim = Signer(wallet_env).exchange().sealed
+    StoredShare.objects.all().delete()
+    if not is_refilled_first:
+        Wallet.objects.update(**earlier)
+    assert signer.exchange(revision=2, interim=interim).sealed
+    push(wallet_env, report)
+    assert signer.refills() == ["second"]
+    # A crash has kept the signer from deleting the copy on its disk.
+    signer.settle()
+    assert signer.exchange(interim=interim).sealed
+
+
+def test_a_copy_from_the_signers_disk_refills_beside_one_of_an_earlier_key(wallet_env, signer, settings):
+    signer.settle()
+    first_key, settings.SECRET_KEY = settings.SECRET_KEY, "another key " * 5
+    interim = Signer(wallet_env).exchange().sealed
+    StoredShare.objects.all().delete()
+    assert signer.exchange(interim=interim).sealed
+    assert signer.refills() == ["first"]
+    StoredShare.objects.all().delete()
+    settings.SECRET_KEY = first_key
+    assert Signer(wallet_env).exchange(interim=interim) == CopyResponse()
 
 
 def test_another_signer_gets_no_copy_and_stores_no_file(signer):

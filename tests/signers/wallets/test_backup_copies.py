@@ -73,6 +73,29 @@ def test_a_set_under_rules_1_is_not_activated_without_a_copy(rig):
     assert copy_of(rig, wallet).split() == [hash_of(device.held(each)) for each in (old, new)]
 
 
+def test_during_an_outage_the_copy_of_an_activated_set_waits_on_the_disk(rig):
+    wallet, shown = UserWallet(rig), []
+    device = OldDevice(rig, wallet)
+    rig.answer_copy = lambda _: CopyResponse("old")
+    old = device.run("create")
+    new = device.run("refresh", old)
+    with rig.store_down():
+        rig.answer_copy = fail_with(503)
+        assert refusal(device.run, "sign", new) == "unreachable"
+        rig.answer_copy = lambda request: CopyResponse(is_missing=bool(request.new_set))
+        assert refusal(device.run, "sign", new) == "backup_missing"
+        assert device.run("sign", old)
+        rig.answer_copy = lambda _: CopyResponse("new")
+        assert device.run("sign", new)
+    rig.restart()
+    rig.wanted = [wallet.id]
+    # The coordinator leaves the copy unanswered if it cannot decrypt it.
+    for answer in ("", "both", ""):
+        rig.answer_copy = lambda request, answer=answer: shown.append(request) or CopyResponse(answer)
+        rig.signer.upkeep.run_once()
+    assert [(each.sealed, each.interim) for each in shown] == [("old", "new"), ("old", "new"), ("both", "")]
+
+
 def test_a_wanted_copy_is_shown_and_replaced_and_changes_no_state(rig, wallet):
     state, revision, shown = wallet.hello.state, rig.in_file(wallet).revision, []
     rig.answer_copy = lambda request: (

@@ -109,6 +109,31 @@ test("after a restore of the signer, a wallet under rules 1 says that it needs a
   }
 });
 
+test("a refresh under rules 1 that ends during an outage survives a restore of the coordinator", async () => {
+  const user = randomUUID();
+  const wallet = await create(user);
+  const [copy, directFetch] = [await dump(), fetch];
+  let room;
+  const failBeforeActivation = async ({ url, body, forward, request }) => {
+    if (room && body.shareSetId === room.shareSetId) {
+      const status = url.replace(/waas\/.*/, `waas/ceremonies/${room.roomId}`);
+      while (!(await (await directFetch(status, { headers: request.headers })).json()).endedAt);
+      room = undefined;
+      await servers("fail", "second store", "outage", 0);
+    }
+    const response = await forward();
+    if (url.endsWith("/refresh")) room = await response.clone().json();
+    return response;
+  };
+  await intercepting(failBeforeActivation, () => wallet.refresh({ newPassword }));
+  await wallet.signMessage("hello");
+  await servers("fail", "coordinator", "rollback", copy);
+  await servers("repair");
+  await sweep();
+  const restored = await device({ user }).restoreWallet({ walletId: wallet.id, password: newPassword });
+  await restored.signMessage("hello");
+});
+
 test("both rules report an outage of the second store in the same way", async () => {
   const wallets = [await create(randomUUID()), await open(randomUUID())];
   await servers("fail", "second store", "outage", 0);
