@@ -107,3 +107,18 @@ test("a token whose sub is a number is refused with that reason", async (context
   const getToken = () => `e30.${Buffer.from('{"iss":"shop","sub":7}').toString("base64url")}.AA`;
   await assert.rejects(new WalletApi({ ...options, getToken }, context.signal).logIn(), /not a number/);
 });
+
+test("a signer that leaves under rules 1 names the condition, and keeps the code of 0.6.0", async () => {
+  const { Call } = await internal("wallets/call");
+  const { PeerLeft } = await internal("rooms/room_channel");
+  const call = new Call(options, { issuer: "", subject: "", fetchFailure: async () => "signer_behind" });
+  for (const [failure, ...expected] of [
+    [new PeerLeft("second_store_down"), "ceremony_failed", "second_store_down"],
+    [new PeerLeft("bad_proof"), "ceremony_failed", "peer_left"],
+    [new PeerLeft("refresh_needed"), "refresh_needed", "restored"],
+    [{ code: "refused", reason: "unknown_room" }, "refused", "signer_behind"],
+  ]) {
+    const { code, reason } = await call.explainRules1(failure);
+    assert.deepEqual([code, reason], expected);
+  }
+});

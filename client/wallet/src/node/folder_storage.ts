@@ -2,7 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { xchacha20poly1305 } from "@noble/ciphers/chacha.js";
+import { xchacha20, xchacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { randomBytes } from "@noble/hashes/utils.js";
 import { requireArgument, WalletError } from "../errors.js";
@@ -14,6 +14,8 @@ import type { WalletStorage } from "../wallets/stored_value.js";
 import { field } from "../wire/json.js";
 
 const NONCE_SIZE = 24;
+// This is the size of an empty list of wallets, with its nonce and its tag.
+const MIN_SEALED_SIZE = 60;
 const SQLITE_BUSY = 5;
 const LOCK_POLL_MS = 50;
 const SETUP = `PRAGMA busy_timeout = 10000; PRAGMA synchronous = EXTRA; PRAGMA secure_delete = ON;
@@ -49,7 +51,7 @@ export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
       if (value || !sealed) return value;
       // An empty message under the value's key tells a wrong key from damage. Release 0.6.0 wrote none.
       const check = select("key_checks", name);
-      if (!check || open(name, check)) throw new DamagedValue();
+      if ((check && open(name, check)) || fitsKey(sealed, ownKey)) throw new DamagedValue();
       throw new WalletError("storage_failed", "The folder's wallets have another storage key.", "wrong_key");
     },
     async write(name, value) {
@@ -71,6 +73,14 @@ export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
       }
     },
   };
+}
+
+/** Return whether a value that fails its authentication still decrypts to a part of a record, or is cut off. */
+function fitsKey(sealed: Bytes, key: Bytes): boolean {
+  if (sealed.length < MIN_SEALED_SIZE) return true;
+  // The AEAD encrypts from the cipher's second block on (RFC 8439, section 2.8).
+  const text = xchacha20(key, sealed.subarray(0, NONCE_SIZE), sealed.subarray(NONCE_SIZE), undefined, 1);
+  return /"(wallets|base64)":/.test(new TextDecoder().decode(text));
 }
 
 function tryLock(database: DatabaseSync): boolean {

@@ -1,7 +1,7 @@
 /** One call of the public API: its user, the user's stored wallets, and its end. */
 import { randomBytes } from "@noble/hashes/utils.js";
 import type { Secrets } from "../backups/secrets.js";
-import { noShare, signerRefused, type WalletError } from "../errors.js";
+import { noShare, signerRefused, WalletError } from "../errors.js";
 import { type Bytes, taggedHash, toHex } from "../mpc/encoding.js";
 import { roomParty } from "../rooms/party.js";
 import { RoomConnection } from "../rooms/relay_client.js";
@@ -94,12 +94,15 @@ export class Call {
     [this.connection, this.api.openRoomId] = [undefined, ""];
   }
 
-  /** Return the error that rules 2 would give for the failure of a room under rules 1. */
+  /** Return the failure of a room under rules 1, with the condition that rules 2 would report. */
   async explainRules1(failure: WalletError): Promise<WalletError> {
     // The coordinator closes the room when the signer leaves, perhaps before the device has read the reason.
     const reported = failure.reason === "unknown_room" ? await this.api.fetchFailure() : "";
     const code = failure instanceof PeerLeft ? failure.peerCode : reported;
-    return REFUSALS.includes(code) ? signerRefused(code) : failure;
+    if (!REFUSALS.includes(code)) return failure;
+    const refusal = signerRefused(code);
+    // A condition without a code of its own keeps the code that programs know from 0.6.0.
+    return refusal.code === "refused" ? new WalletError(failure.code, refusal.message, code) : refusal;
   }
 
   /** Tell the wallet signer and the coordinator that this device has left the ceremony. */

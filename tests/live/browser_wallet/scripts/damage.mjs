@@ -69,6 +69,17 @@ test("damage to one wallet leaves the other wallet of the same value in place", 
   assert.equal(aside().length, damages.length);
 });
 
+test("a folder of 0.6.0, which has no check of its key, tells a wrong key from damage too", async () => {
+  const { laptop, folder, flip, aside } = inFolder();
+  await laptop.openWallet({ chain, password });
+  new DatabaseSync(`${folder}/wallets.sqlite3`).exec("DROP TABLE key_checks");
+  const misconfigured = device({ user: laptop.user, storage: folderStorage(folder, randomBytes(32)) });
+  await assert.rejects(misconfigured.listWallets(), { code: "storage_failed", reason: "wrong_key" });
+  const damaged = flip("v2/%");
+  await laptop.openWallet({ chain, password });
+  assert.deepEqual(aside(), [damaged]);
+});
+
 test("blocked or full storage, a newer version and a wrong key are not damage", async () => {
   const { laptop, folder, flip, aside } = inFolder();
   await laptop.openWallet({ chain, password });
