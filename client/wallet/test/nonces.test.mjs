@@ -5,7 +5,16 @@ import { test } from "node:test";
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { toEip1193Provider } from "quorate-wallet/eip1193";
 import { toViemAccount } from "quorate-wallet/viem";
-import { createWalletClient, custom, HttpRequestError, keccak256, numberToHex, parseTransaction, TimeoutError, toHex } from "viem";
+import {
+  createWalletClient,
+  custom,
+  HttpRequestError,
+  keccak256,
+  numberToHex,
+  parseTransaction,
+  TimeoutError,
+  toHex,
+} from "viem";
 import { privateKeyToAddress } from "viem/accounts";
 import { foundry } from "viem/chains";
 
@@ -112,7 +121,7 @@ test("a broadcast without an answer succeeds if its repetition does, or if the n
   }
 });
 
-test("a payment with an unknown outcome shares its nonce with no other, and leaves no gap", async (context) => {
+test("a payment with an unknown outcome shares no nonce, and leaves no gap", async (context) => {
   context.mock.timers.enable({ apis: ["Date"] });
   const other = { value: "0x2" };
   for (const [fields, seconds, change, nonce] of [
@@ -159,10 +168,11 @@ test("only the node's own refusal frees a nonce at once", async () => {
 test("other tabs know a nonce for ten minutes, and damaged storage stops no payment", async (context) => {
   context.mock.timers.enable({ apis: ["Date"] });
   const values = new Map();
-  globalThis.window = { localStorage: { getItem: (name) => values.get(name), setItem: values.set.bind(values) } };
+  const localStorage = { getItem: values.get.bind(values), setItem: values.set.bind(values) };
+  globalThis.window = { navigator, localStorage };
   context.after(() => delete globalThis.window);
   const { node, pay, payInNewPage } = setUp();
-  for (const send of [pay, payInNewPage, pay]) await send();
+  await Promise.all([pay(), payInNewPage(), pay()]);
   context.mock.timers.tick(601_000);
   await payInNewPage();
   for (const text of ["{", `[null, {"nonce": "9", "time": ${Date.now()}}]`]) {

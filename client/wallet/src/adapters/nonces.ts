@@ -24,7 +24,7 @@ const TRUST_MS = 600_000;
 
 type Client = WalletClient<Transport, Chain, Account>;
 type Transaction = SendTransactionParameters<Chain>;
-/** `isNext` means that all lower nonces were in use. `doubtful` identifies a payment that may not have arrived. */
+/** `isNext` means that all lower nonces were in use. `doubtful` names a payment that may be lost. */
 type Sent = { nonce: number; hash: Hex; time: number; isNext?: boolean; doubtful?: Hex };
 
 /** The transactions of one account on one chain. */
@@ -81,7 +81,7 @@ class Sender {
       if (!sent.doubtful || (await findTransaction(client, sent.hash))) continue;
       // A repetition takes the same nonce, so that only one of the two can pay.
       if (sent.doubtful === payment || !isRecent(sent)) return nonce;
-      const message = `Transaction ${sent.hash} may not have reached the node. Repeat it, or wait for a minute.`;
+      const message = `Transaction ${sent.hash} may not have arrived. Repeat it, or wait for a minute.`;
       throw new WalletError("refused", message, "payment_unknown");
     }
   }

@@ -75,7 +75,7 @@ export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
   };
 }
 
-/** Return whether a value that fails its authentication still decrypts to a part of a record, or is cut off. */
+/** Return whether a value that fails its authentication still decrypts in part, or is cut off. */
 function fitsKey(sealed: Bytes, key: Bytes): boolean {
   if (sealed.length < MIN_SEALED_SIZE) return true;
   // The AEAD encrypts from the cipher's second block on (RFC 8439, section 2.8).
