@@ -15,6 +15,8 @@ from .transfers import BitcoinFees, T, TransferFilters, TransferSteps
 
 # The coordinator says whether coins are left, and must not get signed orders without end.
 _MAX_PARTS = 20
+# An id has at most 255 characters, and those of later parts need room for ":20".
+_MAX_FIRST_ID = 252
 
 
 class BitcoinOutput(TypedDict):
@@ -179,6 +181,8 @@ class BitcoinSteps(Generic[T]):
     def send_all(self, params: SendAllParams) -> Steps[list[T]]:
         """Create transfers until no coin is left. The second gets the id "<external_id>:2", and so on."""
         body = to_api_fields(params, SendAllParams) | {"network": self._network, "amount": "all"}
+        if len(str(params["external_id"])) > _MAX_FIRST_ID:
+            raise ValueError(f"external_id must have at most {_MAX_FIRST_ID} characters in send_all")
         parts = [(yield from self._transfers.post(self._id, body, {}, self._groups))]
         while parts[-1].answer["coins_left"] and len(parts) < _MAX_PARTS:
             following = body | {"external_id": f"{params['external_id']}:{len(parts) + 1}"}

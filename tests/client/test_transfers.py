@@ -316,6 +316,8 @@ def test_a_bitcoin_account_manages_its_coins(world, bitcoin):
     merged.cancel()
     bitcoin.create(amount="0.0015", fee_rate="1")
     assert account.estimate(to=PAYEE, amount="all").coins_left == 64
+    with pytest.raises(ValueError, match="at most 252 characters"):
+        account.send_all(to=PAYEE, external_id="x" * 253)
     parts = account.send_all(to=PAYEE, external_id="cold")
     assert [each.external_id for each in parts] == ["cold", "cold:2"]
     assert verify_like_a_node(bitcoin.pipeline.newest_request()).external_id == "cold:2"

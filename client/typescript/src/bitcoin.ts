@@ -15,6 +15,8 @@ type Order = Omit<Params<api.NewBitcoinTransfer>, "to" | "amount" | "outputs" | 
 
 // The coordinator says whether coins are left, and must not get signed orders without end.
 const MAX_PARTS = 20;
+// An id has at most 255 characters, and those of later parts need room for ":20".
+const MAX_FIRST_ID = 252;
 
 /** A vault on one network. The methods work like those of `Vault` with the same names. */
 export class BitcoinAccount {
@@ -101,6 +103,9 @@ export class BitcoinAccount {
    */
   async sendAll({ ...params }: Order & { to: string }): Promise<BitcoinTransfer[]> {
     if ("amount" in params) throw new TypeError("sendAll takes no amount; use transfer instead");
+    if (String(params.external_id).length > MAX_FIRST_ID) {
+      throw new RangeError(`external_id must have at most ${MAX_FIRST_ID} characters in sendAll`);
+    }
     const parts = [await this.transfer({ ...params, amount: "all" })];
     while (parts.at(-1)!.data.coins_left && parts.length < MAX_PARTS) {
       const external_id = `${params.external_id}:${parts.length + 1}`;

@@ -28,7 +28,8 @@ assert.equal((await account.freezeCoin({ outpoint, reason: "Court order" })).fro
 await assert.rejects(account.sendAll({ to: own.address, external_id: "b" }), /1 BTC is frozen/);
 await account.unfreezeCoin({ outpoint });
 await assert.rejects(account.consolidate({ max_fee_rate: "5", external_id: "c" }), /needs two coins/);
-const everything = await account.sendAll({ to: own.address, external_id: "d", fee_rate: "1" });
+await assert.rejects(account.sendAll({ to: own.address, external_id: "d".repeat(253) }), /at most 252 characters/);
+const everything = await account.sendAll({ to: own.address, external_id: "d".repeat(252), fee_rate: "1" });
 assert.deepEqual(everything.map((each) => each.data.amount), ["0.9999989"]);
 assert.deepEqual([await vault.transfers(), await vault.deposits()], [[], []]);
 assert.equal((await account.estimateRescan({ from_block: 3 })).next_block, 3);
