@@ -140,7 +140,7 @@ class BitcoinTransferRequest:
                 script = parse_script(self.network, to, "to")
                 return replace(self, kind=SEND_ALL, payments=(TxOutput(0, script),))
             payments.append(parse_payment(self.network, to, amount, each.path("to"), each.path("amount")))
-            output_id = read_external_id(each) if each is not fields and each.has("external_id") else ""
+            output_id = read_external_id(each) if each.has("external_id") else ""
             if output_id and output_id in (self.external_id, *ids):
                 raise WireError(each.path("external_id"), "is already used in this transfer")
             ids.append(output_id)

@@ -153,6 +153,7 @@ def test_r35_after_a_rollback_no_rule_verifies_an_order_that_the_older_release_c
     # Release 0.6.0 verifies the requester of a Bitcoin transfer only if this column is 1.
     rows = [keyed.store("a").signed_requests.get(each.intent.digest().hex()) for each in requests]
     assert [each.is_complete for each in rows] == [1, 0, 0, 0]
+    assert [each.is_complete_0_7 for each in rows] == [0, 1, 1, 1]
 
 
 def test_r35_an_order_of_a_new_kind_must_name_its_group_too(keyed):

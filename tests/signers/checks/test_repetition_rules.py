@@ -237,6 +237,12 @@ def test_equal_requests_are_unintended_if_neither_has_a_verified_requester():
     assert assess(order=None, equal_requests=[EqualRequest(pay(2), order=unverified)]).unintended_repetition
 
 
+def test_another_id_excuses_an_equal_request_only_if_the_records_do_not_contradict_the_order():
+    equal = [EqualRequest(pay(2), order=replace(ORDER, digest="other", external_id="inv-16"))]
+    assert not assess(equal_requests=equal).unintended_repetition
+    assert assess(equal_requests=equal, binding=OTHER).unintended_repetition
+
+
 def test_a_sweep_within_its_gas_is_verified():
     assert assess(order=replace(ORDER, sweep_gas="1")).requester.is_sweep
 

@@ -353,3 +353,22 @@ def test_a_consolidation_may_have_the_limits_themselves():
     terms = {"fee_rate": "5", "consolidate": {"max_fee_rate": "5", "max_coins": 64}}
     request = BitcoinTransferRequest.parse(BODY | NO_ROW | terms)
     assert (request.payments, request.max_rate, request.max_coins) == ((), 5000, 64)
+
+
+def batch_with_ids(*ids):
+    return BODY | NO_ROW | {"outputs": [ROW | {"external_id": each} for each in ids]}
+
+
+@pytest.mark.security
+def test_r35_the_ids_of_outputs_keep_their_places_and_a_transfers_own_id_is_not_among_them():
+    bodies = BODY, batch_with_ids(None, None), batch_with_ids("a", None, "b")
+    assert [BitcoinTransferRequest.parse(each).output_ids for each in bodies] == [(), (), ("a", "", "b")]
+    assert verified(create(**bodies[-1]), payments=(PAID,) * 3).output_ids == ("a", "b")
+
+
+@pytest.mark.parametrize("repeated", ["a", BODY["external_id"]])
+@pytest.mark.security
+def test_r35_an_id_is_used_only_once_in_a_transfer(repeated):
+    with pytest.raises(WireError, match="already used") as caught:
+        BitcoinTransferRequest.parse(batch_with_ids("a", repeated))
+    assert caught.value.field == "outputs[1].external_id"
