@@ -1,5 +1,6 @@
 """The wallet signer retires nothing before it has a copy of the new backup (R32)."""
 
+from dataclasses import replace
 from uuid import uuid4
 
 import pytest
@@ -119,3 +120,24 @@ def test_a_coordinator_with_an_older_state_is_refilled_before_the_hello(rig, wal
     assert not shown
     wallet.open("status", state="")
     assert [each.wallet_id for each in shown] == [wallet.id]
+
+
+def test_a_signer_without_a_second_store_asks_for_no_copy_and_keeps_its_revision(rig):
+    rig.allow(has_store=False)
+    rig.restart()
+    wallet = UserWallet(rig)
+    rig.answer_copy = fail_with(503)
+    device = OldDevice(rig, wallet)
+    assert device.run("sign", device.run("create"))
+    before = rig.store.load(wallet.id).revision
+    rig.signer.upkeep.copies.renew(wallet.id)
+    assert rig.store.load(wallet.id).revision == before
+
+
+def test_no_copy_is_replaced_if_the_store_returns_just_after_the_record_was_loaded(rig, wallet, monkeypatch):
+    # The record could not get the new revision that reveals a rollback of that copy.
+    frozen = replace(rig.store.load(wallet.id), is_frozen=True)
+    monkeypatch.setattr(rig.store, "load", lambda _: frozen)
+    rig.answer_copy = lambda _: CopyResponse("new")
+    rig.signer.upkeep.copies.renew(wallet.id)
+    assert copy_of(rig, wallet) == ""
