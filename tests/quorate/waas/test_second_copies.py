@@ -2,11 +2,12 @@
 
 import asyncio
 import json
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from hashlib import sha256
 from io import StringIO
+from uuid import UUID
 
 import pytest
 from django.core.management import call_command
@@ -14,6 +15,7 @@ from django.db.models import F
 
 from quorate.waas import metrics
 from quorate.waas.models import Backup, Ceremony, ShareSet, StoredShare, Wallet
+from quorate.waas.services import second_copies
 from tests.quorate.waas.signed_states import LAPTOP, ROOM, push, state_report, store
 from tests.quorate.waas.wallet_environment import NOBODY, WalletTestEnvironment
 from tests.tss.node_api_client import post_as_node
@@ -114,6 +116,7 @@ def test_a_commit_is_refused_if_its_room_or_its_announced_file_was_lost(wallet_e
     assert signer.exchange("first", room_id=NOBODY).is_missing
     assert Signer(wallet_env, LAPTOP.id).exchange("first", room_id=NOBODY).is_missing
     assert not signer.exchange("kept elsewhere", room_id=open_room(wallet_env)).is_missing
+    assert not signer.exchange("first", room_id=open_room(wallet_env, storesFiles=True)).is_missing
 
 
 def test_another_key_replaces_the_copy_only_beside_the_first_copy(wallet_env, signer, settings):
@@ -208,6 +211,8 @@ def test_a_copy_under_rules_1_keeps_the_files_of_the_signers_active_set(wallet_e
     assert signer.refills() == ["old"]
     (share,) = wallet_env.call(f"{wallet_id}/keyShares/recover").json["keyShares"]
     assert share["encryptedAccountCredential"] == "old"
+    # Both sides have the same record again, so the other set's file leaves the copy.
+    assert signer.exchange().sealed
 
 
 def test_an_activation_that_a_restore_has_undone_is_refused(wallet_env, settings):
@@ -234,3 +239,43 @@ def test_files_that_do_not_fit_are_reported_and_the_newest_are_copied(wallet_env
     signer.settle()
     assert listed() == ["too_large"]
     assert [each[:5] for each in signer.refills()] == ["bbbbb", "ccccc", "first"]
+
+
+def test_a_new_file_is_copied_although_the_earlier_copy_is_unreadable(wallet_env, signer, settings):
+    signer.settle()
+    settings.SECRET_KEY = "another key " * 5
+    room_id = open_room(wallet_env)
+    store(wallet_env, NOBODY, "second")
+    signer.exchange("second", room_id=room_id)
+    push(wallet_env, state_report(wallet_env, 2, "second"))
+    assert signer.refills() == ["second"]
+
+
+def test_only_a_check_of_the_current_record_confirms_the_copy(wallet_env, signer):
+    signer.exchange()
+    signer.exchange(revision=2)
+    signer.exchange("first", room_id=open_room(wallet_env))
+    assert listed() == ["pending"]
+
+
+def test_a_copy_of_a_later_version_is_unreadable(signer):
+    box = second_copies._box(Wallet(pk=UUID(NOBODY)))
+    signer.sealed = b64encode(box.encrypt(b'{"v": 2, "files": []}')).decode()
+    assert (signer.refills(), listed()) == ([], ["unreadable"])
+
+
+def test_under_rules_1_only_the_own_active_set_has_the_first_copy(wallet_env, settings):
+    other_id, wallet_id = wallet_env.wallet(), wallet_env.wallet(chain="SVM")
+    old, other = (ShareSet.objects.get(wallet=each) for each in (wallet_id, other_id))
+    register(wallet_env, wallet_id, "old", old.pk)
+    assert (push(wallet_env)["wanted"], listed()) == ([], ["pending"])
+    Wallet.objects.update(revision=1)
+    register(wallet_env, other_id, "other", other.pk)
+    Signer(wallet_env, other_id, other.certificate_hash).settle()
+    signer = Signer(wallet_env, wallet_id, old.certificate_hash)
+    signer.settle()
+    assert listed() == []
+    ShareSet.objects.filter(pk=old.pk).update(state="superseded")
+    settings.SECRET_KEY = "another key " * 5
+    signer.exchange()
+    assert sorted(listed()) == ["pending", "unreadable"]

@@ -97,6 +97,13 @@ def test_during_an_outage_the_copy_of_an_activated_set_waits_on_the_disk(rig):
     assert [(each.sealed, each.interim) for each in shown] == [("old", "new"), ("old", "new"), ("both", "")]
 
 
+def test_an_answer_without_a_copy_leaves_the_one_on_the_disk(rig, wallet):
+    for answer in ("new", ""):
+        rig.answer_copy = lambda _, answer=answer: CopyResponse(answer)
+        rig.signer.upkeep.copies.keep_on_disk(rig.store.load(wallet.id), "set")
+    assert rig.store.disk.read_copy(wallet.id) == "new"
+
+
 def test_a_wanted_copy_is_shown_and_replaced_and_changes_no_state(rig, wallet):
     state, revision, shown = wallet.hello.state, rig.in_file(wallet).revision, []
     rig.answer_copy = lambda request: (

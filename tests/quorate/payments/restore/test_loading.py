@@ -13,7 +13,7 @@ import redis
 from django.contrib.sessions.backends.db import SessionStore
 from django.contrib.sessions.models import Session
 from django.core.management import CommandError, call_command
-from django.db import connection
+from django.db import ProgrammingError, connection
 
 from foundation.events import event_feed, renumbering
 from quickstart.processes import ROOT
@@ -356,3 +356,12 @@ def test_an_unannounced_restore_is_not_served_until_the_record_is_readable(datab
         AccessCheck.objects.update(awaits_operator=False)
     assert not access.find_obstacle()
     assert ApiKey.objects.get().revoked_at
+
+
+@pytest.mark.security
+def test_missing_tables_mean_an_unfinished_load_only_beside_the_previous_data(database):
+    database.run("DROP TABLE payments_accesscheck")
+    with pytest.raises(ProgrammingError):
+        access.find_obstacle()
+    database.run(f"CREATE SCHEMA {restore_guard.PREVIOUS_SCHEMA}")
+    assert access.find_obstacle() == access.UNFINISHED

@@ -16,7 +16,7 @@ from config.middleware import access_gate
 from quorate.accounts.models import OneTimeCodes, Passkey, ProviderAccount, ProviderSession, RecoveryCode
 from quorate.accounts.services import invitations, passkeys, passwords, recovery, totp
 from quorate.accounts.services.oidc import linking, provider_sessions
-from quorate.payments.models import AccessCheck
+from quorate.payments.models import AccessCheck, CommitCounter
 from quorate.payments.restore import access, detection
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
@@ -108,6 +108,15 @@ def team(transactional_db, settings, monkeypatch):
     monkeypatch.setattr(access_gate, "_open_until", 0)
     monkeypatch.setattr(access_gate, "_VALID_S", 0)
     return Team()
+
+
+def stop_record(monkeypatch):
+    for name in ("_redis", "_file"):
+        monkeypatch.setattr(record, name, Mock(side_effect=OSError))
+
+
+def list_marker_times():
+    return [*access._select_markers().order_by("time").values_list("time", flat=True)]
 
 
 WITHDRAWALS = {
@@ -217,8 +226,7 @@ def test_a_withdrawal_that_is_rolled_back_is_not_recorded(team):
 def test_the_person_is_told_if_a_withdrawal_is_not_recorded(team, monkeypatch, caplog, is_down):
     ada = recently_logged_in("ada")
     if is_down:
-        for name in ("_redis", "_file"):
-            monkeypatch.setattr(record, name, Mock(side_effect=OSError))
+        stop_record(monkeypatch)
     page = ada.post(reverse("desk:revoke_key", args=[ApiKey.objects.get().pk]), follow=True)
     assert ApiKey.objects.get().revoked_at
     assert ("make the change again" in page.text) == is_down
@@ -235,6 +243,8 @@ def test_no_entrance_is_served_before_the_review(team):
         response = team.browser.get(path)
         assert (response.status_code, "review access" in response.text) == (503, True)
     assert team.browser.get("/livez").status_code == 200
+    assert team.browser.get("/admin/")["Content-Type"].startswith("text/plain")
+    assert team.browser.get("/api/v0/sdk").json() == {"error": access.UNREVIEWED}
 
 
 @pytest.mark.parametrize(
@@ -266,6 +276,57 @@ def test_the_review_opens_unless_the_record_is_newer_than_the_database(team, mon
         lose_redis(monkeypatch)
     assert team.api.get("/vaults").status == 200
     assert bool(manage("restored", "enter")["access_to_review"]) == (record_is != "newer")
+
+
+def test_a_restore_during_an_outage_of_the_record_waits_for_it_and_opens_the_review(team, monkeypatch):
+    WITHDRAWALS["api_key"](team)
+    detection.count_on_commit()
+    team.restore()
+    with monkeypatch.context() as outage:
+        stop_record(outage)
+        assert manage("restored", "enter")["access_to_review"]
+        assert access.find_obstacle() == access.UNREADABLE
+    assert len(list_marker_times()) == 2
+    assert team.api.get("/vaults").status == 401
+
+
+@pytest.mark.parametrize("flaw", ["", "a gap after the last counted commit", "older processes"])
+@pytest.mark.parametrize("is_stated", [True, False])
+def test_the_record_is_complete_for_a_dump_unless_it_may_have_missed_something(
+    team, monkeypatch, flaw, is_stated
+):
+    if flaw == "older processes":
+        monkeypatch.setattr(access.upgrades, "is_finished", lambda _: False)
+    elif flaw:
+        access.mark_gap()
+        CommitCounter.objects.update(counted_at=timezone.now() - timedelta(hours=1))
+    if not is_stated:
+        CommitCounter.objects.update(database_identity="another")
+    assert access.catch_up_after_restore(is_copy=is_stated) == ([], not flaw)
+
+
+def test_only_the_record_of_a_new_database_covers_all_of_its_past(team, monkeypatch):
+    assert list_marker_times() == [1]
+    # Neither a move nor the loss of the comparison's row is a gap.
+    access.catch_up(is_copy=True)
+    AccessCheck.objects.all().delete()
+    access.catch_up()
+    assert list_marker_times() == [1]
+    # After an upgrade, the row exists, and no earlier withdrawal was recorded.
+    AccessChange.objects.all().delete()
+    lose_redis(monkeypatch)
+    access.catch_up()
+    (time,) = list_marker_times()
+    assert time > 1
+
+
+def test_a_restart_of_the_database_needs_one_comparison_with_the_record(team, monkeypatch):
+    AccessCheck.objects.update(instance="before the restart")
+    with patch.object(access, "catch_up", wraps=access.catch_up) as comparison:
+        assert [access.find_obstacle(), access.find_obstacle()] == ["", ""]
+    assert comparison.call_count == 1
+    stop_record(monkeypatch)
+    assert not access.find_obstacle()
 
 
 def test_only_an_administrator_confirms_the_review(team):
