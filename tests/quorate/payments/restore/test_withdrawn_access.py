@@ -13,6 +13,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from config.middleware import access_gate
+from foundation.audit.sequencer import current_rows
 from quorate.accounts.models import OneTimeCodes, Passkey, ProviderAccount, ProviderSession, RecoveryCode
 from quorate.accounts.services import invitations, passkeys, passwords, recovery, totp
 from quorate.accounts.services.oidc import linking, provider_sessions
@@ -115,6 +116,10 @@ def stop_record(monkeypatch):
         monkeypatch.setattr(record, name, Mock(side_effect=OSError))
 
 
+def list_events(act):
+    return [(row.subject, row.organisation_id) for row in current_rows().filter(act=act).order_by("sequence")]
+
+
 def list_marker_times():
     return [*access._select_markers().order_by("time").values_list("time", flat=True)]
 
@@ -155,6 +160,45 @@ def test_each_withdrawal_is_applied_again_and_takes_nothing_else(team, withdrawn
     assert team.list_access() == everything
     assert not access.find_obstacle()
     assert everything - team.list_access() == set(withdrawn.split())
+    assert record.read().items() <= dict(AccessChange.objects.values_list("entry", "time")).items()
+
+
+def test_a_withdrawal_reaches_only_its_own_subject(team):
+    own, first_key = team.organisation, ApiKey.objects.get()
+    bob = services.create_user(actor=SYSTEM, username="bob", password=PASSWORD, site_admin=True)
+    services.set_email(actor=SYSTEM, user=bob, email="bob@example.com")
+    member = services.add_member(actor=SYSTEM, organisation=own, user=bob, role="admin", name="Bob")
+    services.generate_api_key(actor=SYSTEM, organisation=own, name="other", scopes=ALL_SCOPES)
+    tomorrow = timezone.now() + timedelta(days=1)
+    EnrolmentCode.objects.create(owner=member, code_hash="cd" * 32, expires_at=tomorrow)
+    team.back_up()
+    for name in ("email code", "role", "superuser", "enabled code"):
+        WITHDRAWALS[name](team)
+    services.revoke_api_key(actor=SYSTEM, api_key=first_key)
+    passwords.reset(actor=SYSTEM, user=bob, password=PASSWORD[::-1])
+    team.restore()
+    access.find_obstacle()
+    assert [each.has_usable_password() for each in User.objects.order_by("username")] == [True, False]
+    listed = {name: list(select()) for name, select in kinds.LIST.items()}
+    assert listed["users"] == [{"username": "bob", "email": "bob@example.com", "is_superuser": True}]
+    assert listed["members"] == [{"user__username": "bob", "organisation__name": "Acme", "role": "admin"}]
+    assert [each["name"] for each in listed["api_keys"]] == ["other"]
+    assert [each["expires_at"] for each in listed["enrolment_codes"]] == [tomorrow]
+    assert (f"api_key:{first_key.pk}", str(own.pk)) in list_events("access.withdrawn_again")
+
+
+@pytest.mark.parametrize("ended_by", ["use", "expiry"])
+def test_access_that_has_already_ended_is_neither_changed_nor_listed(team, ended_by):
+    for name in ("api_key", "email code"):
+        WITHDRAWALS[name](team)
+    team.restore()
+    yesterday = timezone.now() - timedelta(days=1)
+    ApiKey.objects.update(revoked_at=yesterday)
+    ReadToken.objects.update(expires_at=yesterday)
+    EnrolmentCode.objects.update(**{"used_at" if ended_by == "use" else "expires_at": yesterday})
+    User.objects.update(email="new@example.com" if ended_by == "use" else "")
+    assert access.catch_up() == []
+    assert not [*kinds.LIST["read_tokens"](), *kinds.LIST["enrolment_codes"]()]
 
 
 @pytest.mark.core
@@ -234,6 +278,14 @@ def test_the_person_is_told_if_a_withdrawal_is_not_recorded(team, monkeypatch, c
     manage("access", "revoke-token", "--token-id", ReadToken.objects.get().pk)
     assert ("make the change again" in caplog.text) == is_down
     assert ("make the change again" in ada.post("/account/logout", follow=True).text) == is_down
+
+
+def test_nobody_is_warned_about_an_unrecorded_grant_or_gap(team, monkeypatch, caplog):
+    WITHDRAWALS["enabled code"](team)
+    stop_record(monkeypatch)
+    services.set_enabled(actor=SYSTEM, user=team.user, enabled=True)
+    access.mark_gap()
+    assert "make the change again" not in caplog.text
 
 
 def test_no_entrance_is_served_before_the_review(team):
@@ -327,6 +379,22 @@ def test_a_restart_of_the_database_needs_one_comparison_with_the_record(team, mo
     assert comparison.call_count == 1
     stop_record(monkeypatch)
     assert not access.find_obstacle()
+
+
+def test_the_operators_review_applies_what_the_record_still_has(team):
+    WITHDRAWALS["api_key"](team)
+    team.restore()
+    access.record_operator_review(SYSTEM)
+    assert ApiKey.objects.get().revoked_at
+    assert list_events("access.reviewed") == [("coordinator", "")]
+
+
+def test_each_organisation_confirms_its_own_review(team):
+    own, other = team.organisation, services.create_organisation(actor=SYSTEM, name="Other")
+    services.create_vault(actor=SYSTEM, organisation=other, name="Payroll", type="Org-Controlled")
+    manage("restored", "enter")
+    assert manage("restored", "access", "--confirm", own.pk)["access_to_review"] == [str(other.pk)]
+    assert list_events("access.reviewed") == [(f"organisation:{own.pk}", str(own.pk))]
 
 
 def test_only_an_administrator_confirms_the_review(team):
