@@ -25,7 +25,8 @@ from tests.services.server import free_port
 
 _DEPOSITS_PER_BLOCK = 6
 _KINDS = ("coin", "token", "internal call")
-_REQUIRED = ("HTTP 429", "malformed body", "lagging node", "late logs", "kill -9", "sweeps", *LIES)
+_REQUIRED = ("HTTP 429", "malformed body", "lagging node", "late logs", "kill -9", *LIES)
+_MAX_EXTRA_ROUNDS = 10
 MODES = ("selective", "full")
 # The delays of these retries grow to hours.
 _RETRIES = {
@@ -77,6 +78,7 @@ def run_deposit_campaign(
         proxy.token, proxy.customers, proxy.swept = campaign.token, campaign.paid, campaign.swept
         proxy.is_faulty = True
         campaign.deposit(deposits)
+        campaign.deposit_until_every_fault_has_happened()
         campaign.sweep(max(1, deposits // 50))
         campaign.finalise()
         proxy.is_faulty = False
@@ -85,8 +87,7 @@ def run_deposit_campaign(
         campaign.check_deposits(receiver)
         campaign.check_balances()
         check_processes(stack)
-    assert all(counts[name] for name in _REQUIRED), counts
-    assert on_geth or counts["reorged deposits"]
+    assert counts["sweeps"]
     print(
         f"{len(campaign.sent)} deposits were each confirmed once. All {addresses} balances equal the records."
     )
@@ -153,6 +154,22 @@ class _Campaign:
                 self._wait_for_scan("block_number", 0)
                 if self._miner.is_anvil:
                     self._reorganise(drops=event == "drop")
+
+    def deposit_until_every_fault_has_happened(self):
+        """Timing decides which requests a fault can meet, and whether a reorg meets a recorded deposit."""
+        for _ in range(_MAX_EXTRA_ROUNDS):
+            if not self._list_missing_faults():
+                return
+            self._counts["extra rounds"] += 1
+            self.deposit(len(self.sent) + 3 * _DEPOSITS_PER_BLOCK)
+        assert not self._list_missing_faults(), self._counts
+
+    def _list_missing_faults(self):
+        self._wait_for_scan("block_number", 0)
+        query = "SELECT count(*) FROM webhooks_outboxevent WHERE type = 'quorate.deposit.reorged'"
+        ((self._counts["reorged deposits"],),) = self._stack.sql(query)
+        required = (*_REQUIRED, "reorged deposits") if self._miner.is_anvil else _REQUIRED
+        return [name for name in required if not self._counts[name]]
 
     def _send_failing_payment(self):
         data = abi_call("forwardAndRevert(address)", int(self.paid[-1], 16))
@@ -277,8 +294,6 @@ class _Campaign:
             error.add_note(f"Still open: {self._stack.sql(_OPEN_WORK)}")
             raise
         self._counts["false deposits held"] = len(self._treasury.list_all("deposits", held="true"))
-        query = "SELECT count(*) FROM webhooks_outboxevent WHERE type = 'quorate.deposit.reorged'"
-        ((self._counts["reorged deposits"],),) = self._stack.sql(query)
 
     def _wait_for_scan(self, field, depth):
         wanted, path = self._read_head() - depth, f"{self._path}/balances/total"
