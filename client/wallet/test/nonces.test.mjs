@@ -147,10 +147,30 @@ test("a payment with an unknown outcome shares no nonce, and leaves no gap", asy
   }
 });
 
+test("the repetition of a payment with an unknown outcome never fills a gap below it", async (context) => {
+  context.mock.timers.enable({ apis: ["Date"] });
+  const doubtful = { value: "0x2" };
+  for (const hasDropped of [true, false]) {
+    const { node, pay } = setUp();
+    await Promise.all([pay(), pay()]);
+    Object.assign(node, { failures: [timeout, timeout], hasDropped: true });
+    await assert.rejects(pay(doubtful), /timed out|too long/);
+    context.mock.timers.tick(70_000);
+    node.headSeconds = Date.now() / 1000;
+    await pay();
+    Object.assign(node, { hasDropped, block: null });
+    await pay(doubtful);
+    assert.deepEqual(node.nonces, [4, 5, 4, 6]);
+  }
+});
+
 test("only the node's own refusal frees a nonce at once", async () => {
   for (const [failure, isRefusal] of [
     [{ code: -32000, message: "transaction underpriced" }, true],
     [{ code: -32603, message: "upstream timeout" }, false],
+    [{ code: -32603, message: "upstream connect error" }, false],
+    [{ code: -32603, message: "insufficient funds" }, true],
+    [new HttpRequestError({ status: 408, url: "" }), false],
     [new HttpRequestError({ status: 429, url: "" }), true],
     [new HttpRequestError({ status: 502, url: "" }), false],
     [new Error("socket hang up"), false],

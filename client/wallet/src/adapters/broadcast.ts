@@ -35,6 +35,8 @@ export function isRefusal(error: unknown): boolean {
     const [code, status] = [field(cause, "code"), Number(field(cause, "status"))];
     // viem gives the code -1 to every error that it does not know. A DOMException has a code too.
     if (cause instanceof DOMException) return false;
+    // A gateway can report an internal error (-32603) or a time-out (408) after it has forwarded a request.
+    if (code === -32603 || status === 408) return false;
     return (typeof code === "number" && code !== -1) || (status >= 400 && status < 500);
   };
   return Boolean(error.walk(isAnswer)) || !(getNodeError(error, {}) instanceof UnknownNodeError);

@@ -68,19 +68,23 @@ class Sender {
   }
 
   private async nextNonce(client: Client, count: number, payment: Hex): Promise<number> {
+    const open = [...this.sent.values()].filter(({ nonce }) => nonce >= count);
+    // A repetition takes the same nonce, even behind a gap, so that only one of the two can pay.
+    const repeated = open.find(({ doubtful }) => doubtful === payment);
+    if (repeated) return repeated.nonce;
     // A dropped transaction would block all later ones, and must not be paid beside its repetition.
-    for (const sent of this.sent.values()) {
-      if (sent.nonce < count || !(await hasSpread(client, sent))) continue;
+    const dropped = new Set<number>();
+    for (const sent of open) {
+      if (!(await hasSpread(client, sent))) continue;
       const found = await findTransaction(client, sent.hash);
-      if (found === null) this.sent.delete(sent.nonce);
+      if (found === null) dropped.add(sent.nonce);
       if (found === null || field(found, "blockNumber") === null) this.next = Math.min(this.next, count);
     }
     for (let nonce = Math.max(count, this.next); ; nonce++) {
       const sent = this.sent.get(nonce);
-      if (!sent) return nonce;
+      if (!sent || dropped.has(nonce)) return nonce;
       if (!sent.doubtful || (await findTransaction(client, sent.hash))) continue;
-      // A repetition takes the same nonce, so that only one of the two can pay.
-      if (sent.doubtful === payment || !isRecent(sent)) return nonce;
+      if (!isRecent(sent)) return nonce;
       const message = `Transaction ${sent.hash} may not have arrived. Repeat it, or wait for a minute.`;
       throw new WalletError("refused", message, "payment_unknown");
     }
