@@ -67,12 +67,15 @@ def catch_up(*, is_copy: bool = False) -> list[str]:
     """Apply the withdrawals that the database lacks, and describe them. Raises RecordUnavailable."""
     server, recorded = record.name_server(), record.read()
     is_unknown, is_copy = _find_marker_time(recorded) is None, is_copy or _is_copy()
+    # After a restart, the files may be from a snapshot. Only a Redis that has kept running would show that.
+    instance, _, compared, *_ = _read_status()
+    may_be_outdated = is_copy or compared not in (None, instance)
     if _was_interrupted(server, recorded):
         counter = detection.load_counter()
-        has_gap = is_unknown or is_copy or restore_guard.read_mark(counter.key) > counter.count
+        has_gap = is_unknown or may_be_outdated or restore_guard.read_mark(counter.key) > counter.count
     else:
         # A record that is refilled from a backup must not count as complete for that backup.
-        has_gap = is_unknown and is_copy
+        has_gap = is_unknown and may_be_outdated
     return _catch_up(server, recorded, has_gap=has_gap)
 
 

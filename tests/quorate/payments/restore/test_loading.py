@@ -144,6 +144,17 @@ def test_a_withdrawal_that_a_restarted_redis_has_missed_leads_to_the_review(
     assert access.find_obstacle() == access.UNREVIEWED
 
 
+@pytest.mark.security
+@pytest.mark.parametrize("record_is", ["lost", "in the snapshot", "kept"])
+def test_a_snapshot_does_not_vouch_for_a_record_that_went_back_with_it(database, monkeypatch, record_is):
+    AccessCheck.objects.update(instance="before the snapshot was put back")
+    if record_is == "lost":
+        lose_redis(monkeypatch)
+    if record_is != "kept":
+        change_redis_server(monkeypatch)
+    assert ("access" in database.load()) == (record_is != "kept")
+
+
 def test_a_restart_of_redis_that_the_database_survives_needs_no_review(database, monkeypatch):
     change_redis_server(monkeypatch)
     assert not access.find_obstacle()
