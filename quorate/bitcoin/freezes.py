@@ -21,12 +21,14 @@ _OUTPOINT = re.compile("[0-9a-fA-F]{64}:(0|[1-9][0-9]{0,5})")
 _RESTORED_REASON = "It was frozen after the backup from which the database was restored."
 
 
-def freeze_coin(actor: Actor, account: BitcoinAccount, outpoint: str, reason: str) -> FrozenCoin:
+def freeze_coin(
+    actor: Actor, account: BitcoinAccount, outpoint: str, reason: str, *, may_be_unknown: bool = False
+) -> FrozenCoin:
     """Freeze an unspent coin. A repetition keeps the first reason. Raises ServiceError 2006, 2028 or 2029."""
     upgrades.require_finished(accounts.COIN_CONTROL_SINCE, "Freezing a coin")
     outpoint, reason = _parse_outpoint(outpoint), check_text(reason, field="reason", max_length=MAX_REASON)
     with accounts.locked(account):
-        if not account.coins.filter(outpoint=outpoint, spent_by=None).exists():
+        if not may_be_unknown and not account.coins.filter(outpoint=outpoint, spent_by=None).exists():
             raise not_found("unspent coin")
         # A freeze could not keep its promise, because anybody may broadcast a signed transaction.
         if owner := coins.load_reservations(account).get(outpoint):

@@ -34,6 +34,17 @@ def create_recovery_code(*, actor: Actor, user: User) -> str:
     return code
 
 
+@transaction.atomic
+def remove_credentials(*, actor: Actor, user: User) -> None:
+    """Remove all of a user's credentials at once, without waiting until a recovery code is redeemed."""
+    user = lock_user(user.pk)
+    if user.provider_accounts.exists():
+        # Without a link, the former identity could claim the account by its e-mail address.
+        kinds.clear_email(user)
+    _replace_credentials(user, None)
+    actor.record_audit_event("recovery.credentials_removed", f"user:{user.pk}", {})
+
+
 def issue_code(user: User, lifetime: timedelta) -> tuple[RecoveryCode, str]:
     """Replace the user's unused codes in the caller's transaction, and return the new row and code."""
     code, now = secrets.token_urlsafe(24), timezone.now()
@@ -104,20 +115,25 @@ def redeem_code(code_id: int, *, password_hash: str | None, address: str) -> Use
         row.used_at = timezone.now()
         row.save(update_fields=["used_at"])
         user = row.user
-        user.password = password_hash or make_password(None)
-        user.save(update_fields=["password"])
-        for kind in ("user.links", "user.password", "user.totp", "user.single_sign_on", "user.sessions"):
-            changes.note(kind, user)
-        for passkey in user.passkeys.all():
-            changes.note("passkey", kinds.fingerprint(passkey.credential_id))
-        Passkey.objects.filter(user=user).delete()
-        OneTimeCodes.objects.filter(user=user).delete()
-        ProviderAccount.objects.filter(user=user).delete()
+        _replace_credentials(user, password_hash)
         if password_hash:
             record_account_event(user, "recovery.done", address=address)
         else:
             record_account_event(user, "recovery.done_by_provider", address=address)
     return user
+
+
+def _replace_credentials(user: User, password_hash: str | None) -> None:
+    # Each new value of the password ends the user's sessions.
+    user.password = password_hash or make_password(None)
+    user.save(update_fields=["password"])
+    for kind in ("user.links", "user.password", "user.totp", "user.single_sign_on", "user.sessions"):
+        changes.note(kind, user)
+    for passkey in user.passkeys.all():
+        changes.note("passkey", kinds.fingerprint(passkey.credential_id))
+    Passkey.objects.filter(user=user).delete()
+    OneTimeCodes.objects.filter(user=user).delete()
+    ProviderAccount.objects.filter(user=user).delete()
 
 
 def _is_usable(row: RecoveryCode) -> bool:

@@ -18,6 +18,7 @@ _ACCOUNTS = {
     "password.denied": "{actor} entered a wrong password while trying to change it",
     "password.reset": "{actor} set a new password for {subject}",
     "recovery.begun": "{actor} created a one-time login code for {subject}",
+    "recovery.credentials_removed": "{actor} removed all credentials of {subject}",
     "recovery.done": "{actor} set a new password with a one-time login code",
     "recovery.done_by_provider": "{actor} set up single sign-on with a one-time login code",
     "one_time_codes.begun": "{actor} started to set up an authenticator app",

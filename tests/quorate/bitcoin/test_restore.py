@@ -1,17 +1,18 @@
 """After a restore of the database, real nodes and the chain bring the Bitcoin transfers back."""
 
 import pytest
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from quorate.bitcoin import addresses
-from quorate.bitcoin.models import BitcoinTransfer
+from quorate.bitcoin.models import BitcoinAccount, BitcoinTransfer
 from quorate.bitcoin.transfers.restore import explain_unknown_spends
 from quorate.payments import restore_guard
 from quorate.payments.restore import state
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, RULES, Bitcoin, consolidation
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
+from tests.quorate.payments.restore.dumps import lose_redis, manage
 from tests.signers.world import DEMO_POLICY
 from tests.tss.real_vaults import upload_history
 from tests.tss.simulation import SYSTEM
@@ -206,3 +207,19 @@ def test_a_restore_unfreezes_no_coin(bitcoin):
     answer(bitcoin)
     assert f"{earlier} is frozen" in bitcoin.post(external_id="a").json["state_reason"]
     assert bitcoin.state(transfer) == "held"
+
+
+@pytest.mark.security
+def test_the_operator_repeats_freezes_that_were_lost_with_the_record(bitcoin, monkeypatch):
+    (earlier,) = bitcoin.fund("1")
+    bitcoin.site.back_up()
+    (later,) = bitcoin.fund("2")
+    lose_redis(monkeypatch)
+    bitcoin.site.restore(command=False)
+    vault_id = BitcoinAccount.objects.get().vault_id
+    command = ("bitcoin", "freeze", "--vault", vault_id, "--network", NETWORK, "--reason", "Stolen")
+    assert [manage(*command, "--outpoint", each)["is_known"] for each in (earlier, later)] == [True, False]
+    with pytest.raises(CommandError, match="TXID:POSITION"):
+        manage(*command, "--outpoint", "1")
+    bitcoin.follow()
+    assert {each["outpoint"] for each in bitcoin.read("coins", "state=frozen")} == {earlier, later}

@@ -14,9 +14,16 @@ class Command(QuorateCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("--username", required=True, help="the user's login name")
+        parser.add_argument(
+            "--remove-credentials",
+            action="store_true",
+            help="remove the password, passkeys, authenticator app and single sign-on now, not on redemption",
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         user = find_user(options["username"])
+        if options["remove_credentials"]:
+            recovery.remove_credentials(actor=shell_actor(), user=user)
         code = recovery.create_recovery_code(actor=shell_actor(), user=user)
         minutes = int(recovery.LIFETIME.total_seconds() // 60)
         print_json(self.stdout, page="/account/recover", code=code, valid_minutes=minutes)

@@ -7,7 +7,7 @@ from django.db import transaction
 
 from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX, LAST_INDEX, NETWORKS
 from foundation.runtime.commands import QuorateCommand
-from quorate.bitcoin import addresses
+from quorate.bitcoin import accounts, addresses, freezes
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, NetworkCursor, ScannedBlock
 from quorate.bitcoin.scanning.deep_reorgs import MAX_FINAL_REORG
 from quorate.deposits.models import DepositState
@@ -23,12 +23,16 @@ from vaults.models import Vault
 
 
 class Command(QuorateCommand):
-    help = "Start a vault's allocation of Bitcoin addresses, or go on after a reorg of final blocks."
+    help = "Start a vault's allocation of Bitcoin addresses, freeze a coin, or go on after a deep reorg."
 
     def add_arguments(self, parser: CommandParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         start = actions.add_parser("start-allocation", help="state the first free index of one vault")
-        start.add_argument("--vault", required=True, help="the vault's id")
+        freeze = actions.add_parser("freeze", help="freeze a coin again after a restore of the database")
+        for action in (start, freeze):
+            action.add_argument("--vault", required=True, help="the vault's id")
+        freeze.add_argument("--outpoint", required=True, help="the coin, as TXID:POSITION")
+        freeze.add_argument("--reason", required=True, help="why the coin must not be spent")
         start.add_argument(
             "--index",
             required=True,
@@ -39,7 +43,7 @@ class Command(QuorateCommand):
         accept.add_argument(
             "--block", required=True, type=int_in_range(0, 2**31), help="the last block that both chains have"
         )
-        for action in (start, accept):
+        for action in (start, freeze, accept):
             action.add_argument("--network", required=True, choices=NETWORKS, help="the network")
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -49,11 +53,22 @@ class Command(QuorateCommand):
         vault = find_by_id(
             Vault.objects.all(), options["vault"], f"The vault {options['vault']} does not exist."
         )
+        if options["action"] == "freeze":
+            self._freeze(vault, options["network"], options["outpoint"], options["reason"])
+            return
         with as_command_errors():
             addresses.state_first_free_index(
                 actor=shell_actor(), vault=vault, network=options["network"], index=options["index"]
             )
         print_json(self.stdout, vault_id=str(vault.pk), next_index=options["index"])
+
+    def _freeze(self, vault: Vault, network: str, outpoint: str, reason: str) -> None:
+        """Freeze a coin even before the scan finds it, because it may have arrived after the backup."""
+        with as_command_errors():
+            account = accounts.get_account(vault, network)
+            row = freezes.freeze_coin(shell_actor(), account, outpoint, reason, may_be_unknown=True)
+        is_known = account.coins.filter(outpoint=row.outpoint).exists()
+        print_json(self.stdout, vault_id=str(vault.pk), outpoint=row.outpoint, is_known=is_known)
 
     @transaction.atomic
     def _accept_reorg(self, network: str, number: int) -> None:

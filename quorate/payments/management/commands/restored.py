@@ -26,7 +26,8 @@ from vaults.withdrawals import kinds
 _REVIEW = (
     "The record of withdrawn access is incomplete, so the coordinator serves no request yet. Compare `access`"
     " with your own records, withdraw what was withdrawn after the backup with the commands `access`, `rpc`,"
-    " `wallets` and `recover_account`, and run `quorate manage restored access --reviewed`."
+    " `wallets`, `recover_account --remove-credentials` and `bitcoin freeze`, and run"
+    " `quorate manage restored access --reviewed`."
 )
 _PASSWORDS = "Give the users in `withdrawn_again` new credentials with `changepassword` or `recover_account`."
 _REPAIRS = (

@@ -144,6 +144,9 @@ WITHDRAWALS = {
     "link password passkey totp sso email session": lambda _: recovery.redeem_code(
         RecoveryCode.objects.get().pk, password_hash=None, address="127.0.0.1"
     ),
+    "link password passkey totp sso email session ": lambda _: manage(
+        "recover_account", "--username", "ada", "--remove-credentials"
+    ),
     "email code": lambda team: services.set_email(actor=SYSTEM, user=team.user, email="new@example.com"),
     "enabled code": lambda team: services.set_enabled(actor=SYSTEM, user=team.user, enabled=False),
     "superuser": lambda team: services.set_site_administrator(actor=SYSTEM, user=team.user, enabled=False),
@@ -387,6 +390,21 @@ def test_the_operators_review_applies_what_the_record_still_has(team):
     access.record_operator_review(SYSTEM)
     assert ApiKey.objects.get().revoked_at
     assert list_events("access.reviewed") == [("coordinator", "")]
+
+
+@pytest.mark.parametrize("has_single_sign_on", [True, False])
+def test_the_operator_removes_stolen_credentials_before_any_request_is_served(team, has_single_sign_on):
+    if not has_single_sign_on:
+        ProviderAccount.objects.all().delete()
+    everything, command = team.list_access(), ("recover_account", "--username", "ada")
+    manage(*command)
+    assert team.list_access() == everything
+    code = manage(*command, "--remove-credentials")["code"]
+    lost = {"password", "passkey", "totp", *(("sso", "email") if has_single_sign_on else ())}
+    assert everything - team.list_access() == lost
+    assert not team.browser.get("/admin/").wsgi_request.user.is_authenticated
+    assert list_events("recovery.credentials_removed") == [(f"user:{team.user.pk}", "")]
+    assert recovery.check_code(code=code, address="127.0.0.1").user == team.user
 
 
 def test_each_organisation_confirms_its_own_review(team):
