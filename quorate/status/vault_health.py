@@ -17,8 +17,8 @@ from tss.models import State, TssRequest
 from tss.nodes import backup_status
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
-from vaults.models import BackupChoice, GroupType, Holder, PolicyAttachment, Vault
-from vaults.policies import OPTIONS_SINCE, current_policy, find_vaults_without_book
+from vaults.models import GroupType, Holder, PolicyAttachment, Vault
+from vaults.policies import find_vaults_without_book
 from vaults.representation import exported_at, is_online
 
 
@@ -131,14 +131,6 @@ NO_UNFREEZE = Health(
     "The vault can sign, but no member could get a freeze lifted or the vault policy changed.",
     *_POLICY_TAB,
 )
-_NO_WAIT = (
-    "nodes erase old shares without waiting for backups. The organisation's default was not applied, because "
-    f"it needs a proved history, and version {OPTIONS_SINCE} or newer on all nodes and the coordinator. You "
-    "can request the wait as a policy change."
-)
-NO_BACKUP_WAIT = Health(
-    "warn", "Erases before backups", f"The vault can sign, but its {_NO_WAIT}", *_POLICY_TAB
-)
 READY = Health("good", "Ready", "Enough key holders are online to sign, and enough backups are tested.")
 
 
@@ -198,20 +190,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_LARGE_REQUESTER
         return READY if team.can_unfreeze() else NO_UNFREEZE
 
-    return {vault.pk: _add_backup_wait(vault, assess_one(vault)) for vault in vaults}
-
-
-def _add_backup_wait(vault: Vault, health: Health) -> Health:
-    """Say that the organisation's default has yielded, even if something else is more urgent."""
-    if (
-        health == NO_KEY
-        or vault.backup_choice != BackupChoice.YIELDED
-        or current_policy(vault).erase_after_backup
-    ):
-        return health
-    if health == READY:
-        return NO_BACKUP_WAIT
-    return replace(health, sentence=f"{health.sentence} The vault's {_NO_WAIT}")
+    return {vault.pk: assess_one(vault) for vault in vaults}
 
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:

@@ -48,29 +48,3 @@ def test_the_policy_form_shows_the_default_and_overrides_it(coordinator, ada, de
     assert ada.post(url, values | {"erase_after_backup": wanted}).status_code == 302
     assert parse_policy(coordinator.request().policy).erase_after_backup == wanted
     assert (Vault.objects.get().backup_choice == "explicit") == is_edited
-
-
-def test_the_health_says_that_the_default_has_yielded_until_the_holders_choose(coordinator, ann):
-    def label():
-        return page(ann, "vault", coordinator.vault.pk).context["health"].label
-
-    Vault.objects.update(backup_choice="")
-    Node.objects.filter(pk=coordinator.join("Dora")[0].node_id).update(software="0.5.0")
-    coordinator.succeeded()
-    now = timezone.now()
-    Node.objects.update(last_seen_at=now + timedelta(hours=1))
-    health = page(ann, "vault", coordinator.vault.pk).context["health"]
-    assert health.label == NO_BACKUPS.label
-    assert "without waiting for backups" in health.sentence
-    for signer in coordinator.signers:
-        ShareBackup.objects.create(
-            share_set=ShareSet.objects.get(), node_id=signer.node_id, made_at=now, drilled_at=now
-        )
-    assert label() == "Erases before backups"
-    for value in (True, False):
-        coordinator.start_job(coordinator.approved(type="PolicyChange", policy={"erase_after_backup": value}))
-        assert label() == "Ready"
-    # Neither release 0.6.0 nor a restore records the choice when it turns the option on.
-    overwrite_policy(coordinator, erase_after_backup=True)
-    Vault.objects.update(backup_choice="yielded")
-    assert label() == "Ready"
