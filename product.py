@@ -9,7 +9,7 @@ import sys
 import sysconfig
 from pathlib import Path
 
-VERSION = "0.7.0"
+VERSION = "0.8.0"
 
 ROOT = Path(__file__).resolve().parent
 # Every build of the node has these files, and puts them into each recovery kit.

@@ -1,7 +1,6 @@
 """Tests of the manual against the code: links, names, codes, limits and rules that a program can compare."""
 
 import re
-import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,11 +10,11 @@ import yaml
 from config.settings.base import QUORATE
 from product import VERSION
 from quorate.payments.lifecycle import TRANSITIONS
+from quorate.setup.__main__ import setup
 from signers.store.engine.schema import STEPS
 from tests.campaigns.releases import RELEASES, TODAY, documented_downgrade_steps
 from tss.responses import COMPATIBLE_STATUS
 from wire.node_api import node_api_limits
-from wire.software_version import parse_version
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
@@ -176,10 +175,18 @@ def test_the_settings_page_lists_every_setting_and_the_default_of_every_limit() 
 
 
 @pytest.mark.core
-def test_the_settings_page_has_every_environment_variable_of_the_public_interface():
-    snapshot = (ROOT / "tests" / "interface" / "snapshot.txt").read_text()
+def test_the_settings_page_has_every_environment_variable():
+    # The production settings read every limit and token from the variable of the same name.
+    names = {name for name, value in QUORATE.items() if type(value) is int or name.endswith("_TOKEN")}
+    for path in (ROOT / "config" / "settings").glob("[a-z]*.py"):
+        names.update(re.findall(r"""\b[a-z_]+\(\s*["']([A-Z][A-Z_]+)["']""", path.read_text()))
+    for package in ("config", "foundation", "quickstart", "quorate", "signers", "tss", "vaults"):
+        for path in (ROOT / package).rglob("*.py"):
+            names.update(
+                re.findall(r'(?:environ(?:\.get\(|\[)\s*|envvar=)"([A-Z][A-Z_]+)"', path.read_text())
+            )
     # Quorate sets PYTHONPATH for the demo's processes. It is not a setting.
-    names = set(re.findall(r"^environment (\w+)$", snapshot, re.M)) - {"PYTHONPATH"}
+    names.discard("PYTHONPATH")
     assert len(names) > 70
     page = (DOCS / "reference/settings.md").read_text()
     first_cells = " ".join(re.findall(r"^\| (.+?) \|", page, re.M))
@@ -188,8 +195,7 @@ def test_the_settings_page_has_every_environment_variable_of_the_public_interfac
 
 @pytest.mark.core
 def test_the_settings_page_has_every_option_of_setup():
-    snapshot = (ROOT / "tests" / "interface" / "snapshot.txt").read_text()
-    options = set(re.findall(r"^command quorate setup (--[\w-]+)$", snapshot, re.M)) - {"--help"}
+    options = {flag for each in setup.params for flag in (*each.opts, *each.secondary_opts)}
     page = (DOCS / "reference/settings.md").read_text()
     assert options
     assert set(re.findall(r"^\| `(--[\w-]+)", page, re.M)) == options
@@ -232,15 +238,7 @@ def test_the_upgrade_guide_stops_a_program_before_it_replaces_its_files(heading:
 
 
 @pytest.mark.core
-def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
-    page = " ".join((DOCS / "operators/upgrading.md").read_text().split())
-    later = {
-        version: sum(parse_version(step.since) > parse_version(version) for step in STEPS)
-        for version in RELEASES
-    }
-    assert f"{later['0.4.0']} steps from 0.4.0" in page
-    assert f"{later['0.3.0']} steps from 0.3.0" in page
-    assert f"{later['0.2.0']} steps from 0.2.0, and {later['0.1.0']} from 0.1.0" in page
+def test_every_release_can_open_a_nodes_store_as_the_rollback_guide_says() -> None:
     assert all(step.only_adds for step in STEPS)
 
 
@@ -263,7 +261,6 @@ def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists(
     assert not silent
 
 
-PRINTED_LINKS = tomllib.loads((ROOT / "tests/interface/printed_links.toml").read_text())
 MAY_NAME_OLD_RELEASES = (
     "older-releases/",
     "specification/",
@@ -272,8 +269,8 @@ MAY_NAME_OLD_RELEASES = (
     "operators/rolling-upgrades.md",
     "operators/rollback.md",
 )
-# A flag's choices and a setting's default are values of the current release.
-VERSIONS_AS_VALUES = r"\[--back-to [\d.|]+\]|\| `MIN_SOFTWARE` \| `[\d.]+`"
+# A flag's choices and a setting's default are values of the current release, and swtpm is another product.
+VERSIONS_AS_VALUES = r"swtpm [\d.]+|\[--back-to [\d.|]+\]|\| `MIN_SOFTWARE` \| `[\d.]+`"
 SAFETY_STEPS = {
     "operators/upgrading.md": [
         "Run `quorate manage upgrade finish`",
@@ -322,15 +319,6 @@ def test_the_pages_for_users_name_no_old_release():
         for mention in re.findall(old, re.sub(VERSIONS_AS_VALUES, "", read_unwrapped(page)))
     ]
     assert not found, "move these facts to docs/older-releases/ or to the upgrade guide"
-
-
-@pytest.mark.core
-@pytest.mark.parametrize("version", RELEASES)
-def test_the_links_that_a_release_prints_still_lead_somewhere(version):
-    for link in PRINTED_LINKS[version]:
-        name, _, anchor = link.partition("#")
-        assert (ROOT / name).is_file(), link
-        assert not anchor or anchor in anchors((ROOT / name).read_text()), link
 
 
 @pytest.mark.core

@@ -42,6 +42,7 @@ _TABLES: dict[str, type[Upgrade | ReleaseUpgrade]] = {
     "0.5.0": ReleaseUpgrade,
     "0.6.0": ReleaseUpgrade,
     "0.7.0": ReleaseUpgrade,
+    "0.8.0": ReleaseUpgrade,
 }
 # A rollback to one of these releases reverses no migration. The last one is the previous release.
 ROLLBACK_TARGETS = (ROLLING_SINCE, *_TABLES)[:-1]

@@ -37,6 +37,7 @@ RELEASES = {
     "0.4.0": "bcf08418d1fe721d0359e31d255cfa20d1a7f3d1",
     "0.5.0": "a3960f69e851b47a79b1c36a0a4b5723360f6592",
     "0.6.0": "f109a87e5688ac2f06fb0323c71f3b202abaffa0",
+    "0.7.0": "db9ec3b8fc37907c3228f5aeb0e66f943e9fbfb7",
 }
 SCHEMES = ("ecdsa", "bip340", "ed25519")
 ENDED = ("Succeeded", "Failed", "Rejected", "Expired", "Cancelled", "Unsatisfiable")

@@ -18,9 +18,13 @@ from django.core.management import BaseCommand, get_commands, load_command_class
 
 from product import ROOT
 from signers.cli.commands import HELP_SECTIONS
-from tests.interface.collect import CLICK_PROGRAMS, is_ours
 
 PAGE = ROOT / "docs" / "reference" / "cli.md"
+CLICK_PROGRAMS = {
+    "quorate": ("quorate.cli", "main"),
+    "quorate setup": ("quorate.setup.__main__", "setup"),
+    "quorate-signer": ("signers.cli", "main"),
+}
 INTRODUCTION = """\
 <!-- Generated from the code. To update it, run: python -m tests.interface.cli_reference --update -->
 
@@ -127,7 +131,7 @@ def argparse_entries(name, parser, description, inherited):
 def management_entries():
     of_django = set(BaseCommand().create_parser("", "")._option_string_actions)
     for name, app in sorted(get_commands().items()):
-        if is_ours(import_module(app)):
+        if "site-packages" not in import_module(app).__file__:
             parser = load_command_class(app, name).create_parser("", name)
             yield from argparse_entries(f"quorate manage {name}", parser, parser.description, of_django)
 

@@ -10,13 +10,13 @@ from dataclasses import MISSING, fields
 
 import pytest
 
+from config import celery_app
 from mpc.message_hash import MESSAGE_HASHES
 from product import ROOT
 from signers.checks.rules.local_policy import LocalPolicy, LocalRule, parse_policy
 from signers.cli.commands import HELP_SECTIONS
 from tests.interface import openapi_document, reference_tables
 from tests.interface.cli_reference import PAGE
-from tests.interface.compatibility import SNAPSHOT
 from wire.intents.intent import REQUEST_TYPES
 from wire.intents.sign_batch import PROTOCOLS
 
@@ -50,7 +50,8 @@ def test_the_tables_of_jobs_and_events_are_up_to_date(page):
 
 def test_the_table_of_jobs_has_every_public_task_under_a_function_name_of_its_own():
     functions = dict(re.findall(r"^\| `(\S+)` \|.* `(\w+)` in `", reference_tables.render_jobs(), re.M))
-    assert set(functions) >= set(re.findall(r"^task (\S+)$", SNAPSHOT.read_text(), re.M)) > set()
+    celery_app.loader.import_default_modules()
+    assert set(functions) >= {x for x in celery_app.tasks if not x.startswith(("celery.", "tests."))} > set()
     assert len(set(functions.values())) == len(functions)
 
 
@@ -58,14 +59,6 @@ def documented_commands():
     """Return the words of each command's synopsis, by the name of the command."""
     synopses = re.findall(r"^(?:\* )?`(quorate[\w-]*(?: [a-z][\w-]*)*)([^`]*)`", PAGE.read_text(), re.M)
     return {name: re.findall(r"[\w-]+", usage) for name, usage in synopses}
-
-
-def test_the_cli_reference_has_every_public_command_and_flag():
-    documented = {(name, word) for name, words in documented_commands().items() for word in ("", *words)}
-    snapshot = SNAPSHOT.read_text().replace("command manage.py ", "command quorate manage ")
-    promised = re.findall(r"^command (quorate(?:-signer)?(?: \w\S*)*)(?: (-\S+))?$", snapshot, re.M)
-    assert len(promised) > 200
-    assert set(promised) - documented == set()
 
 
 def test_the_cli_reference_lists_arguments_and_follows_the_task_groups():

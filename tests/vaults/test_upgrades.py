@@ -73,9 +73,9 @@ def open_gates():
 def test_each_gate_waits_for_its_own_upgrade_and_for_earlier_ones(beside_0_3_0):
     assert open_gates() == ["0.3.0"]
     manage("upgrade", "finish", "--ignore-sessions")
-    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"]
+    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]
     manage("upgrade", "reopen")
-    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0"]
+    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"]
     manage("upgrade", "reopen", "--back-to", "0.5.0")
     assert open_gates() == ["0.3.0", "0.4.0", "0.5.0"]
     manage("upgrade", "reopen", "--back-to", "0.4.0")
