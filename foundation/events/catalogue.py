@@ -57,9 +57,6 @@ NATIVE_EVENT_TYPES = {
     "quorate.wallet.share_set_activated": "A wallet's new shares are in use.",
     "quorate.wallet.exported": "A wallet's private key export was requested. The key may now be known.",
     "quorate.webhook_endpoint.disabled": "The coordinator disabled a webhook endpoint.",
-}
-# Released clients expect a `chain_id` in events about money, so only a client that names these gets them.
-BITCOIN_EVENT_TYPES = {
     "quorate.bitcoin_transfer.created": "A Bitcoin transfer was created, and awaits approval.",
     "quorate.bitcoin_transfer.updated": "A Bitcoin transfer changed its state, its hash or its reason.",
     "quorate.bitcoin_transfer.reorged": "A reorganisation removed the block that spent a transfer's anchor.",
@@ -68,4 +65,4 @@ BITCOIN_EVENT_TYPES = {
     "quorate.bitcoin_deposit.reorged": "A chain reorganisation removed the block of a Bitcoin deposit.",
 }
 
-EVENT_TYPES = COBO_EVENT_TYPES | NATIVE_EVENT_TYPES | BITCOIN_EVENT_TYPES
+EVENT_TYPES = COBO_EVENT_TYPES | NATIVE_EVENT_TYPES

@@ -22,9 +22,7 @@ from dataclasses import dataclass
 from django.db import connection
 from django.db.models import Q
 
-from foundation.events.catalogue import BITCOIN_EVENT_TYPES
 from foundation.events.models import OutboxEvent
-from foundation.events.subscriptions import is_subscribed
 
 # One read scans at most this many sequence numbers across all organisations, so its cost does not grow with
 # the table.
@@ -82,14 +80,12 @@ def read_events(
     """Return one batch of an organisation's events with sequence numbers above `after` and up to `until`.
 
     `until` must be a final sequence number. `types` contains event types or patterns like "family.*". If it
-    is empty, all types match. Bitcoin's types match only their own names and families.
+    is empty, all types match.
     """
     type_filter = Q()
     for type in types:
         type_filter |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
     rows = OutboxEvent.objects.filter(type_filter, organisation_id=organisation_id)
-    unnamed = [each for each in BITCOIN_EVENT_TYPES if not is_subscribed(each, types)]
-    rows = rows.exclude(type__in=unnamed)
     if until > after + _WINDOW:
         # A restore leaves a gap that no reader could cross window by window.
         later = OutboxEvent.objects.filter(sequence__gt=after).order_by("sequence")

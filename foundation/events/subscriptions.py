@@ -5,18 +5,10 @@ Patterns are stored as they were given, so they also match the types that later 
 
 from collections.abc import Collection
 
-from foundation.events.catalogue import BITCOIN_EVENT_TYPES, EVENT_TYPES
-
-
-def family_pattern(type: str) -> str:
-    """Return the narrowest pattern that matches an event type."""
-    return f"{type.rpartition('.')[0]}.*"
+from foundation.events.catalogue import EVENT_TYPES
 
 
 def _list_matching(type: str) -> frozenset[str]:
-    # A consumer opts in to Bitcoin by naming it, because those events lack fields that it may expect.
-    if type in BITCOIN_EVENT_TYPES:
-        return frozenset((type, family_pattern(type)))
     parts = type.split(".")
     return frozenset((type, *(".".join((*parts[:length], "*")) for length in range(len(parts)))))
 

@@ -306,7 +306,7 @@ def test_a_reorg_of_a_final_block_stops_the_network_until_the_operator_accepts_i
     assert (bitcoin.state(transfer), list(bitcoin.node.mempool)) == ("Broadcast", [transfer.transaction_hash])
 
 
-def test_only_clients_that_ask_see_bitcoin_and_no_filter_is_ignored(bitcoin):
+def test_the_stream_includes_bitcoin_but_lists_need_the_network_and_no_filter_is_ignored(bitcoin):
     def streamed(*types):
         batch = event_feed.read_events(
             organisation_id=bitcoin.vault.organisation_id,
@@ -329,11 +329,8 @@ def test_only_clients_that_ask_see_bitcoin_and_no_filter_is_ignored(bitcoin):
             0,
             1,
         ]
-    assert [
-        streamed(),
-        streamed("quorate.*"),
-        streamed("quorate.bitcoin_deposit.*", "quorate.bitcoin_transfer.created"),
-    ] == [0, 0, 3]
+    assert streamed("quorate.bitcoin_deposit.*", "quorate.bitcoin_transfer.created") == 3
+    assert streamed() == streamed("quorate.*") == 3
     for route in ("deposits", "transfers"):
         for query in (
             "asset=ETH",

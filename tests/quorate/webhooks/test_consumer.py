@@ -203,8 +203,7 @@ def test_every_event_type_shuffled_and_repeated_ends_with_the_state_of_the_api(
     # The test plays the wallet signer, whose parties never enter their rooms.
     monkeypatch.setattr(ceremony_responses, "_SIGNER_WAIT_S", 0)
     monkeypatch.setattr(outcomes, "EMPTY_ROOM_S", 300)
-    everything = ["*", "quorate.bitcoin_transfer.*", "quorate.bitcoin_deposit.*"]
-    made = pipeline.api.post("/webhooks/endpoints", {"url": receiver.url, "subscribed_events": everything})
+    made = pipeline.api.post("/webhooks/endpoints", {"url": receiver.url, "subscribed_events": ["*"]})
     endpoint = WebhookEndpoint.objects.get(pk=made.json["endpoint_id"])
     emit_every_type(pipeline, bitcoin)
     deliver(endpoint)

@@ -9,7 +9,7 @@ from django.core.management import call_command
 from django.utils import timezone
 
 from foundation.events import subscriptions
-from foundation.events.catalogue import BITCOIN_EVENT_TYPES, EVENT_TYPES
+from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.webhooks import services
 from tests.quorate.webhooks.conftest import add_endpoint, emit
@@ -33,14 +33,12 @@ def create(tenant, *names):
 
 
 @pytest.mark.core
-def test_a_pattern_gets_each_matching_event_once_and_bitcoin_only_by_name(tenant):
-    others = [each for each in EVENT_TYPES if each not in BITCOIN_EVENT_TYPES]
+def test_a_pattern_gets_each_matching_event_once(tenant):
     expected = {
         (KEY_REQUESTS, KEY_REQUEST_TYPES[0]): KEY_REQUEST_TYPES,
         ("quorate.wallet.*",): ["quorate.wallet.share_set_activated", "quorate.wallet.exported"],
-        ("quorate.*",): [each for each in others if each.startswith("quorate.")],
-        ("*",): others,
-        ("*", "quorate.bitcoin_transfer.*", "quorate.bitcoin_deposit.*"): list(EVENT_TYPES),
+        ("quorate.*",): [each for each in EVENT_TYPES if each.startswith("quorate.")],
+        ("*",): list(EVENT_TYPES),
         subscriptions.SUBSCRIPTIONS: list(EVENT_TYPES),
     }
     made = [create(tenant, *names).json for names in expected]
@@ -67,7 +65,7 @@ def test_the_filter_test_events_and_resending_follow_patterns(tenant):
     emit(tenant, type=KEY_REQUEST_TYPES[2])
     emit(tenant)
     endpoint, everything = add_endpoint(tenant, URL, KEY_REQUESTS), add_endpoint(tenant, URL, "*")
-    for type, count in ((KEY_REQUEST_TYPES[0], 2), (VAULT_CREATED, 1), ("quorate.bitcoin_deposit.mined", 0)):
+    for type, count in ((KEY_REQUEST_TYPES[0], 2), (VAULT_CREATED, 1), ("quorate.bitcoin_deposit.mined", 1)):
         assert len(tenant.client.get("/webhooks/endpoints", f"event_type={type}").json["data"]) == count
     trigger = {"event_type": KEY_REQUEST_TYPES[0], "endpoint_id": str(everything.pk)}
     assert tenant.client.post("/webhooks/events/trigger", trigger).json == {"triggered": True}
