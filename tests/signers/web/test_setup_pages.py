@@ -1,6 +1,7 @@
 """Tests of a node's setup pages: pins of other holders, passkeys and notifications (R5, R7, R33)."""
 
 import json
+import re
 from contextlib import closing
 from urllib.parse import quote
 
@@ -78,6 +79,7 @@ def test_r33_a_notification_address_is_saved_only_after_its_test_message_is_conf
     world: World, browser: Browser
 ) -> None:
     token, telling = browser.open(), world.nodes["a"].notifier
+    assert not re.search(r'name="address"[^>]*value=|ntfy\.sh', browser.get("/messages")[1])
     with closing(Receiver()) as phone:
         assert browser.post("/messages/arrived", token=token)[0].status == 500
         phone.answer = lambda request: ReceiverReply(500)
