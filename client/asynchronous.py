@@ -33,6 +33,7 @@ from .deposits import (
     TotalBalances,
     get_deposit,
 )
+from .derivation import Xpub
 from .endpoint import ApiEndpoint
 from .payloads import SignParams, erase_request, key_gen_request, sign_request
 from .responses import (
@@ -95,7 +96,7 @@ class AsyncQuorate:
     async def put(self, path: str, body: Any) -> Any:
         return await self.run(steps.request_json("PUT", path, body=body))
 
-    async def vault(self, name: str, *, xpub: str | None = None) -> "AsyncVault":
+    async def vault(self, name: str, *, xpub: Xpub = None) -> "AsyncVault":
         return AsyncVault(self, await self.run(steps.vault(name)), xpub)
 
     async def request(self, id: str) -> "AsyncRequest":
@@ -139,7 +140,7 @@ class AsyncQuorate:
 class AsyncVault:
     """The asyncio version of `Vault`."""
 
-    def __init__(self, client: AsyncQuorate, answer: ResponseBody, xpub: str | None = None) -> None:
+    def __init__(self, client: AsyncQuorate, answer: ResponseBody, xpub: Xpub = None) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = steps.path_id(answer["vault_id"]), str(answer["name"])
         self._groups = ExpectedGroups(answer)

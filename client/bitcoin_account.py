@@ -7,7 +7,7 @@ from typing import Any, Generic, NotRequired, TypedDict
 
 from .api_fields import fetch_matches, from_api_fields, to_api_fields, without_none
 from .deposits import DepositFilters, DepositSteps
-from .derivation import check_address
+from .derivation import Xpub, check_address
 from .errors import ApiError, QuorateError
 from .responses import Refusal, ResponseBody
 from .steps import ExpectedGroups, Steps, fetch_pages, path_id, request_json
@@ -165,7 +165,7 @@ class BitcoinSteps(Generic[T]):
         self,
         vault_id: str,
         network: str,
-        xpub: str | None,
+        xpub: Xpub,
         transfers: TransferSteps[T],
         groups: ExpectedGroups,
     ) -> None:

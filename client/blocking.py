@@ -33,6 +33,7 @@ from .deposits import (
     TotalBalances,
     get_deposit,
 )
+from .derivation import Xpub
 from .endpoint import ApiEndpoint
 from .payloads import SignParams, erase_request, key_gen_request, sign_request
 from .responses import (
@@ -110,11 +111,12 @@ class Quorate:
         """Send a PUT request and return the JSON body."""
         return self.run(steps.request_json("PUT", path, body=body))
 
-    def vault(self, name: str, *, xpub: str | None = None) -> "Vault":
+    def vault(self, name: str, *, xpub: Xpub = None) -> "Vault":
         """Look up a vault by its name or id.
 
         `xpub` is the vault's secp256k1 key, as `quorate-signer keys` prints it on a node. With it, the
         methods that return EVM or P2WPKH addresses raise `NotVerified` for an address of any other key.
+        `allocate_address` needs it, unless you decline the check with `xpub=False`.
         """
         return Vault(self, self.run(steps.vault(name)), xpub)
 
@@ -168,7 +170,7 @@ class Quorate:
 class Vault:
     """A vault, which has addresses and signs payloads. `answer` holds the API's response body for it."""
 
-    def __init__(self, client: Quorate, answer: ResponseBody, xpub: str | None = None) -> None:
+    def __init__(self, client: Quorate, answer: ResponseBody, xpub: Xpub = None) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = steps.path_id(answer["vault_id"]), str(answer["name"])
         self._groups = ExpectedGroups(answer)

@@ -5,7 +5,7 @@ from decimal import Decimal
 from typing import TypedDict
 
 from .api_fields import fetch_matches, from_api_fields, without_none
-from .derivation import check_address
+from .derivation import Xpub, check_address
 from .errors import NotVerified, QuorateError
 from .responses import Address, ResponseBody
 from .steps import Steps, request_json
@@ -143,10 +143,15 @@ class DepositSteps:
     """The operations on the vault at the API path `path`. They check its addresses against `xpub` (R3)."""
 
     path: str
-    xpub: str | None
+    xpub: Xpub
     network: str | None = None
 
     def allocate(self, external_id: str, label: str | None) -> Steps[AllocatedAddress]:
+        if self.xpub is None:
+            raise ValueError(
+                "A new address must be verified. Use quorate.vault(name, xpub=KEY) with the key that"
+                " `quorate-signer keys` prints on a holder's node, or xpub=False to trust the coordinator."
+            )
         body = without_none(external_id=external_id, label=label, network=self.network)
         address = self._parse_address((yield from request_json("POST", f"{self.path}/addresses", body=body)))
         # A response's signature does not cover its request, so a proxy could replay another customer's.

@@ -7,9 +7,12 @@ import hmac
 import struct
 from functools import lru_cache, partial
 from hashlib import sha256
+from typing import Literal
 
 from .errors import NotVerified
 
+# With False, the caller declines the checks. None, which an unset variable gives too, declines nothing.
+Xpub = str | Literal[False] | None
 _Point = tuple[int, int]
 
 _PARENT_PATH = (44, 60, 0, 0)
@@ -74,11 +77,9 @@ def bitcoin_address(xpub: str, index: int, network: str = "btc") -> str:
     return f"{prefix}1{''.join(_BECH32[each] for each in groups)}"
 
 
-def check_address(
-    xpub: str | None, index: int, address: str, path: str | None = None, network: str = ""
-) -> None:
-    """Raise `NotVerified` unless `xpub` has this address and path at `index`. None checks nothing (R3)."""
-    if xpub is None:
+def check_address(xpub: Xpub, index: int, address: str, path: str | None = None, network: str = "") -> None:
+    """Raise `NotVerified` unless `xpub` has this address and path at `index`, if it is a key (R3)."""
+    if xpub is None or xpub is False:
         return
     expected_path = "/".join(map(str, ("m", *(_bitcoin_path(network) if network else _PARENT_PATH), index)))
     derive = partial(bitcoin_address, network=network) if network else evm_address

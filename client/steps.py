@@ -16,7 +16,7 @@ from typing import Any, Generic, TypeVar
 import httpx2
 
 from ._aliases import add_deprecated_aliases
-from .derivation import check_address
+from .derivation import Xpub, check_address
 from .errors import ENDS, ApiError, NotVerified, QuorateError, StillWaiting, Unreachable
 from .responses import Address, Descriptors, Explanation, Origin, RequestData, ResponseBody
 
@@ -172,7 +172,7 @@ def vault(name: str) -> Steps[ResponseBody]:
     return matches[0]
 
 
-def address(vault_id: str, chain: str, index: int, type: str, xpub: str | None = None) -> Steps[Address]:
+def address(vault_id: str, chain: str, index: int, type: str, xpub: Xpub = None) -> Steps[Address]:
     """Fetch the vault's address number `index` on `chain`. `xpub` checks EVM and P2WPKH addresses."""
     query = {"chain": chain, "from": index, "count": 1} | ({"type": type} if type else {})
     body = yield from request_json("GET", f"/vaults/{vault_id}/addresses", query=query)

@@ -8,6 +8,7 @@ from typing import Any, Generic, NotRequired, TypedDict, TypeVar, Unpack
 
 from . import steps
 from .api_fields import fetch_matches, from_api_fields, to_api_fields, without_none
+from .derivation import Xpub
 from .errors import ApiError, TransferNotPaid, TransferPending
 from .responses import AccountBalances, Balance, Estimate, Origin, Refusal, ResponseBody, TransferData
 from .steps import ExpectedGroups, Steps, path_id, request_json
@@ -149,7 +150,7 @@ class TransferSteps(Generic[T]):
         vault_id: str,
         params: TransferParams,
         groups: ExpectedGroups | None = None,
-        xpub: str | None = None,
+        xpub: Xpub = None,
     ) -> Steps[T]:
         """Create a transfer. Every retry sends the same body, and so the same external id."""
         body, query = yield from _with_sender(vault_id, to_api_fields(params, TransferParams), xpub)
@@ -211,7 +212,7 @@ class TransferSteps(Generic[T]):
             results.append((yield from self._send_all(vault_id, common | own, {}, groups)))
         return results
 
-    def create_batch(self, vault_id: str, params: BatchParams, xpub: str | None) -> Steps[list[T]]:
+    def create_batch(self, vault_id: str, params: BatchParams, xpub: Xpub) -> Steps[list[T]]:
         """Create transfers from one sender that are approved together."""
         rows = [to_api_fields(each, Payout) for each in params["transfers"]]
         body, query = yield from _with_sender(
@@ -269,7 +270,7 @@ class TransferSteps(Generic[T]):
         return transfer
 
 
-def estimate(vault_id: str, params: EstimateParams, xpub: str | None) -> Steps[Estimate]:
+def estimate(vault_id: str, params: EstimateParams, xpub: Xpub) -> Steps[Estimate]:
     """Fetch the fee of a transfer and any refusal, without creating anything."""
     body, query = yield from _with_sender(vault_id, to_api_fields(params, EstimateParams), xpub)
     return (yield from _estimate(vault_id, body, query))
@@ -283,7 +284,7 @@ def _estimate(vault_id: str, body: Mapping[str, Any], query: Mapping[str, Any]) 
 
 
 def _with_sender(
-    vault_id: str, fields: Mapping[str, Any], xpub: str | None
+    vault_id: str, fields: Mapping[str, Any], xpub: Xpub
 ) -> Steps[tuple[dict[str, Any], dict[str, Any]]]:
     """Return a body that has `from`, and a query with the sender's index, which nodes refuse in the body."""
     body = dict(fields)

@@ -31,7 +31,8 @@ class BitcoinSteps(VaultSteps):
         self._record.update(paid_bitcoin=True)
 
     def _fund(self, vault_id: str, manage: Callable[..., object]) -> BitcoinAccount:
-        account = (vault := self._api.vault(vault_id)).bitcoin(NETWORK)
+        # The demo runs the coordinator itself, and its coins have no value.
+        account = (vault := self._api.vault(vault_id, xpub=False)).bitcoin(NETWORK)
         if account.deposits(limit=1):
             return account
         self._output.show(f"Deposit: A customer pays {_DEPOSIT} BTC to the vault {vault.name}")

@@ -89,6 +89,25 @@ def test_r3_an_allocated_address_is_checked(case):
     assert found == (case["response"]["address"] if case["valid"] else "NotVerified")
 
 
+@pytest.mark.security
+@pytest.mark.parametrize("cases", ["allocations", "bitcoin_allocations"])
+def test_r3_no_address_is_allocated_without_xpub_unless_the_check_is_declined(cases):
+    response = next(each["response"] for each in VECTORS[cases] if each["valid"]) | {"address": "other"}
+    sent = []
+
+    def allocate(**options):
+        vault = Vault(connect(lambda request: sent.append(request) or signed(response)), VAULT, **options)
+        return (vault if cases == "allocations" else vault.bitcoin()).allocate_address("c1")
+
+    for options in ({}, {"xpub": None}):
+        with pytest.raises(ValueError, match="must be verified"):
+            allocate(**options)
+    assert not sent
+    with pytest.raises(ValueError, match="xpub must be"):
+        allocate(xpub="")
+    assert allocate(xpub=False).address == "other"
+
+
 @pytest.mark.core
 def test_bitcoin_addresses_are_derived_without_the_ripemd_160_of_hashlib(monkeypatch):
     monkeypatch.delattr("hashlib.new")

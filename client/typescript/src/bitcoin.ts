@@ -1,7 +1,7 @@
 /** A vault's coins on a Bitcoin network (docs/api/bitcoin-transfers.md). */
 
 import type { Connection, Filters, Query } from "./connection.js";
-import { type Addresses, requireOwner } from "./derivation.js";
+import { type Addresses, requireOwner, requireXpub } from "./derivation.js";
 import { ApiError, NotVerified, QuorateError } from "./errors.js";
 import type { ExpectedGroups } from "./groups.js";
 import type * as api from "./schema.js";
@@ -23,6 +23,7 @@ export class BitcoinAccount {
   readonly #connection: Connection;
   readonly #groups: ExpectedGroups;
   readonly #addresses: Addresses | undefined;
+  readonly #isDeclined: boolean;
   readonly #path: string;
 
   constructor(
@@ -30,16 +31,18 @@ export class BitcoinAccount {
     readonly vaultId: string,
     readonly network: BitcoinNetwork,
     groups: ExpectedGroups,
-    addresses?: Addresses,
+    addresses?: Addresses | false,
   ) {
     if (!network) throw new TypeError('network must name a Bitcoin network, such as "btc"');
     this.#connection = connection;
     this.#groups = groups;
-    this.#addresses = addresses;
+    this.#addresses = addresses || undefined;
+    this.#isDeclined = addresses === false;
     this.#path = `/vaults/${vaultId}`;
   }
 
   async allocateAddress({ ...body }: Params<api.NewBitcoinAddress>): Promise<api.AllocatedBitcoinAddress> {
+    if (!this.#isDeclined) requireXpub(this.#addresses);
     return requireOwner(this.#check(await this.#post("/addresses", body)), body.external_id);
   }
 

@@ -36,13 +36,14 @@ export class Quorate {
    * Look up a vault by its name or id.
    *
    * `xpub` is the vault's secp256k1 key, as `quorate-signer keys` prints it on a node. With it, the methods that
-   * return EVM or P2WPKH addresses throw `NotVerified` for an address of any other key.
+   * return EVM or P2WPKH addresses throw `NotVerified` for an address of any other key. `allocateAddress` needs it,
+   * unless you decline the check with `xpub: false`.
    */
-  async vault(name: string, options: { xpub?: string } = {}): Promise<Vault> {
+  async vault(name: string, options: { xpub?: string | false } = {}): Promise<Vault> {
     const { xpub, ...rest } = options;
     refuseUnknown(rest);
     // An unset environment variable gives `xpub: undefined`, which must not turn the check off.
-    const addresses = "xpub" in options ? new Addresses(xpub) : undefined;
+    const addresses = "xpub" in options ? xpub !== false && new Addresses(xpub) : undefined;
     const data = await (UUID.test(name) ? this.#vaultById(name.toLowerCase()) : this.#vaultByName(name));
     return new Vault(this.#connection, data, addresses);
   }

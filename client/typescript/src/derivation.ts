@@ -71,6 +71,15 @@ export class Addresses {
   }
 }
 
+/** Throw unless a new address can be checked. */
+export function requireXpub(addresses: Addresses | undefined): void {
+  if (addresses) return;
+  throw new TypeError(
+    "A new address must be verified. Use quorate.vault(name, { xpub }) with the key that `quorate-signer keys` " +
+      "prints on a holder's node, or { xpub: false } to trust the coordinator.",
+  );
+}
+
 /** Return an allocated address. A response's signature does not cover its request, so a proxy could replay another. */
 export function requireOwner<T extends { address: string; external_id: string }>(found: T, externalId: string): T {
   if (found.external_id === externalId) return found;

@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 
 import { BitcoinAccount, type BitcoinNetwork } from "./bitcoin.js";
 import { type Connection, deadlineAfter, type Filters, HOUR_MS, longPollSeconds, type Query } from "./connection.js";
-import { type Addresses, requireOwner } from "./derivation.js";
+import { type Addresses, requireOwner, requireXpub } from "./derivation.js";
 import { ApiError } from "./errors.js";
 import { ExpectedGroups } from "./groups.js";
 import { type SignParams, signRequest } from "./payloads.js";
@@ -43,14 +43,16 @@ export class Vault {
   readonly #connection: Connection;
   readonly #groups: ExpectedGroups;
   readonly #addresses: Addresses | undefined;
+  readonly #isDeclined: boolean;
   readonly #path: string;
   readonly id: string;
 
-  constructor(connection: Connection, readonly data: api.Vault, addresses?: Addresses) {
+  constructor(connection: Connection, readonly data: api.Vault, addresses?: Addresses | false) {
     this.id = pathId(data.vault_id);
     this.#connection = connection;
     this.#groups = new ExpectedGroups(connection, data);
-    this.#addresses = addresses;
+    this.#addresses = addresses || undefined;
+    this.#isDeclined = addresses === false;
     this.#path = `/vaults/${this.id}`;
   }
 
@@ -66,11 +68,13 @@ export class Vault {
 
   /** Return the vault's addresses, deposits, balance and transfers on a Bitcoin network. */
   bitcoin(network: BitcoinNetwork = "btc"): BitcoinAccount {
-    return new BitcoinAccount(this.#connection, this.id, network, this.#groups, this.#addresses?.on(network));
+    const addresses = !this.#isDeclined && this.#addresses?.on(network);
+    return new BitcoinAccount(this.#connection, this.id, network, this.#groups, addresses);
   }
 
   /** Allocate the next unused EVM address. The same `external_id` returns the same address. */
   async allocateAddress({ ...body }: api.NewAddress): Promise<api.AllocatedAddress> {
+    if (!this.#isDeclined) requireXpub(this.#addresses);
     const found = await this.#post<api.AllocatedAddress>("/addresses", body);
     this.#addresses?.check(found.index, found);
     return requireOwner(found, body.external_id);

@@ -214,6 +214,16 @@ test("lists follow their pages, and an empty filter never matches everything", a
   await assert.rejects(vault.deposits({ external_id: "" }), /must not be empty/);
 });
 
+test("no address is allocated without xpub, unless the check is declined", async () => {
+  const response = { address: "other", index: 1000, external_id: "c1" };
+  const [plain, declined] = [await openVault(() => response), await openVault(() => response, { xpub: false })];
+  for (const choose of [(vault) => vault, (vault) => vault.bitcoin()]) {
+    await assert.rejects(choose(plain.vault).allocateAddress({ external_id: "c1" }), /must be verified/);
+    assert.deepEqual(await choose(declined.vault).allocateAddress({ external_id: "c1" }), response);
+  }
+  assert.deepEqual(plain.seen, []);
+});
+
 test("bad arguments send nothing, and the secret is never shown", async () => {
   const { quorate, vault, seen } = await openVault(() => ({}));
   const { params } = vectors.sweeps[0];
