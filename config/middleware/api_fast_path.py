@@ -23,7 +23,6 @@ from config.url_parsing import is_ip
 from foundation.runtime import prefer_wait
 from foundation.runtime.concurrency_limit import run_limited
 from foundation.runtime.thread_pool import run_in_thread
-from vaults.api.query_names import IGNORED_HEADER, describe_ignored_parameters
 
 _API_PREFIXES = ("/v2/", "/node/", "/relay/", "/api/v0/", "/rpc/", "/v1/transit/")
 _USES_THREAD_POOL = "_shares_threads"
@@ -45,8 +44,6 @@ def api_fast_path(get_response: AsyncGetResponse) -> AsyncGetResponse:
         response: Any = await _call_view(match, request)
         if isinstance(response, HttpResponse) and response.status_code != HTTPStatus.NO_CONTENT:
             response.headers.setdefault("Content-Length", str(len(response.content)))
-        if request.path_info not in _HEALTH_PATHS and (ignored := describe_ignored_parameters(request)):
-            response[IGNORED_HEADER] = ignored
         secured: HttpResponseBase = security.process_response(request, response)
         return secured
 

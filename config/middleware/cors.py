@@ -15,7 +15,7 @@ _MAX_HEADER_LIST_BYTES = 4096
 _ROOM_PREFIX = "/relay/v1/rooms/"
 _CORS_HEADERS = (
     (b"access-control-allow-origin", b"*"),
-    (b"access-control-expose-headers", b"x-request-id, retry-after, x-ignored-parameters"),
+    (b"access-control-expose-headers", b"x-request-id, retry-after"),
 )
 
 

@@ -45,7 +45,7 @@ The coordinator signs every response under /v2, including errors and 304 respons
 
 Operations that list `ReadToken` also accept a read-only token: `Authorization: Bearer TOKEN`.
 
-An unknown query parameter is refused, or named in the response header `X-Ignored-Parameters`.
+Native endpoints refuse unknown fields and query parameters.
 
 Every authenticated GET endpoint except the event stream also supports HEAD. See
 docs/reference/rest-api.md for details."""

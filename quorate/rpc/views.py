@@ -44,6 +44,8 @@ async def endpoint(request: HttpRequest, vault_id: uuid.UUID, chain_id: int) -> 
             raise RpcError(
                 INVALID_REQUEST, f"Idempotency-Key must have at most {_MAX_IDEMPOTENCY_KEY} characters."
             )
+        if request.META.get("QUERY_STRING"):
+            raise RpcError(INVALID_REQUEST, "The URL must have no query parameters. Remove them.")
         payload = _parse_body(request.body)
     except RpcError as error:
         return JsonResponse(_response_object(None, error=error.to_json()))

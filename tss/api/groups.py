@@ -8,7 +8,7 @@ from vaults import representation, selectors
 from vaults.api import schemas
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.declared import Body
-from vaults.api.operations import BOOLEAN, NODE_ID, ApiOperation, body_object, choice
+from vaults.api.operations import BOOLEAN, NODE_ID, ApiOperation, body_object, choice, strict_object
 from vaults.api.views import require_group, require_vault
 from vaults.errors import invalid
 from vaults.models import GroupStatus
@@ -22,7 +22,7 @@ _PROMOTION = body_object(
     {"update_key_share_holder_group_action": choice(_UPGRADE_ACTION)},
     {"original_main_group_handling": choice(*_HANDLINGS), "accept_overlap": BOOLEAN},
 )
-_NEW_NODE = body_object({"new_tss_node_id": NODE_ID})
+_NEW_NODE = strict_object({"new_tss_node_id": NODE_ID})
 _DELETION_WARNING = (
     "Deleting a group does not erase its key shares. Its nodes keep usable shares until an Erase request "
     "for this group has succeeded."

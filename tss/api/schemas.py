@@ -135,7 +135,7 @@ _NATIVE_OPTIONS = {
     ),
     "external_id": _EXTERNAL_ID,
 }
-NEW_REQUEST = Component("NewRequest", body_object({"type": _TYPE}, _NATIVE_OPTIONS))
+NEW_REQUEST = Component("NewRequest", strict_object({"type": _TYPE}, _NATIVE_OPTIONS))
 
 _COMPATIBLE_TYPE = Parsed(choice(*COMPATIBLE_TYPES), partial(RequestBody.text, choices=COMPATIBLE_TYPES))
 _SOURCE = body_object({"key_share_holder_group_id": UUID}, {"tss_node_ids": _SOURCE_NODE_IDS})
@@ -159,4 +159,4 @@ _REPLACEMENT_OPTIONS = {
     "description": _DESCRIPTION,
     "replaces_hash": Parsed(_REPLACED_HASH, _parse_hash),
 }
-REPLACEMENT = Component("Replacement", body_object({}, _REPLACEMENT_OPTIONS))
+REPLACEMENT = Component("Replacement", strict_object({}, _REPLACEMENT_OPTIONS))

@@ -11,7 +11,7 @@ from rest_framework.exceptions import MethodNotAllowed
 
 from vaults.api.errors import error_response
 from vaults.api.operations import OperationsMixin
-from vaults.api.query_names import refuse_unknown_parameters
+from vaults.api.unknown_input import refuse_unknown_parameters
 
 
 @method_decorator(csrf_exempt, name="dispatch")  # the API uses no cookies, and its errors must be JSON
@@ -26,7 +26,7 @@ class AsyncApiView(OperationsMixin, View):
         try:
             if request.method != "GET":
                 raise MethodNotAllowed(request.method or "")
-            refuse_unknown_parameters(request)
+            refuse_unknown_parameters(request, [each.name for each in self.operations["GET"].query])
             return await self.get(request, **ids)
         except Exception as error:  # noqa: BLE001 - like DRF, turn any exception into a response
             return error_response(error, request, allowed=["GET"])

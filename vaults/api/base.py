@@ -18,7 +18,7 @@ from vaults.api.authentication import ApiCredential, get_asgi_request, get_calle
 from vaults.api.body import RequestBody
 from vaults.api.errors import SerializedResponse, as_service_error
 from vaults.api.operations import OperationsMixin
-from vaults.api.query_names import CUSTOMER_FILTERS, refuse_unknown_parameters
+from vaults.api.unknown_input import refuse_unknown_input
 from vaults.errors import ErrorCode, ServiceError, invalid, not_found
 from vaults.models import ApiKey, Organisation, ReadToken, Vault
 from vaults.scopes import has_scope
@@ -29,6 +29,11 @@ T = TypeVar("T")
 Polled = tuple[Any, bool]
 
 SUCCESS_STATUS = {"GET": 200, "HEAD": 200, "PUT": 200, "POST": 201}
+# These filters must not be empty, or a backend that has lost a customer's id would get other customers' rows.
+CUSTOMER_FILTERS = {
+    *("external_id", "address", "to", "from", "index", "from_index"),
+    *("request_id", "addresses", "wallet_ids"),  # These are in Cobo's API.
+}
 
 
 class ApiRequest:
@@ -149,8 +154,8 @@ class ApiView(OperationsMixin, APIView):
     """The base class of /v2 endpoints.
 
     Subclasses implement `handle_get`, `handle_post` or `handle_put`, each decorated with an `ApiOperation`. A
-    POST or PUT runs only once per signature, in one transaction that also stores its response. A query
-    parameter that the operation does not list is refused (`vaults.api.query_names`).
+    POST or PUT runs only once per signature, in one transaction that also stores its response. A
+    parameter or a field that the operation does not declare is refused (`vaults.api.unknown_input`).
     """
 
     @property
@@ -190,15 +195,19 @@ class ApiView(OperationsMixin, APIView):
     head = get
 
     def _run(self, request: Request, ids: dict[str, str], vault: Vault | None = None) -> SerializedResponse:
-        """Check the scope and the query, call the handler for the HTTP method and serialize its result."""
-        self.check_permissions(request)
-        refuse_unknown_parameters(request._request)
+        """Check the request, call the handler for the HTTP method and serialize its result."""
+        self._check(request)
         method = self._method(request)
         handler = getattr(self, f"handle_{method.lower()}")
         value = handler(ApiRequest(request, vault), **ids)
         if isinstance(get_caller(request), ReadToken):
             value = read_tokens.filter_response(value)
         return SerializedResponse.from_json(SUCCESS_STATUS[method], value)
+
+    def _check(self, request: Request) -> None:
+        self.check_permissions(request)
+        operation = self.operations[self._method(request)]
+        refuse_unknown_input(request._request, operation, lambda: request.data)
 
     @staticmethod
     def _method(request: Request) -> str:
@@ -224,8 +233,7 @@ class PreparingApiView(ApiView, Generic[T]):
 
     def post(self, request: Request, **ids: str) -> HttpResponse:
         try:
-            self.check_permissions(request)
-            refuse_unknown_parameters(request._request)
+            self._check(request)
             self._prepared = self.prepare(ApiRequest(request), **ids)
         except Exception as error:  # noqa: BLE001 - `prepared` raises it
             self._prepared = error

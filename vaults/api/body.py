@@ -1,9 +1,4 @@
-"""Typed access to the fields of a JSON request body. Each error names the path of the invalid field.
-
-Unknown fields are ignored and never applied, because SDKs may send fields that Quorate does not know.
-The nested objects of native requests reject unknown fields, because a misspelled field there would change the
-meaning of the request.
-"""
+"""Typed access to the fields of a JSON request body. Each error names the path of the invalid field."""
 
 from typing import Any, TypeVar
 
@@ -84,6 +79,10 @@ class RequestBody(FieldReader):
         """Parse a list of nested objects like `record`."""
         entries, path = enumerate(self.list(name, max_length=max_length)), self.path(name)
         return tuple(record_type.from_fields(ClientFields(each, f"{path}[{i}]")) for i, each in entries)
+
+    def as_client_fields(self) -> ClientFields:
+        """Return the reader with which nodes parse bodies. It also refuses empty and negative values."""
+        return ClientFields(self._unread, self._path)
 
     def fields(self) -> dict[str, Any]:
         """Return all fields that were sent, as a dict."""

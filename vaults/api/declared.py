@@ -52,9 +52,6 @@ class Body:
 
     def __init__(self, reader: RequestBody | ClientFields, schema: Schema) -> None:
         self._schema = schema.schema if isinstance(schema, Component) else schema
-        self._is_strict = self._schema.get("additionalProperties") is False
-        if self._is_strict and isinstance(reader, RequestBody):
-            reader = ClientFields(reader.fields(), reader.path("").removesuffix("."))
         self.reader: Any = reader
         self._values: dict[str, Any] = {}
 
@@ -69,9 +66,9 @@ class Body:
         return self[name] if name in self._values or self.reader.has(name) else None
 
     def read_all(self) -> dict[str, Any]:
-        """Return all fields, and refuse unknown ones if the schema does. A strict body needs this call."""
+        """Return all fields, and refuse those that a `ClientFields` reader has left."""
         values = {name: self[name] for name in self._schema["properties"]}
-        if self._is_strict:
+        if isinstance(self.reader, ClientFields):
             with as_api_errors():
                 self.reader.end()
         return values

@@ -103,9 +103,7 @@ def nullable(schema: Schema) -> Schema:
 
 
 def body_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | None = None) -> Schema:
-    """Return the schema of a request body that requires `fields` and ignores unknown ones
-    (docs/reference/rest-api.md).
-    """
+    """Return the schema of an object in one of Cobo's requests, in which unknown fields are ignored."""
     return {
         "type": "object",
         "properties": {**fields, **{name: nullable(schema) for name, schema in (optional or {}).items()}},
@@ -114,5 +112,5 @@ def body_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | N
 
 
 def strict_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | None = None) -> Schema:
-    """Return the schema of a nested object in a native request, which rejects unknown fields."""
+    """Return the schema of an object in a native request, in which unknown fields are refused."""
     return {**body_object(fields, optional), "additionalProperties": False}

@@ -125,4 +125,4 @@ _DAYS = Parsed(
     nullable({"type": "integer", "minimum": 1, "maximum": 365}),
     lambda body, name: None if body.is_null(name) else body.integer(name),
 )
-REFRESH_SCHEDULE = body_object({"every_days": _DAYS})
+REFRESH_SCHEDULE = strict_object({"every_days": _DAYS})

@@ -56,7 +56,8 @@ class CoinFreezeView(ApiView):
         description="A reserved coin cannot be frozen. A repetition keeps the first reason.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.BitcoinCoinFreeze:
-        vault, fields = require_vault(request, ids["vault_id"]), Body(request.body(), FREEZE).read_all()
+        vault = require_vault(request, ids["vault_id"])
+        fields = Body(request.body().as_client_fields(), FREEZE).read_all()
         account = _get_account(vault, fields["network"])
         row = freezes.freeze_coin(request.actor, account, fields["outpoint"], fields["reason"])
         return {"outpoint": row.outpoint, "frozen": True, "frozen_reason": row.reason}
@@ -65,7 +66,8 @@ class CoinFreezeView(ApiView):
 class CoinUnfreezeView(ApiView):
     @ApiOperation(_WRITE_SCOPE, "Unfreeze a coin", _TAG, body=UNFREEZE)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.BitcoinCoinFreeze:
-        vault, fields = require_vault(request, ids["vault_id"]), Body(request.body(), UNFREEZE).read_all()
+        vault = require_vault(request, ids["vault_id"])
+        fields = Body(request.body().as_client_fields(), UNFREEZE).read_all()
         account = _get_account(vault, fields["network"])
         outpoint = freezes.unfreeze_coin(request.actor, account, fields["outpoint"])
         return {"outpoint": outpoint, "frozen": False, "frozen_reason": None}

@@ -19,7 +19,6 @@ from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, invalid, not_found
 from vaults.models import Vault
 from vaults.selectors import parse_id
-from wire.codec.client_fields import ClientFields
 
 
 class ApiAdapter(ABC):
@@ -76,7 +75,7 @@ class ApiAdapter(ABC):
 
     def read_body(self, body: RequestBody, declared: Component) -> dict[str, Any]:
         """Return the fields of a route's body, or of this kind's alternative. Raises ServiceError."""
-        return Body(body, self.bodies.get(declared.name, declared)).read_all()
+        return Body(body.as_client_fields(), self.bodies.get(declared.name, declared)).read_all()
 
     def choose_fees(self, fields: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return the kind's own fields of a replacement's body, as arguments of `prepare_replacement`."""
@@ -108,7 +107,7 @@ def choose_by_query(request: ApiRequest, *evm_only: str) -> ApiAdapter:
 
 def choose_by_body(request: ApiRequest) -> ApiAdapter:
     """Return the adapter for the field `network`. Raises ServiceError 2003 or 2006."""
-    body = ClientFields(request.body().fields(), "")
+    body = request.body().as_client_fields()
     with as_api_errors():
         network = body.text("network", choices=list_network_ids()) if body.has("network") else None
     return choose_adapter(request, network)

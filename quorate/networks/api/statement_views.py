@@ -61,14 +61,13 @@ class RatesView(ApiView):
         description="A rate replaces the earlier rate of the same day, asset and currency.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.SavedRates:
-        listed, body = rates.RateList(), Body(request.body(), NEW_RATES)
+        listed, body = rates.RateList(), Body(request.body().as_client_fields(), NEW_RATES)
         for row in body["rates"]:
             fields = row.read_all()
             try:
                 listed.add(fields, parse_amount(fields["rate"], rates.RATE_DECIMALS, "rate"))
             except WireError as error:
                 raise invalid(row.reader.path(error.field), error.message) from None
-        body.read_all()
         if not listed.rates:
             raise invalid("rates", "must have at least one rate")
         return {"saved": listed.save(request.actor, request.organisation)}
@@ -83,7 +82,7 @@ class RateDeletionView(ApiView):
         description="Both days are included. Days without a rate are not counted.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.DeletedRates:
-        fields = Body(request.body(), RATE_DELETION).read_all()
+        fields = Body(request.body().as_client_fields(), RATE_DELETION).read_all()
         with as_api_errors():
             return {"deleted": rates.delete_rates(request.actor, request.organisation, fields)}
 

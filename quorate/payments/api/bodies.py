@@ -42,7 +42,7 @@ def parse_transfer(request: ApiRequest, vault: Vault, *, needs_id: bool = True) 
 
 
 def parse_batch(request: ApiRequest, vault: Vault) -> OrderedTransfers:
-    fields = Body(request.body(), NEW_BATCH)
+    fields = Body(request.body().as_client_fields(), NEW_BATCH)
     chain_id, address = fields["chain_id"], fields["from"]
     description, group_id = fields["description"], fields["target_group_id"]
     rows = fields.read_all()["transfers"]

@@ -18,6 +18,7 @@ from quorate.waas.selectors import (
 from quorate.waas.services import outcomes, start_ceremony
 from quorate.waas.share_layouts import ShareLayout, layout_of
 from vaults.api.body import RequestBody
+from vaults.api.operations import BOOLEAN, TEXT, strict_object
 from wire.codec.fields import WireError
 from wire.node_api.node_api_limits import MAX_WALLET_MESSAGE
 from wire.wallets.room import parse_party_id
@@ -25,6 +26,10 @@ from wire.wallets.wallet_state import Opening, Operation, WalletState
 
 _MAX_IDS = 100
 _MAX_ROOMS = 20
+NEW_ROOM = strict_object(
+    {"operation": TEXT, "nonce": TEXT, "chain": TEXT},
+    {"shareSetId": TEXT, "addressType": TEXT, "storesFiles": BOOLEAN},
+)
 
 
 def create(request: WalletApiRequest) -> Ceremony:

@@ -11,6 +11,8 @@ from django.urls import URLPattern, path
 from quorate.waas.api import ceremonies, wallets
 from quorate.waas.api.base import WalletApiRequest, WalletHandler, WalletView
 from quorate.waas.errors import WalletError
+from vaults.api.operations import Schema, strict_object
+from vaults.api.unknown_input import refuse_unknown_fields, refuse_unknown_parameters
 
 _CHAINS = "Aleo is not supported."
 _DELEGATION = "Delegated share sets are not supported."
@@ -32,12 +34,23 @@ def _unsupported(reason: str) -> dict[str, WalletHandler]:
     return dict.fromkeys(("GET", "POST", "PUT", "PATCH", "DELETE"), refuse)
 
 
+def _native(handler: WalletHandler, body: Schema | None = None) -> WalletHandler:
+    """Return a handler that refuses unknown input, for a route that Dynamic's clients do not use."""
+
+    def check_and_run(request: WalletApiRequest) -> Any:
+        refuse_unknown_parameters(request.request)
+        refuse_unknown_fields(request.body.fields(), body or strict_object({}))
+        return handler(request)
+
+    return check_and_run
+
+
 # Each table maps a path to its handlers by HTTP method.
 _USERS: dict[str, dict[str, WalletHandler]] = {
     "create": {"POST": ceremonies.create},
     "privateKey/import": {"POST": ceremonies.import_key},
     "createRooms": {"POST": ceremonies.create_rooms},
-    "ceremonies/<str:room_id>": {"GET": ceremonies.show, "DELETE": ceremonies.cancel},
+    "ceremonies/<str:room_id>": {"GET": _native(ceremonies.show), "DELETE": _native(ceremonies.cancel)},
     "keyShares/backup/token": {"GET": wallets.issue_backup_token},
     "byWalletAddress/<str:wallet_address>": {"GET": wallets.find_by_address},
     "env-policy-layer": _unsupported(_POLICIES),
@@ -45,8 +58,8 @@ _USERS: dict[str, dict[str, WalletHandler]] = {
     "aleo/<path:rest>": _unsupported(_CHAINS),
 }
 _WALLETS: dict[str, dict[str, WalletHandler]] = {
-    "rooms": {"POST": ceremonies.open_room},
-    "state": {"GET": wallets.show_state},
+    "rooms": {"POST": _native(ceremonies.open_room, ceremonies.NEW_ROOM)},
+    "state": {"GET": _native(wallets.show_state)},
     "refresh": {"POST": ceremonies.refresh},
     "reshare": {"POST": ceremonies.reshare},
     "signMessage": {"POST": ceremonies.sign},

@@ -8,7 +8,7 @@ from quorate.webhooks.services import MAX_DESCRIPTION, MAX_OVERLAP_HOURS
 from quorate.webhooks.ssrf import MAX_URL
 from vaults.api.body import RequestBody
 from vaults.api.declared import Component, Parsed
-from vaults.api.operations import BOOLEAN, TIME, UUID, Schema, array, body_object, choice
+from vaults.api.operations import BOOLEAN, TIME, UUID, Schema, array, body_object, choice, strict_object
 
 EVENT_TYPE: Schema = choice(*EVENT_TYPES)
 ENDPOINT_STATUS: Schema = choice(*EndpointStatus.values)
@@ -31,6 +31,6 @@ NEW_ENDPOINT = Component(
     "NewWebhookEndpoint", body_object({"url": _URL, "subscribed_events": _EVENT_TYPES}, _OPTIONAL)
 )
 ENDPOINT_CHANGE = Component("WebhookEndpointChange", body_object({}, _CHANGES))
-ROTATION = Component("WebhookRotation", body_object({}, {"overlap_hours": _HOURS}))
-REPLAY = Component("WebhookReplay", body_object({"since": TIME}, {"until": TIME, "delivered": BOOLEAN}))
+ROTATION = Component("WebhookRotation", strict_object({}, {"overlap_hours": _HOURS}))
+REPLAY = Component("WebhookReplay", strict_object({"since": TIME}, {"until": TIME, "delivered": BOOLEAN}))
 TEST_EVENT = Component("WebhookTest", body_object({"event_type": EVENT_TYPE}, _TEST_OPTIONS))

@@ -34,10 +34,9 @@ def test_an_empty_filter_means_any_unless_it_selects_a_customer(pipeline, vault)
 
 def test_empty_options_and_the_empty_choices_of_older_programs_are_accepted(pipeline, vault):
     deposit(allocate(vault, "customer-1"))
-    for path, query, ignored in (
-        ("/deposits", "limit=&before=&after=&min_updated_timestamp=", None),
-        ("/wallets/mpc/vaults", "vault_type=Org-Controlled&project_id=&before=&after=", None),
-        ("/requests", "state=&type=&text=", "state, type"),
+    for path, query in (
+        ("/deposits", "limit=&before=&after=&min_updated_timestamp="),
+        ("/wallets/mpc/vaults", "vault_type=Org-Controlled&project_id=&before=&after="),
+        ("/requests", "state=&type=&text="),
     ):
-        reply = pipeline.api.get(path, query)
-        assert (len(reply.json["data"]), reply.headers.get("x-ignored-parameters")) == (1, ignored)
+        assert len(pipeline.api.get(path, query).json["data"]) == 1

@@ -27,12 +27,12 @@ class VaultRpcClient:
     key: rpc_keys.NewRpcKey
     chain_id: int = 1
 
-    def post(self, body: Any, *, login: str = "", **headers: str) -> ApiReply:
+    def post(self, body: Any, *, login: str = "", query: str = "", **headers: str) -> ApiReply:
         login = login or f"{self.key.key.id}:{self.key.secret}"
         headers = {"Authorization": f"Basic {b64encode(login.encode()).decode()}", **headers}
         path = f"/rpc/{self.coordinator.vault.id}/{self.chain_id}"
         content = body if isinstance(body, bytes) else json.dumps(body).encode()
-        return send(SignedApiRequest("POST", path, "", content, headers))
+        return send(SignedApiRequest("POST", path, query, content, headers))
 
     def ask(self, method: str, *parameters: Any, **headers: str) -> Any:
         """Call a method and return its result, or the error's code and message."""

@@ -184,3 +184,8 @@ def test_an_rpc_key_is_refused_once_it_expires_or_its_owner_is_disabled(rpc_clie
     assert refusal(old) == ""
     with pytest.raises(CommandError, match=f"{olga.name} is not an active member"):
         made("--owner", "olga")
+
+
+def test_a_query_parameter_in_the_url_is_refused(rpc_client: VaultRpcClient) -> None:
+    reply = rpc_client.post({"jsonrpc": "2.0", "id": 0, "method": "eth_chainId"}, query="chain=5")
+    assert "no query parameters" in reply.json["error"]["message"]

@@ -5,6 +5,7 @@ another user's objects.
 """
 
 import json
+import re
 from collections.abc import Iterator
 
 import pytest
@@ -98,11 +99,11 @@ def test_every_endpoint_refuses_missing_expired_and_wrongly_scoped_tokens(
         for name, value in values.items():
             path = path.replace(name, value)
         address = f"/api/v0/sdk/{wallet_env.environment.pk}/{path}"
-        found = {}
+        found, sent = {}, b"" if re.search("/ceremonies/|/(rooms|state)$", path) else content
         for kind, token in tokens.items():
             headers = {"Authorization": f"Bearer {token}"} if token else {}
             reply: ApiReply = send(
-                SignedApiRequest(method.replace("ANY", "POST"), address, "", content, headers)
+                SignedApiRequest(method.replace("ANY", "POST"), address, "", sent, headers)
             )
             found[kind] = (reply.status, reply.json.get("code", ""))
         return found

@@ -98,8 +98,8 @@ def test_an_invalid_request_opens_no_room(wallet_env):
     assert not Wallet.objects.exists()
     wallet_env.call(f"{NOBODY}/rooms", ROOM, X_Idempotency_Key="once")
     assert wallet_env.call(f"{NOBODY}/rooms", ROOM, subject="mallory").status == 404
-    body = ROOM | {"operation": "sign", "clientKeygenIds": wallet_env.client_ids()}
-    for path in (f"{NOBODY}/rooms", "create"):
+    creation = {"chain": "EVM", "clientKeygenIds": wallet_env.client_ids()}
+    for path, body in ((f"{NOBODY}/rooms", ROOM | {"operation": "sign"}), ("create", creation)):
         assert wallet_env.call(path, body, X_Idempotency_Key="once").json["code"] == "idempotency_mismatch"
     assert Ceremony.objects.count() == 1
 

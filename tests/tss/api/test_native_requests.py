@@ -649,7 +649,7 @@ RULES = {"erase_grace": 0}
     [
         (
             {"sign": {"items": [{"mesage": "00", "derivation_path": "m/0/7"}]}},
-            (2003, "sign.items[0].message"),
+            (2006, "sign.items[0].mesage"),
         ),
         ({"sign": {"items": [{"message": None}]}}, (2003, "sign.items[0].message")),
         ({"sign": {"items": [{}]}}, (2003, "sign.items[0].message")),
@@ -682,7 +682,7 @@ def test_null_and_omitted_optional_fields_get_their_defaults(keyed_api: KeyedApi
     item = {"message": "", "path": None, "tweaks": [{"scalar": "01" * 32}], "derivation_path": None}
     longest = {"message": "", "path": "m" + "/2147483647" * 255}
     sign = {"scheme": "bip340", "hash": "sha256", "items": [item, longest]}
-    asked = keyed_api.ask(type="Sign", sign=sign, more=1)
+    asked = keyed_api.ask(type="Sign", sign=sign)
     intent = keyed_api.client.get(f"/requests/{asked['tss_request_id']}/intent").json["intent"]
     signed = {"message": "", "path": [], "tweaks": [{"scalar": "01" * 32, "x_only": False}]}
     assert intent["sign"]["items"][0] == signed

@@ -77,4 +77,5 @@ def test_a_misnamed_index_parameter_is_refused_with_the_valid_names(
 ) -> None:
     reply = tenant.client.get(addresses_path, f"chain=eth&{name}=100")
     assert reply.error == (400, 2006, name)
-    assert "use one of chain, type, path, prefix, from, count, attest" in reply.json["error_message"]
+    names = "use one of chain, type, path, prefix, from, count, attest"
+    assert ("did you mean from?" if name == "From" else names) in reply.json["error_message"]

@@ -7,6 +7,7 @@ from quorate.payments.api.schemas import NEW_SWEEP, NEW_TRANSFER
 from vaults.api.body import RequestBody
 from vaults.api.declared import Body, Component, Parsed, find_components
 from vaults.api.operations import BOOLEAN, TEXT, array, body_object, strict_object
+from vaults.api.unknown_input import refuse_unknown_fields
 from vaults.errors import ServiceError
 from wire.codec.client_fields import ClientFields, MissingField
 from wire.policy.address_book import AddressBook
@@ -20,7 +21,9 @@ KINDS = pytest.mark.parametrize("declare", [body_object, strict_object])
 
 
 def read(declare, value):
-    fields = Body(RequestBody(value), declare({"name": TEXT}, OPTIONAL)).read_all()
+    body, schema = RequestBody(value), declare({"name": TEXT}, OPTIONAL)
+    refuse_unknown_fields(value, schema)
+    fields = Body(body.as_client_fields() if declare is strict_object else body, schema).read_all()
     return fields | {"rows": [each.read_all() for each in fields["rows"] or ()]}
 
 
@@ -49,7 +52,6 @@ def test_an_optional_field_may_be_absent_or_null(declare):
         ({"count": True}, (2006, "count")),
         ({"rows": [{"name": "b"}] * 3}, (2006, "rows")),
         ({"rows": [{"name": "b"}, {}]}, (2003, "rows[1].name")),
-        ({"rows": [{"name": "b", "other": 1}]}, (2006, "rows[0].other")),
     ],
 )
 def test_an_error_names_the_field(declare, changes, expected):
@@ -60,6 +62,7 @@ def test_an_error_names_the_field(declare, changes, expected):
 def test_only_a_strict_body_refuses_an_unknown_field_and_no_view_can_read_one():
     value = {"name": "a", "other": 1}
     assert refusal(strict_object, value) == (2006, "other")
+    assert refusal(strict_object, {"name": "a", "rows": [value]}) == (2006, "rows[0].other")
     assert "other" not in read(body_object, value)
     with pytest.raises(KeyError):
         Body(RequestBody(value), body_object({"name": TEXT}))["other"]

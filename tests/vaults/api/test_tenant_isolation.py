@@ -62,7 +62,7 @@ def test_an_id_of_another_tenant_in_any_path_returns_the_same_404_as_an_unknown_
                     value = mine[name] if source is mine else foreign[name]
                     path = path.replace(f"<id:{name}>", value)
                 rows = current_rows().count()
-                body = {"name": "taken over"} if method != "GET" else None
+                body = None if method == "GET" else {"name": "taken over"} if "/mpc/" in path else {}
                 reply = tenant.client.send(tenant.client.sign(method, path, body=body))
                 assert reply.error == (404, 2028, ""), (method, path)
                 denial = current_rows().order_by("-sequence")[0]
