@@ -308,6 +308,8 @@ class RootKey(models.Model):
     root_extended_public_key = models.CharField(max_length=120)
     # This is when the complete private key was first exported. It is never cleared (R19).
     exported_at = models.DateTimeField(null=True, blank=True)
+    # No address of the key has been given out (`tss.nodes.key_risk`). This is known only for generated keys.
+    is_unused = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         constraints: ClassVar = [
@@ -407,6 +409,8 @@ class Holder(models.Model):
 
     # This selects the rows whose `can_approve` is true.
     CAN_APPROVE: ClassVar = Q(status=HolderStatus.VALID, replaced_elsewhere=False)
+    # This selects the holders that a vault's health counts. A disabled owner may have left with the node.
+    IS_COUNTED: ClassVar = Q(node__owner=None) | Q(node__owner__user__is_active=True)
 
     @property
     def can_approve(self) -> bool:

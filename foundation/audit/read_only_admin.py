@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Any
 
 from django.contrib import admin
 from django.core.paginator import Paginator
-from django.db.models import CharField, Model, QuerySet
+from django.db.models import CharField, Model, Q, QuerySet
 from django.http import HttpRequest
 from django.utils.functional import cached_property
 
@@ -78,6 +78,8 @@ class ReadOnlyAdmin(_ModelAdmin):
     show_facets = admin.ShowFacets.NEVER
     # The table's title, if adding an "s" is wrong. In the model's Meta, a title would need a migration.
     plural_name = ""
+    # Nobody sees the rows that meet this condition.
+    hidden = Q()
 
     def __init__(self, model: type[Model], admin_site: admin.AdminSite) -> None:
         super().__init__(model, admin_site)
@@ -128,7 +130,7 @@ class ReadOnlyAdmin(_ModelAdmin):
         ]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        rows = super().get_queryset(request)
+        rows = super().get_queryset(request).exclude(self.hidden)
         if request.user.is_superuser:
             return rows
         if not self.organisation_path:

@@ -1,5 +1,7 @@
 """Read-only admin pages for Bitcoin."""
 
+from django.db.models import Q
+
 from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table
 from quorate.bitcoin import models
 
@@ -16,6 +18,7 @@ register_table(
     models.BitcoinAddress,
     "account__vault__organisation",
     ("account", "purpose", "branch", "index", "external_id"),
+    hidden=Q(account__vault__root_keys__is_unused=True),  # See `tss.nodes.key_risk`.
 )
 register_table(
     models.MinedTransaction,

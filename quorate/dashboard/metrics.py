@@ -1,4 +1,4 @@
-"""Prometheus metrics for the backlogs of pruning and of the search index. Every query uses an index."""
+"""Prometheus metrics for the backlogs of pruning and of the search index, and for keys at risk."""
 
 from collections.abc import Iterator, Mapping
 
@@ -7,11 +7,12 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 
 from quorate.dashboard import retention
 from quorate.search import index
+from quorate.status.vault_health import count_keys_at_risk
 from tss import retention as request_retention
 
 
 def collect() -> Iterator[Metric]:
-    """Yield how far pruning and the search index are behind."""
+    """Yield how far pruning and the search index are behind, and how many keys are at risk."""
     now = timezone.now()
     yield _by_kind(
         "quorate_pruning_backlog_seconds",
@@ -22,6 +23,11 @@ def collect() -> Iterator[Metric]:
         "quorate_search_backlog_seconds",
         "Seconds of history that the search index lacks: new events, and requests from before the index.",
         index.measure_backlog(now),
+    )
+    yield GaugeMetricFamily(
+        "quorate_vaults_at_risk",
+        "Number of vaults that may hold money, and whose key one lost disk would cost.",
+        count_keys_at_risk(),
     )
 
 

@@ -21,6 +21,7 @@ from quorate.payments.evm.preparation import PreparedTransfers
 from quorate.payments.evm.provider import configured_chains, has_provider
 from quorate.payments.evm.representation import serialize_balances
 from quorate.payments.models import Transfer, WatchedAddress
+from tss.nodes import key_risk
 from tss.representation import milliseconds
 from vaults.api.pagination import CREATION_ORDER, paginate_without_total
 from vaults.errors import as_api_errors
@@ -86,6 +87,8 @@ class EvmAdapter(ApiAdapter):
         if not chain_ids:
             return {"data": []}
         sender = query.find_sender(self.request, vault, address, "address", "index")
+        if address is None:
+            key_risk.release_addresses(vault)
         found = balances.read_balances(vault, chain_ids, sender)
         return {"data": [serialize_balances(each) for each in found]}
 

@@ -1,5 +1,7 @@
 """Read-only admin pages for addresses, accounts, transfers and sweeps."""
 
+from django.db.models import Q
+
 from foundation.audit.read_only_admin import SUPERUSERS_ONLY, register_table
 from quorate.payments.models import (
     AccessCheck,
@@ -17,6 +19,9 @@ from quorate.payments.models import (
     VaultRestore,
     WatchedAddress,
 )
+
+# These tables would show addresses that the vault has not given out (`tss.nodes.key_risk`).
+_UNUSED = Q(vault__root_keys__is_unused=True)
 
 register_table(
     Account,
@@ -39,9 +44,13 @@ register_table(
     "vault__organisation",
     ("address", "vault", "index", "external_id", "label"),
     plural_name="watched addresses",
+    hidden=_UNUSED,
 )
 register_table(
-    BalanceSnapshot, "vault__organisation", ("vault", "chain_id", "block_number", "read_at", "error")
+    BalanceSnapshot,
+    "vault__organisation",
+    ("vault", "chain_id", "block_number", "read_at", "error"),
+    hidden=_UNUSED,
 )
 register_table(
     ChainFinality,

@@ -10,6 +10,7 @@ from django.dispatch import Signal
 from mpc.session import MAX_PAIRED
 from quorate.payments import restore_guard
 from quorate.payments.models import BaseCounter, RestoreCause, VaultRestore
+from tss.nodes import key_risk
 from vaults.errors import wrong_state
 from vaults.models import Vault
 from vaults.selectors import groups_in_use, signing_groups
@@ -28,12 +29,14 @@ class AllocationState:
 
 
 def check_can_be_spent(vault: Vault) -> None:
+    """Raise ServiceError 2029 if a deposit to a new address would be stuck, or lost with one disk."""
     groups = signing_groups(list(groups_in_use().filter(vault=vault).defer("manifest")))
     if groups and all(group.participants > MAX_PAIRED for group in groups):
         raise wrong_state(
             f"The vault could not spend a deposit, because only a group of at most {MAX_PAIRED} holders can "
             "sign ECDSA. Add a smaller Signing group first."
         )
+    key_risk.release_addresses(vault)
 
 
 def choose_first_identity(vault_id: UUID) -> str:

@@ -31,6 +31,7 @@ from quorate.rpc.models import RpcKey
 from quorate.rpc.signing_requests import PendingSignature, request_signature
 from tss.ceremonies import signatures
 from tss.models import TssRequest
+from tss.nodes import key_risk
 from vaults.errors import ServiceError
 from vaults.representation import addresses
 from vaults.responses import DerivedAddress
@@ -111,6 +112,7 @@ def _solana_address(key: RpcKey, index: int) -> DerivedAddress:
 async def _describe_key(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
     """Return the key's description, which clients check before they sign."""
     address = (await run_in_thread(lambda: _solana_address(key, index)))["address"]
+    await run_in_thread(lambda: key_risk.release_addresses(key.vault))
     version = {
         "name": ED25519,
         "public_key": b64encode(b58decode(address)).decode(),

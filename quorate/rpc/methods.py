@@ -18,6 +18,7 @@ from quorate.rpc.context import RpcContext
 from quorate.rpc.errors import INVALID_PARAMS, NO_METHOD, RpcError
 from quorate.rpc.payments import PendingPayment
 from quorate.rpc.signing_requests import PendingSignature
+from tss.nodes import key_risk
 from vaults.errors import as_api_errors
 from wire.address_list import DEFAULT_COUNT
 from wire.intents.sign_batch import EVM_TYPED, RAW, SignBatch, SignPayload
@@ -54,6 +55,7 @@ def dispatch(context: RpcContext, method: str, parameters: Parameters) -> Any:
 
 
 def _accounts(context: RpcContext, _: Parameters) -> list[str]:
+    key_risk.release_addresses(context.key.vault)
     return [sender.address for sender in accounts.list_senders(context.key.vault, DEFAULT_COUNT)]
 
 

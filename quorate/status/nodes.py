@@ -45,7 +45,7 @@ class NodeListItem:
 
 def select_nodes(organisations: Iterable[uuid.UUID] | None) -> "QuerySet[Node]":
     """Select the service signers and the organisations' nodes, unless retired. None means all nodes."""
-    rows = Node.objects.exclude(pk__in=retired_nodes()).select_related("owner", "organisation")
+    rows = Node.objects.exclude(pk__in=retired_nodes()).select_related("owner__user", "organisation")
     if organisations is None:
         return rows
     return rows.filter(Q(organisation__in=organisations) | Q(kind=NodeKind.SERVICE))

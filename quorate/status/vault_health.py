@@ -2,9 +2,10 @@
 
 import uuid
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import chain
 from typing import Any
 
 from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
@@ -14,7 +15,7 @@ from quorate.networks.reader import list_readers
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, VaultRestore
 from tss.models import State, TssRequest
-from tss.nodes import backup_status
+from tss.nodes import backup_status, key_risk
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
 from vaults.models import GroupType, Holder, PolicyAttachment, Vault
@@ -97,6 +98,14 @@ BANNED = replace(
     sentence="One node has banned another. Payments that need both fail until you rotate the key shares.",
 )
 REPLACING = Health("warn", "Holder being replaced", "The vault can sign in the meantime.", *_HOLDERS_TAB)
+AT_RISK = Health("bad", "Key at risk", "The vault may hold money.", *_RECOVERY_TAB)
+NO_ADDRESSES = Health("warn", "Cannot receive yet", "The vault gives out no address.", *_RECOVERY_TAB)
+LEAVERS = Health(
+    "warn",
+    "Holders disabled",
+    "A group cannot act without holders whose owner is disabled. Replace these holders.",
+    *_HOLDERS_TAB,
+)
 NO_BACKUPS = Health(
     "warn", "Backups missing", "The vault can sign, but too few holders have a backup.", *_RECOVERY_TAB
 )
@@ -148,15 +157,18 @@ class HolderBackup:
 
 
 def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return the health of each vault by its id, in at most six queries. Prefetch `root_keys`."""
+    """Return the health of each vault by its id, in at most seven queries. Prefetch `root_keys`."""
     without_book = find_vaults_without_book(vaults)
-    signing = load_readiness(vaults)
+    signing = load_readiness(vaults, Holder.IS_COUNTED)
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
     holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
     for holder in holders.select_related("group", "node").defer("group__manifest", "node__holder_card"):
         groups[holder.group.vault_id][holder.group_id].append(holder)
     requesters = Requesters(vaults)
     restored = _assess_restores(vaults)
+    risks = {key: key_risk.judge(chain(*each.values())) for key, each in groups.items()}
+    unused = [each.pk for each in vaults if risks.get(each.pk) and key_risk.is_unused(each)]
+    empty = set(_select_empty(unused).values_list("pk", flat=True))
 
     def assess_one(vault: Vault) -> Health:
         if any(group.is_frozen for group in signing.get(vault.pk, ())):
@@ -172,10 +184,15 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
         if exported_at(vault):
             return EXPORTED
         signers = signing.get(vault.pk, ())
-        if (health := _assess_signing(signers)) and health.level == "bad":
-            return health
+        health, in_use = _assess_signing(signers), list(groups[vault.pk].values())
+        if (risk := risks.get(vault.pk)) and vault.pk not in empty:
+            return _add_sentences(AT_RISK, risk.sentence, health.sentence if health else "")
+        if health and health.level == "bad":
+            is_whole = all(each.is_counted for each in chain(*in_use))
+            return _add_sentences(health, "" if is_whole else "Holders whose owner is disabled do not count.")
+        if risk:
+            return _add_sentences(NO_ADDRESSES, risk.sentence)
         health = restored.get(vault.pk, health)
-        in_use = list(groups[vault.pk].values())
         team = requesters.build_team(vault, (Roster.of(x[0].group, x) for x in in_use))
         payers = replace(team, rosters=[Roster.of(x[0].group, x, _list_absent(x)) for x in in_use])
         if not team.can_sign_ecdsa():
@@ -191,6 +208,26 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
         return READY if team.can_unfreeze() else NO_UNFREEZE
 
     return {vault.pk: assess_one(vault) for vault in vaults}
+
+
+def _add_sentences(health: Health, *sentences: str) -> Health:
+    return replace(health, sentence=" ".join(filter(None, (health.sentence, *sentences))))
+
+
+def _select_empty(vault_ids: Collection[uuid.UUID]) -> "QuerySet[Vault]":
+    """Select those vaults that have given out no address, and show no other sign of holding money.
+
+    A restored database may have forgotten an address, and anybody with a root public key can derive one.
+    """
+    signs = (VaultRestore.objects.all(), *(each.deposits for each in list_readers()))
+    without = (~Exists(each.filter(vault=OuterRef("pk"))) for each in signs)
+    return Vault.objects.filter(*without, pk__in=vault_ids, root_keys__is_unused=True)
+
+
+def count_keys_at_risk() -> int:
+    """Return the number of vaults that may hold money, and whose key one lost disk would cost."""
+    at_risk = key_risk.find_risks(Vault.objects.all()).keys()
+    return len(at_risk - set(_select_empty(at_risk).values_list("pk", flat=True)))
 
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
@@ -212,8 +249,8 @@ def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     )
 
 
-def _list_absent(holders: Sequence[Holder]) -> set[str]:
-    return {each.node_id for each in holders if each.needs_refresh or not is_online(each.node)}
+def _list_absent(holders: Sequence[Any]) -> set[str]:
+    return {x.node_id for x in holders if x.needs_refresh or not x.is_counted or not is_online(x.node)}
 
 
 def _assess_signing(groups: Sequence[GroupReadiness]) -> Health | None:
@@ -262,7 +299,8 @@ def _assess_protection(groups: Sequence[Sequence[Any]]) -> Health:
     for holders in groups:
         saved, threshold = [each for each in holders if each.backed_up_at], holders[0].group.threshold
         if sum(not backup_status.is_restore_test_overdue(each.tested_at) for each in saved) >= threshold:
-            return READY
+            can_act = all(sum(each.is_counted for each in x) >= x[0].group.threshold for x in groups)
+            return READY if can_act else LEAVERS
         if len(saved) >= threshold:
             health = UNTESTED
     return health

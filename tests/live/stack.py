@@ -252,6 +252,17 @@ class Stack:
         assert request["status"] == "Success", request
         return vault_id, group_id
 
+    def save_backups(self, vault_id: str, names: list[str]) -> None:
+        """Back up the nodes. A 2-of-2 vault gives out no address before that."""
+        (folder := self.folder / f"backups-{vault_id}").mkdir()
+
+        def has_share(name: str) -> bool:
+            return vault_id in self.nodes[name].run_command("keys")
+
+        self.wait_for(lambda: all(in_parallel(has_share, names)), "the nodes' shares")
+        in_parallel(lambda name: self.nodes[name].back_up(folder / f"{name}.quorate"), names)
+        self.wait_for(lambda: self.api.get(f"/vaults/{vault_id}/backups")["recoverable"], "the backups")
+
     def request(self, vault_id: str, request_id: str) -> dict[str, Any]:
         answer: dict[str, Any] = self.api.get(f"/requests/{request_id}")
         assert answer["vault_id"] == vault_id

@@ -2,6 +2,7 @@
 
 from chains.address_types import ADDRESS_TYPES, COSMOS_PREFIX
 from mpc.xpub import HARDENED
+from tss.nodes import key_risk
 from tss.reports.verification_documents import build_attestation
 from vaults import representation
 from vaults.api.base import ApiRequest, ApiView
@@ -69,4 +70,5 @@ class AddressListView(ApiView):
             raise invalid(error.field, error.message) from None
         if request.query_int("attest", high=1, default=0):
             result["attested"] = build_attestation(vault)
+        key_risk.release_addresses(vault)
         return result

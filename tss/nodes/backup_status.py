@@ -1,7 +1,7 @@
 """Backup status of shares, from the nodes' own reports of their backups and restore tests.
 
-A report is signed only as part of the node's sync request. The console and the metrics use it, but no
-security decision does.
+A report is signed only as part of the node's sync request. The coordinator uses it for its pages and metrics,
+and to withhold addresses (`key_risk`). No node relies on it.
 """
 
 import uuid
@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Count, Exists, F, Max, OuterRef, Q, QuerySet, Subquery
+from django.db.models import Case, Count, Exists, F, Max, OuterRef, Q, QuerySet, Subquery, When
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -145,7 +145,9 @@ def _parse_backup_event(fields: FieldReader, name: str) -> BackupEvent | None:
 
 def select_recoverable_groups() -> QuerySet[Group]:
     """Select the groups in use that have at least a threshold of their active shares in backups."""
-    saved = Count("share_sets__backups", filter=Q(share_sets__active=True))
+    owner = "share_sets__backups__node__owner"
+    is_counted = Q(**{owner: None}) | Q(**{f"{owner}__user__is_active": True})
+    saved = Count("share_sets__backups", filter=Q(is_counted, share_sets__active=True))
     return groups_in_use().annotate(saved=saved).filter(saved__gte=F("threshold"))
 
 
@@ -154,12 +156,14 @@ def select_holders_with_backups() -> QuerySet[Any]:
 
     These are the times of the active share's backup, of its restore test, and of the node's last restore
     test of any share, or None if there was none. Only the API and the metrics report the last of them.
+    `is_counted` is false if the node's owner is disabled, and the share then has no backup.
     """
     share_backups = ShareBackup.objects.filter(
-        node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
+        Holder.IS_COUNTED, node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
     )
     restore_tests = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False)
     return Holder.objects.filter(group__in=groups_in_use()).annotate(
+        is_counted=Case(When(Holder.IS_COUNTED, then=True), default=False),
         backed_up_at=Subquery(share_backups.values("made_at")[:1]),
         tested_at=Subquery(share_backups.values("drilled_at")[:1]),
         drilled_at=Subquery(restore_tests.order_by("-drilled_at").values("drilled_at")[:1]),

@@ -70,10 +70,13 @@ def count_payment_approvals(threshold: int, holders: int, policy: VaultPolicy) -
     return needed, max([needed, *(tier.approvals for tier in policy.spending)])
 
 
-def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
-    """Return the groups that sign by vault id, in one query. `vaults` is a list or a query set."""
+def load_readiness(vaults: Any, *conditions: Q) -> dict[uuid.UUID, list[GroupReadiness]]:
+    """Return the groups that sign by vault id, in one query. `vaults` is a list or a query set.
+
+    Only the holders that meet the `conditions` count.
+    """
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node"))
-    all_voters = Holder.objects.filter(Holder.CAN_APPROVE)
+    all_voters = Holder.objects.filter(Holder.CAN_APPROVE, *conditions)
     all_able = all_voters.filter(~Exists(reported.filter(epoch__lt=F("group__epoch"))), needs_refresh=False)
     voters, able = (rows.filter(group=OuterRef("pk")) for rows in (all_voters, all_able))
     banned = Ban.objects.filter(holder=OuterRef("pk"), peer__in=all_able.filter(pk=OuterRef("peer")))

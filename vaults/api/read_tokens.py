@@ -41,19 +41,18 @@ _FIELD_NAMES = """
     last_block last_seen_timestamp leaves_out level manifest_hash max_gas member_id members message min_amount
     mined_timestamp missing_rates name needed network networks next next_block next_refresh_timestamp node
     node_ids nodes_to_upgrade nonce not_creditable_reason not_erased notes objections of online opening
-    other_types outcome outputs owner_id owner_name pagination participants path payments pending
-    pending_change policy policy_hash position possible project_id proved proven provider_error queued rate
-    reason receipts received recoverable refresh_every_days refusal_code replaced_by_hash
-    remaining_blocks remaining_headers
-    replacement_tss_node_id replaces request_id rescan resembles reserved restored retired retry retryable
-    root_pubkey root_pubkeys round same_ceremony scanned_timestamp senders session_id settled_by shares
-    shares_ahead shares_behind shares_being_replaced shares_without_backup side signer signing_group_id
-    software source_key_share_holder_group start_timestamp state state_reason status summary sweep_id
-    target_key_share_holder_group_id threshold time time_zone to token_contract total_count transaction_hash
-    transfer_id tss_key_share_group_id tss_key_share_groups tss_node_id tss_node_ids tss_request_id type
-    unexplained untraced_blocks updated_timestamp url value vault_id vault_name version votes waiting_for
-    waits_for warnings worthless worthless_after helps coins_left frozen_reason is_change largest_payment
-    outpoint reserved_for
+    other_types outcome outputs owner_disabled owner_id owner_name pagination participants path payments
+    pending pending_change policy policy_hash position possible project_id proved proven provider_error queued
+    rate reason receipts received recoverable refresh_every_days refusal_code replaced_by_hash
+    remaining_blocks remaining_headers replacement_tss_node_id replaces request_id rescan resembles reserved
+    restored retired retry retryable root_pubkey root_pubkeys round same_ceremony scanned_timestamp senders
+    session_id settled_by shares shares_ahead shares_behind shares_being_replaced shares_without_backup side
+    signer signing_group_id software source_key_share_holder_group start_timestamp state state_reason status
+    summary sweep_id target_key_share_holder_group_id threshold time time_zone to token_contract total_count
+    transaction_hash transfer_id tss_key_share_group_id tss_key_share_groups tss_node_id tss_node_ids
+    tss_request_id type unexplained untraced_blocks updated_timestamp url value vault_id vault_name version
+    votes waiting_for waits_for warnings worthless worthless_after helps coins_left frozen_reason is_change
+    largest_payment outpoint reserved_for
 """
 _FIELDS = frozenset(_FIELD_NAMES.split())
 # A policy has no signatures, and some of its keys are data.

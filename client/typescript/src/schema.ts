@@ -1626,6 +1626,8 @@ export type NodeStatus = {
   last_seen_timestamp: number | null;
   name: string;
   online: boolean;
+  /** If true, no vault's health counts the node or its backups */
+  owner_disabled: boolean;
   owner_id: string | null;
   owner_name: string | null;
   /** The number of groups in use in which the node is a holder */

@@ -13,6 +13,7 @@ from chains.schemes import ECDSA, ED25519, ED25519_COBO
 from mpc.xpub import HARDENED
 from quorate.console.display.fingerprints import qr_code_svg
 from quorate.networks.reader import list_readers
+from tss.nodes import key_risk
 from vaults.models import Vault
 from vaults.representation import addresses
 from wire.address_list import AddressQuery
@@ -84,6 +85,8 @@ def context(vault: Vault, query: QueryDict) -> dict[str, Any]:
     if not query.keys() & {"addresses", "from"} and _EVM in choices:
         query = QueryDict(f"addresses={_EVM}")
     address_query = parse_address_query(query, choices)
+    if withheld := key_risk.try_release_addresses(vault):
+        return {"withheld": withheld}
     chain, type, first = address_query.chain, address_query.type, address_query.first
     listing, chosen = addresses(vault, address_query), f"{chain}/{type}"
     allocated = _FIRST_ALLOCATED.get(type if type == "p2wpkh" else chosen, HARDENED)

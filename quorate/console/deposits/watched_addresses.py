@@ -15,6 +15,7 @@ from quorate.console.permissions import Viewer
 from quorate.networks.descriptions import AddressList, AddressSearch
 from quorate.networks.reader import list_vault_readers
 from quorate.search.query import parse_identifier
+from tss.nodes import key_risk
 from vaults.models import Vault
 
 PAGE_SIZE = 20
@@ -35,8 +36,9 @@ def parse_index(text: str) -> int | None:
 
 def list_sections(viewer: Viewer, vault: Vault, query: QueryDict) -> Iterator[dict[str, Any]]:
     """Yield the template context of each list. Prefetch `root_keys`."""
+    withheld = bool(key_risk.try_release_addresses(vault))
     for reader in list_vault_readers(vault):
-        for each in reader.list_addresses(vault, partial(_parse_filters, query)):
+        for each in reader.list_addresses(vault, partial(_parse_filters, query, withheld)):
             filters, older = AddressFilterForm(query, prefix=each.network), query.copy()
             if each.rows[PAGE_SIZE:]:
                 older[filters.add_prefix("below")] = str(each.rows[PAGE_SIZE - 1][0].index)
@@ -48,25 +50,28 @@ def list_sections(viewer: Viewer, vault: Vault, query: QueryDict) -> Iterator[di
                 "older": older.urlencode() if each.rows[PAGE_SIZE:] else "",
                 "held": [describe_deposit(deposit) for deposit in each.held[:PAGE_SIZE]],
                 "may_adjust": vault.organisation_id in viewer.administers,
-                "acts": list(_list_actions(viewer, vault, each)),
+                "acts": list(_list_actions(viewer, vault, each, withheld)),
             }
 
 
-def _parse_filters(query: QueryDict, network: str) -> AddressSearch | None:
+def _parse_filters(query: QueryDict, withheld: bool, network: str) -> AddressSearch | None:
     if not (filters := AddressFilterForm(query, prefix=network)).is_valid():
         return None
     text, below, unexplained = (filters.cleaned_data[name] for name in ("find", "below", "unexplained"))
-    return AddressSearch(PAGE_SIZE + 1, below, text, parse_identifier(text), parse_index(text), unexplained)
+    index = None if withheld else parse_index(text)
+    return AddressSearch(PAGE_SIZE + 1, below, text, parse_identifier(text), index, unexplained)
 
 
-def _list_actions(viewer: Viewer, vault: Vault, addresses: AddressList) -> Iterator[ActionLink]:
+def _list_actions(
+    viewer: Viewer, vault: Vault, addresses: AddressList, withheld: bool
+) -> Iterator[ActionLink]:
     may_act, is_stopped = vault.organisation_id in viewer.works_in, bool(addresses.problem)
     is_admin, query = (
         vault.organisation_id in viewer.administers,
         addresses.network and f"?network={addresses.network}",
     )
     for label, name, is_offered, quiet in (
-        ("Allocate an address", "new_address", may_act and not is_stopped, False),
+        ("Allocate an address", "new_address", may_act and not (is_stopped or withheld), False),
         ("Sweep addresses", "sweep", may_act, False),
         ("State the first free index", "first_free_index", is_admin, not is_stopped),
         ("Rescan", "rescan", may_act, True),

@@ -5,7 +5,8 @@ from base64 import b64decode
 from collections.abc import Mapping
 from typing import Any
 
-from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
+from django.urls import reverse
 
 from quorate.console import selectors
 from quorate.console.deposits.deposit_addresses import address_choices, parse_address_query
@@ -13,6 +14,7 @@ from quorate.console.exports.csv_writer import as_attachment, name_owner
 from quorate.console.permissions import Viewer
 from quorate.console.requests.sign_details import FILE_EXTENSIONS, load_message_details
 from quorate.console.views import get_request_or_404, get_vault_or_404
+from tss.nodes import key_risk
 from tss.reports import verification_documents
 from vaults import representation
 
@@ -71,6 +73,8 @@ def address_list(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpRes
     """Return the addresses on the vault's page as a file, with the signatures that let payers verify them."""
     row = get_vault_or_404(viewer, vault_id)
     address_query = parse_address_query(request.GET, address_choices(row))
+    if key_risk.try_release_addresses(row):
+        return HttpResponseRedirect(reverse("admin:vault_receive", args=[row.pk]))  # The tab says why.
     listing = representation.addresses(row, address_query)
     return _json_download(
         {**listing, "attested": verification_documents.build_attestation(row)},

@@ -35,6 +35,7 @@ from quorate.payments.evm.provider import configured_chains, has_provider
 from quorate.payments.models import Transfer
 from quorate.payments.recipients import RecipientDirectory
 from tss.models import TssRequest
+from tss.nodes import key_risk
 from vaults import policies
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Vault
@@ -86,7 +87,11 @@ class TransferForm(PaymentForm):
             self.senders[from_index] = accounts.sender_at(vault, from_index)
         self.chain_id = 0
         self.orders: list[TransferOrder] = []
-        self.set_choices("account", [(index, each.address) for index, each in self.senders.items()])
+        # A payment needs no address on the form, so it stays possible while the addresses are withheld.
+        withheld = key_risk.try_release_addresses(vault)
+        self.set_choices(
+            "account", [(x, f"Index {x}" if withheld else each.address) for x, each in self.senders.items()]
+        )
         self.add_group_field(vault)
         if not configured_chains():
             self.folded = ()  # Every payment needs these fields then.

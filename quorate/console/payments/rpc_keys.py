@@ -20,6 +20,7 @@ from quorate.console.forms.date_range import end_of_day
 from quorate.console.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
 from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import NewRpcKey, create_key, revoke_key
+from tss.nodes import key_risk
 from vaults.models import GroupType, Vault
 from vaults.representation import addresses
 from wire.address_list import AddressQuery
@@ -76,7 +77,8 @@ def _solana_key_context(created: NewRpcKey) -> dict[str, Any]:
     context = {"token": created.token, "server": app_settings.SITE_URL}
     with suppress(WireError):  # The vault has no key yet.
         listing = addresses(created.key.vault, AddressQuery(chain="sol", count=1))
-        context["account"] = listing["addresses"][0]["address"]
+        context["withheld"] = key_risk.try_release_addresses(created.key.vault)
+        context["account"] = "" if context["withheld"] else listing["addresses"][0]["address"]
     return context
 
 

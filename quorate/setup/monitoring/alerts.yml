@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: The history of a vault has a conflict, which can stop its payments. See the vault's Overview tab.
           runbook_url: docs/operators/alerts.md#quoratevaultconflict
+      - alert: QuorateKeyAtRisk
+        expr: quorate_vaults_at_risk > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: One lost disk would cost the keys of {{ $value }} vaults that may hold money.
+          runbook_url: docs/operators/alerts.md#quoratekeyatrisk
       - alert: QuorateKeyNotRecoverable
         expr: quorate_vaults{recoverable="no"} > 0
         for: 1d

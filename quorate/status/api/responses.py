@@ -53,6 +53,7 @@ class NodeStatus(TypedDict):
     type: Annotated[str, one_of("API", "Cobo"), doc("`Cobo` for a service signer, `API` for any other node")]
     owner_id: Uuid | None
     owner_name: str | None
+    owner_disabled: Annotated[bool, doc("If true, no vault's health counts the node or its backups")]
     software: str
     online: bool
     last_seen_timestamp: Timestamp | None

@@ -120,6 +120,7 @@ def _serialize_nodes(request: ApiRequest, nodes: Sequence[Node]) -> list[respons
             "type": holder_type(item.node),
             "owner_id": str(item.node.owner.pk) if item.node.owner else None,
             "owner_name": item.node.owner.name if item.node.owner else None,
+            "owner_disabled": bool(item.node.owner and not item.node.owner.user.is_active),
             "software": item.node.software,
             "online": item.online,
             "last_seen_timestamp": milliseconds(item.node.last_seen_at) if item.node.last_seen_at else None,

@@ -42,7 +42,9 @@ def vault(stack):
     for name in HOLDERS:
         stack.nodes[name].write_policy("auto", RULES)
         stack.nodes[name].run_command("policy")
-    return LiveVault(stack, stack.main_key(f"Bitcoin {secrets.token_hex(4)}", HOLDERS)[0])
+    vault_id, _ = stack.main_key(f"Bitcoin {secrets.token_hex(4)}", HOLDERS)
+    stack.save_backups(vault_id, HOLDERS)
+    return LiveVault(stack, vault_id)
 
 
 @pytest.fixture

@@ -58,6 +58,7 @@ class Customer:
         body = {"type": "KeyGen", "target_key_share_holder_group_id": group["key_share_holder_group_id"]}
         id = admin.create_tss_request(vault, CreateTssRequestRequest=body)["tss_request_id"]
         stack.wait_for(lambda: admin.get_tss_request_by_id(vault, id)["status"] == "Success", "the key")
+        stack.save_backups(vault, list(HOLDERS))
         return vault
 
     def deposit(self, wei):

@@ -136,7 +136,7 @@ def test_a_key_that_the_backup_lacks_gives_no_address_out_twice_and_gets_its_coi
     holders = bitcoin.site.holders
     vault = create_vault(actor=SYSTEM, organisation=holders.organisation, name="New", type="Org-Controlled")
     holders.vault = bitcoin.vault = bitcoin.site.vault = vault
-    bitcoin.path, group = f"/vaults/{vault.pk}", holders.group("Alice", "Bob")
+    bitcoin.path, group = f"/vaults/{vault.pk}", holders.group("Alice", "Bob", "Carol")
     bitcoin.site.write_rules(DEMO_POLICY)
     bitcoin.site.back_up()
     holders.succeed("KeyGen", group)

@@ -16,6 +16,7 @@ from quorate.cobo.networks.adapter import choose_adapter, list_adapters
 from quorate.cobo.restore import select_waiting
 from quorate.payments.models import RestoreCause
 from quorate.payments.restore.state import enter_all
+from tss.nodes import key_risk
 from vaults.management import command_helpers as helpers
 from vaults.models import Organisation, Vault
 from vaults.scopes import has_scope
@@ -105,6 +106,7 @@ def _callback(organisation: Organisation, options: dict[str, Any]) -> dict[str, 
 def _adopt(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
     wallet = selectors.get_wallet(organisation, options["wallet"])
     chain, first, last, since = (options[name] for name in ("chain", "first", "last", "deposits_since"))
+    key_risk.release_addresses(wallet.vault)
     choose_adapter(chain).adopt_addresses(helpers.shell_actor(), wallet, chain, first, last)
     reported = publishing.publish_missed_deposits(wallet, chain, first, last, since) if since else 0
     return {

@@ -1,19 +1,13 @@
 """The console offers, changes and explains the organisation's default of `erase_after_backup`."""
 
-from datetime import timedelta
-
 import pytest
 from django.urls import reverse
-from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
-from quorate.status.vault_health import NO_BACKUPS
 from tests.quorate.console.browsing import page, submit_form, text_of, words
-from tests.tss.request_helpers import overwrite_policy
 from tss.documents import parse_policy
-from tss.models import ShareBackup, ShareSet
 from tss.services import cancel_request
-from vaults.models import Node, Organisation, Vault
+from vaults.models import Organisation, Vault
 
 OFFER = "Let new vaults wait for backups"
 
