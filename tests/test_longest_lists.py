@@ -104,7 +104,7 @@ def test_a_batch_with_the_longest_ids_and_notes(pipeline, vault, ada, most):
     rows = [row | {"external_id": f"{each:a>255}"} for each in range(most)]
     body = {"chain_id": 1, "from": pipeline.sender, "transfers": rows, "description": NOTE}
     accepted(pipeline.api.post(f"{pipeline.path}/transfers/batch", body))
-    lines = (f"{RECIPIENT},ETH,0.01,{each:b>255},{NOTE}" for each in range(most))
+    lines = (f"{RECIPIENT},ETH,0.02,{each:b>255},{NOTE}" for each in range(most))
     file = as_file("recipient,asset,amount,external id,note", *lines)
     preview = submit_form(ada, "payout", vault.pk, file=file, chain=1, account=0)
     assert submit_form(ada, "payout", vault.pk, **hidden_fields(preview), act="send").status_code == 302
@@ -146,7 +146,7 @@ def test_the_outputs_of_a_bitcoin_transfer(bitcoin, ada, most):
     accepted(bitcoin.post(**body))
     url = f"{reverse('desk:payout', args=[bitcoin.vault.pk])}?network={NETWORK}"
     file = as_file("recipient,amount", *(f"{each['to']},0.002" for each in outputs))
-    preview = ada.post(url, {"file": file})
+    preview = ada.post(url, {"file": file, "external_id": "june"})
     assert ada.post(url, hidden_fields(preview) | {"act": "send"}).status_code == 302
     assert [len(each.payments) for each in BitcoinTransfer.objects.all()] == [most, most]
 

@@ -17,6 +17,16 @@ _LOCK_CLASS = 0x696473
 def claim(vault: Vault, model: type[BaseTransfer], external_ids: Sequence[str]) -> None:
     """Keep the ids for `model` until the commit. Lock the account first. Raises ServiceError 2040."""
     ids = [each for each in external_ids if each]
+    _lock(vault, ids)
+    check_other_networks(vault, model, ids)
+
+
+def lock_payout_files(vault: Vault) -> None:
+    """Make the vault's other payout files wait until the commit. Take this lock before any other."""
+    _lock(vault, [""])  # No payment has the empty id.
+
+
+def _lock(vault: Vault, ids: Sequence[str]) -> None:
     # No unique constraint can span two tables. SQLite allows only one writer anyway.
     if ids and connection.vendor == "postgresql":
         keys = sorted({crc32(f"{vault.pk} {each}".encode()) >> 1 for each in ids})
@@ -24,7 +34,6 @@ def claim(vault: Vault, model: type[BaseTransfer], external_ids: Sequence[str]) 
             cursor.execute(
                 "SELECT pg_advisory_xact_lock(%s::int, key) FROM unnest(%s::int[]) key", [_LOCK_CLASS, keys]
             )
-    check_other_networks(vault, model, ids)
 
 
 def check_other_networks(vault: Vault, model: type[BaseTransfer], external_ids: Sequence[str]) -> None:

@@ -313,6 +313,7 @@ def preview_or_transfer(
                 actor=ctx.actor,
                 description=values["description"],
                 target_group_id=values.get("target_group_id", ""),
+                file_id=values.get("external_id", ""),
             )
         except ServiceError as error:
             raise form.explain_error(error) from None

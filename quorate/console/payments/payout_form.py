@@ -1,13 +1,18 @@
 """The form for batch payouts: the rows of a CSV file become transfers under one approval."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import replace
-from typing import Any
+from hashlib import sha256
+from itertools import count
+from typing import Any, ClassVar
+from uuid import UUID
 
 from django import forms
+from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 
 from chains.bitcoin.transfers import MAX_PAYMENTS
+from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
 from quorate.bitcoin.payout_csv import parse_outputs
 from quorate.console.forms.base import form_view
 from quorate.console.forms.networks import read_network
@@ -20,20 +25,27 @@ from quorate.console.payments.pay_form import (
     preview_or_transfer,
     read_from_index,
 )
+from quorate.console.requests.request_actions import RequestForm
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
+from quorate.payments import external_ids
 from quorate.payments.csv_reader import CsvFileError, decode_csv
 from quorate.payments.errors import RowError
 from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, PayoutRow, parse_payouts
-from quorate.payments.evm.preparation import MAX_ROWS
-from quorate.payments.models import Transfer
+from quorate.payments.evm.preparation import MAX_ROWS, describe_payment
+from quorate.payments.models import Attempt, Transfer
+from quorate.payments.payout_repeats import Repeat, check_file_id, find_repeats
 from quorate.payments.payout_rows import describe_identical_rows
 from vaults.errors import ServiceError
 from vaults.models import Vault
+from wire.codec.client_fields import MAX_EXTERNAL_ID
 from wire.policy.address_book import AddressBook
 
+# A row's id needs room for a colon and the row's position.
+_MAX_FILE_ID = MAX_EXTERNAL_ID - len(f":{MAX_ROWS}")
 
-class PayoutFileForm(forms.Form):
-    """The fields for uploading or pasting a payout file.
+
+class PayoutFileForm(RequestForm):
+    """The fields for uploading or pasting a payout file, and the checks that it is paid once.
 
     An uploaded file is copied into `rows` as text, because the submission after the preview sends no file.
     """
@@ -41,8 +53,7 @@ class PayoutFileForm(forms.Form):
     file = forms.FileField(
         label="CSV file",
         help_text="The header must name the columns recipient, asset and amount, and may name external id "
-        "and note. A recipient is an address, or a name in the address book. An external id is paid only "
-        "once, even if you upload the file again.",
+        "and note. A recipient is an address, or a name in the address book.",
         required=False,
     )
     rows = forms.CharField(
@@ -60,10 +71,20 @@ class PayoutFileForm(forms.Form):
         required=False,
         choices=(("", "Detect it from the amounts"), (".", "Point (1,250.50)"), (",", "Comma (1.250,50)")),
     )
+    external_id = ExternalIdField(
+        help_text="Your id of the whole file, such as payroll-june. It is required unless every row has its "
+        "own. Each id is paid only once.",
+        required=False,
+    )
 
+    attempt_model: ClassVar[type[Attempt | BitcoinAttempt]]
+    vault: Vault
     _file_problem = ""
-    # The review page shows these warnings.
+    # Each row is its number, its payment and its external id.
+    _payments: Sequence[tuple[int, Hashable, str]] = ()
+    # The review page shows these.
     identical_rows: Sequence[str] = ()
+    repeats: Sequence[Repeat] = ()
 
     def copy_file(self, post_data: Any, files: Any) -> Any:
         """Return the data to bind the form to."""
@@ -90,11 +111,49 @@ class PayoutFileForm(forms.Form):
             self.add_error("rows", forms.ValidationError(list(error.problems)))
             return []
 
+    def check_rows(self, rows: Sequence[tuple[int, Hashable, str]]) -> None:
+        """Store each row's number, payment and own id, and check the file's id against them."""
+        self._payments, self.identical_rows = rows, list(describe_identical_rows(rows))
+        if "external_id" in self.errors:
+            return
+        if len(file_id := self.cleaned_data["external_id"]) > _MAX_FILE_ID:
+            self.add_error("external_id", f"Use at most {_MAX_FILE_ID} characters.")
+        elif number := next((number for number, _, own in rows if own == file_id), None):
+            problem = (
+                "has this id. Choose another" if file_id else "has no id, so enter one for the whole file"
+            )
+            self.add_error("external_id", f"Row {number} {problem}.")
+
+    def list_ids(self) -> Sequence[str]:
+        """Return the external ids that the new transfers and their outputs would have."""
+        raise NotImplementedError
+
+    def list_payments(self, condition: Q) -> Iterable[tuple[UUID, Hashable]]:
+        """Return the payments of the network's transfers that match, in the form of those of the rows."""
+        raise NotImplementedError
+
+    def check_submission(self) -> bool:
+        external_ids.lock_payout_files(self.vault)
+        # With a used id, the pipeline returns the earlier transfers or refuses, and creates nothing.
+        if external_ids.list_owners(self.vault, self.list_ids()):
+            return True
+        if file_id := self.cleaned_data["external_id"]:
+            check_file_id(self.vault, file_id)
+        payments = {number: payment for number, payment, _ in self._payments}
+        self.repeats = find_repeats(
+            self.vault, payments, self.list_payments, self.attempt_model.objects.all()
+        )
+        return not self.repeats or self.data.get("pay_again") == self.confirmation
+
+    @property
+    def confirmation(self) -> str:
+        """Return the value that confirms the repeats which the review names, for this file only."""
+        named = [(each.request.pk, each.rows) for each in self.repeats]
+        return sha256(repr((named, self._payments, self.cleaned_data["external_id"])).encode()).hexdigest()
+
 
 class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
-    external_id = ExternalIdField(
-        help_text="Your id of the whole file, such as payroll-june. It is paid only once.", required=False
-    )
+    attempt_model = BitcoinAttempt
     field_order = ("file", "rows", "decimal_mark", "external_id", "description")
 
     def __init__(self, post_data: Any, files: Any, vault: Vault, network: str) -> None:
@@ -103,22 +162,30 @@ class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
         self.fields["file"].help_text = (
             f"The header must name the columns recipient and amount, for up to {MAX_PAYMENTS} rows, and "
             "may name external id. A recipient is an address, or a name in the address book. Amounts are in "
-            "BTC. An external id is paid only once, in whichever file or transfer."
+            "BTC."
         )
 
     def clean(self) -> dict[str, Any]:
         rows = self.parse_file(parse_outputs, self.book, self.network)
         self.payments, ids = [each.payment for each in rows], tuple(each.external_id for each in rows)
         self.output_ids = ids if any(ids) else ()
-        self.identical_rows = list(describe_identical_rows(rows))
-        if (own := self.cleaned_data.get("external_id")) and own in ids:
-            self.add_error("external_id", f"Row {rows[ids.index(own)].number} has this id. Choose another.")
+        self.check_rows([(number, (each.script.hex(), each.amount), own) for number, each, own in rows])
         return self.cleaned_data
+
+    def list_ids(self) -> Sequence[str]:
+        return [self.cleaned_data["external_id"] or self.one_time_id, *self.output_ids]
+
+    def list_payments(self, condition: Q) -> Iterable[tuple[UUID, Hashable]]:
+        transfers = BitcoinTransfer.objects.filter(condition, account__network=self.network)
+        return (
+            (id, tuple(each)) for id, outputs in transfers.values_list("pk", "outputs") for each in outputs
+        )
 
 
 class PayoutForm(PayoutFileForm, TransferForm):
     chain = forms.TypedChoiceField(label="Chain", coerce=int)
-    field_order = ("file", "rows", "decimal_mark", "chain", "account", "description")
+    attempt_model = Attempt
+    field_order = ("file", "rows", "decimal_mark", "external_id", "chain", "account", "description")
 
     def __init__(self, post_data: Any, files: Any, vault: Vault, from_index: int | None = None) -> None:
         TransferForm.__init__(self, self.copy_file(post_data, files), vault, from_index)
@@ -131,18 +198,33 @@ class PayoutForm(PayoutFileForm, TransferForm):
         self._rows = self.parse_file(parse_payouts, self.book, values.get("chain"))
         if not self._rows:
             return values
-        rows = ((row.number, row.order.call, row.order.external_id) for row in self._rows)
-        self.identical_rows = list(describe_identical_rows(rows))
+        paid = [describe_payment(row.order.call, self.book, values["chain"]) for row in self._rows]
+        self.check_rows(
+            [
+                (row.number, (each.recipient, each.asset.contract, each.amount), row.order.external_id)
+                for row, each in zip(self._rows, paid, strict=True)
+            ]
+        )
+        # Only the rows without an id are counted, so that every version of a file has the id "FILE:1".
+        derived = (f"{values.get('external_id')}:{position}" for position in count(1))
         orders = [
-            replace(row.order, external_id=row.order.external_id or f"{self.one_time_id}-{position}")
-            for position, row in enumerate(self._rows, 1)
+            replace(row.order, external_id=row.order.external_id or next(derived)) for row in self._rows
         ]
         self.set_orders(values["chain"], orders)
         return values
 
+    def list_ids(self) -> Sequence[str]:
+        return [order.external_id for order in self.orders]
+
+    def list_payments(self, condition: Q) -> Iterable[tuple[UUID, Hashable]]:
+        transfers = Transfer.objects.filter(condition, account__chain_id=self.chain_id)
+        recipients = [describe_payment(each.call, self.book, self.chain_id).recipient for each in self.orders]
+        rows = transfers.filter(recipient__in=recipients).values_list("pk", "recipient", "token", "amount")
+        return ((row[0], row[1:]) for row in rows)
+
     def explain_error(self, error: ServiceError) -> ServiceError:
         explained = super().explain_error(error)
-        if not isinstance(error, RowError) or explained.field in self.fields:
+        if not isinstance(error, RowError) or explained.field in self.fields.keys() - {"external_id"}:
             return explained
         return ServiceError(error.code, f"Row {self._rows[error.position].number}: {explained.message}")
 
@@ -153,10 +235,9 @@ class PayoutForm(PayoutFileForm, TransferForm):
                 f"Row {row.number}: the external id “{row.order.external_id}” already belongs to transfer "
                 f"{transfer.pk}. Remove the row, or give a new payment a new id."
             )
-        self.renew_token()
         return (
-            "This form was already submitted with other rows. Check the vault's transfers. To pay these rows "
-            "in addition, press Review again."
+            f"The id “{self.cleaned_data['external_id']}” already belongs to a file that pays something "
+            "else, or has its rows in another order. Give a new file a new id."
         )
 
 

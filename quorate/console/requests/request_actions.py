@@ -47,6 +47,13 @@ class RequestForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 2}),
     )
 
+    def check_submission(self) -> bool:
+        """Return False if the user must first confirm something in the preview. Raises ServiceError.
+
+        This runs at the start of the transaction that creates the request.
+        """
+        return True
+
 
 def preview_or_submit(
     ctx: MemberContext,
@@ -66,8 +73,9 @@ def preview_or_submit(
         return ctx.render_form(form, form_template, button="Review", **context)
     try:
         with transaction.atomic():
+            is_confirmed = not isinstance(form, RequestForm) or form.check_submission()
             request = create(form.cleaned_data)
-            if action == "send":
+            if action == "send" and is_confirmed:
                 return HttpResponseRedirect(reverse("admin:request", args=[request.id]))
             preview = _preview_context(ctx, request)
             # All checks have run by now. The rollback ensures that no approver is asked yet.
@@ -75,6 +83,8 @@ def preview_or_submit(
     except ServiceError as error:
         add_service_error(form, error)
         return ctx.render_form(form, form_template, button="Review", **context)
+    if action == "send":
+        preview |= {"status": 400, "is_unconfirmed": True}
     return ctx.render(preview_template, form=form, **preview, **context)
 
 

@@ -109,13 +109,14 @@ def create_transfers(
     signed_call: SignedHttpRequest | None = None,
     fills_gap: bool = False,
     origin: str = "",
+    file_id: str = "",
 ) -> list[Transfer]:
     """Create one transfer for each prepared row, and one Sign request for all of them.
 
     If transfers with the rows' external ids exist, they are returned and nothing is created. `description` is
     that of the request. Raises ServiceError like `create_request`, 2029 for insufficient funds or a nonce
     that is taken, and 2040 for an external id that was used for something else. See `TransferDetails` for
-    `origin`.
+    `origin`. The `file_id` of a payout file becomes the request's external id.
     """
     try:
         # The events share their round trips, so that the account is locked only briefly.
@@ -128,7 +129,7 @@ def create_transfers(
                 actor=actor,
                 description=description,
                 target_group_id=target_group_id,
-                external_id=prepared.rows[0].order.external_id if signed_call else "",
+                external_id=prepared.rows[0].order.external_id if signed_call else file_id,
                 signed_call=signed_call,
                 fills_gap=fills_gap,
                 origin=origin,

@@ -35,6 +35,7 @@ def test_a_batch_is_reviewed_and_a_rescan_is_cancelled(bitcoin, monkeypatch):
         at.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
         at.open(f"{reverse('desk:payout', args=[bitcoin.vault.pk])}?network={NETWORK}")
         at.page.get_by_label("Or paste the rows").fill(ROWS)
+        at.page.get_by_label("External id").fill("june")
         press("Review", "Rows 3 and 4 pay the same amount")
         at.keep_all("bitcoin-batch-review")
         press("Submit request", "Awaiting approval")

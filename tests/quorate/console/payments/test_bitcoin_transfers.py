@@ -172,7 +172,8 @@ def test_the_rows_of_a_file_have_ids_and_the_review_points_out_identical_rows(bi
     assert "already used in row 2" in refused
     assert "shortened by a spreadsheet" in refused
     assert "Row 2 has this id" in words(review(f"{PAYEE},0.1,a", external_id="a"), 400)
-    shown = review(f"{PAYEE},0.1,w-1", f"{OTHER},0.1,", f"{PAYEE},0.1,w-2", f"{OTHER},0.10,", f"{OTHER},0.2,")
+    rows = f"{PAYEE},0.1,w-1", f"{OTHER},0.1,", f"{PAYEE},0.1,w-2", f"{OTHER},0.10,", f"{OTHER},0.2,"
+    shown = review(*rows, external_id="june")
     assert re.findall(r"Rows (.*?) pay the same amount", words(shown)) == ["3 and 5"]
     post(bitcoin, olga, "payout", **hidden_fields(shown), act="send")
     (transfer,) = find(bitcoin, olga, text="w-2")
@@ -188,7 +189,8 @@ def test_the_review_of_the_largest_file_names_the_wallet_that_pays(bitcoin, olga
     bitcoin.mine()
     rows = "Recipient;Amount (BTC)\r\n" + "".join(f"{outside_address(n + 1)};0,00005\r\n" for n in range(200))
     assert "1 to 200 payments" in words(post(bitcoin, olga, "payout", rows=f"{rows}{PAYEE};0,1"), 400)
-    review = post(bitcoin, olga, "payout", file=SimpleUploadedFile("a.csv", rows.encode("utf-16")))
+    file = SimpleUploadedFile("a.csv", rows.encode("utf-16"))
+    review = post(bitcoin, olga, "payout", file=file, external_id="june")
     assert "from the wallet “Hot”" in words(review)
     post(bitcoin, olga, "payout", **hidden_fields(review), act="send")
     assert BitcoinTransfer.objects.get().amount == BTC // 100

@@ -34,7 +34,7 @@ pytestmark = pytest.mark.paired
 
 def upload(pipeline, browser, text, **fields):
     file = SimpleUploadedFile("payouts.csv", text.encode("utf-8-sig"))
-    values = {"file": file, "chain": 1, "account": 0} | fields
+    values = {"file": file, "chain": 1, "account": 0, "external_id": "june"} | fields
     return submit_form(browser, "payout", pipeline.coordinator.vault.id, **values)
 
 

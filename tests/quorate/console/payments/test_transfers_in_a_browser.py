@@ -22,7 +22,7 @@ _PATIENCE_MS = 60_000
 def test_a_batch_is_uploaded_and_transfers_are_followed(pipeline, monkeypatch):
     pipeline.broadcast(amount="0.25", description="Rent of May")
     pipeline.settle()
-    stuck = pipeline.broadcast(asset="USDC", amount="120")
+    stuck = pipeline.broadcast(asset="USDC", amount="20", external_id="invoice-17")
     behind_a_gap = pipeline.create(nonce=3)
     pipeline.sign(behind_a_gap)
     pipeline.track()
@@ -41,10 +41,12 @@ def test_a_batch_is_uploaded_and_transfers_are_followed(pipeline, monkeypatch):
         at.page.get_by_role("link", name="Batch payout").click()
         file = {"name": "payouts.csv", "mimeType": "text/csv", "buffer": PAYOUT.encode()}
         at.page.get_by_label("CSV file").set_input_files(file)
+        at.page.get_by_label("External id").fill("june")
         at.keep_all("payout")
         at.page.get_by_role("button", name="Review").click()
         expect(at.page.get_by_role("cell", name=RECIPIENT)).to_have_count(2, timeout=_PATIENCE_MS)
         at.keep_all("payout-preview")
+        at.page.get_by_label("Pay these rows again").check()
         at.page.get_by_role("button", name="Submit request").click()
         expect(at.page.get_by_text("1 later transfer waits")).to_be_visible(timeout=_PATIENCE_MS)
         at.keep_all("payout-request")
