@@ -5,13 +5,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from chains.bitcoin.spend import BitcoinSpend
+from mpc.session import SessionContext
 from signers.checks.payments import repetition_rules
 from signers.checks.payments.gap_fillers import has_only_empty_transactions, load_nonce_history
 from signers.checks.payments.repetition_rules import EqualRequest, PaymentAssessment, PaymentMemory
 from signers.checks.payments.requesters import vetoed_id_subject
 from signers.checks.payments.sweeps import sweep_subject
 from signers.store.store import RECORDS_LOST_AT, NodeStore, clock
+from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.facts import Fact
+from signers.store.tables.requests import NEVER
 from signers.store.tables.shares import ShareRecord
 from signers.store.tables.signed_requests import SignedRequestRecord
 from signers.store.tables.spending import DAY_MS
@@ -24,6 +27,8 @@ from wire.votes.approval import APPROVE
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
 # Fee bumps of the request itself are among the equal requests, and must not crowd out a real duplicate.
 _MAX_EQUAL_REQUESTS = 64
+# A ceremony that does not stall ends within this time (R15).
+_CEREMONY_MS = 10 * 60 * 1000
 # This setting has the sets of API keys that share their external ids, for readers that have no rules.
 _LINKED_KEYS = "linked_api_keys"
 
@@ -65,14 +70,73 @@ def record_vetoed(store: NodeStore, intent: Intent, now: int) -> None:
         store.facts.add(Fact(f"vetoed payment {key}", digest, intent.request_id, now, api_key, until))
 
 
-def record_adopted_share(store: NodeStore, share: ShareRecord) -> None:
-    """Remember when this node has joined a group that could pay without it: it lacks the previous share.
+def record_activation(store: NodeStore, group_id: str, context: SessionContext) -> None:
+    """Remember that other holders of a group may pay from now on, even if no certificate arrives here."""
+    if store.shares.epoch_of(group_id) and not _continues(store, group_id, context):
+        store.facts.add(Fact(f"changing group {group_id}", context.session_id().hex(), "", clock()))
 
-    A new Main group continues the one that a Recovery has replaced, and an order need not name its group.
+
+def record_adopted_share(store: NodeStore, share: ShareRecord, context: SessionContext) -> None:
+    """Let the records of a share's group begin now, unless the same quorums have made all its payments."""
+    # A hostile participant may have completed a change that the holders have given up.
+    for fact in (unfinished := store.facts.about(f"changing group {share.group_id}")):
+        store.facts.delete(fact)
+    if unfinished or not _continues(store, share.group_id, context):
+        begin_records(store, share.group_id, share.session_id)
+
+
+def record_main_group(store: NodeStore, vault_id: str) -> None:
+    """Let a new Main group's records begin, because it takes over the orders that name no group."""
+    if anchor := store.anchors.unauthenticated(vault_id):
+        group_id, since = anchor.main_group_id, anchor.main_since
+        first = [each.digest for each in store.shares.of_group(group_id) if not each.base]
+        # The group of the first key may have become Main a second time.
+        if not first or any(
+            Intent.parse(x.intent.encode()).not_before != since for x in store.history.get(first)
+        ):
+            begin_records(store, group_id, f"Main since {since}", since + MAX_LIFETIME_MS)
+
+
+def record_older_changes(store: NodeStore) -> None:
+    """Add the changes of groups that releases up to 0.7.0 did not record, each at its latest likely time."""
+    for vault_id in store.anchors.vault_ids():
+        record_main_group(store, vault_id)
+    for share in store.shares.all():
+        # A share from a backup has no session, and the records begin at the restore.
+        if share.certificate and (session := store.sessions.get(share.session_id)):
+            context = parse_certificate(share.certificate).statement.context
+            if not _continues(store, share.group_id, context):
+                # A stalled ceremony ends late, but always before the grace period of the previous share.
+                held = store.shares.of_group(share.group_id)
+                ends = (each.erase_at for each in held if each.epoch == share.epoch - 1)
+                ended = max([session.started_at + _CEREMONY_MS, *ends])
+                begin_records(store, share.group_id, share.session_id, ended)
+
+
+def begin_records(store: NodeStore, group_id: str, change: str, latest: int = NEVER) -> None:
+    """Take a group's records as complete only from now, or from `latest` if that has passed.
+
+    Only the first call for each `change` counts.
     """
-    epochs = {each.epoch for each in store.shares.of_group(share.group_id) if each.certificate}
-    if (share.epoch > 1 or (share.role == "main" and share.base)) and share.epoch - 1 not in epochs:
-        store.facts.add(Fact(f"joined group {share.group_id}", share.session_id, "", store.latest_time()))
+    store.facts.add(Fact(f"joined group {group_id}", change, "", min(store.latest_time(), latest)))
+
+
+def _continues(store: NodeStore, group_id: str, context: SessionContext) -> bool:
+    """Return whether a share set is a first key, or renews this node's set for the same quorums.
+
+    A node knows only what it has signed. Quorums overlap only while the holders and the threshold stay.
+    """
+    source_hash = context.previous_certificate_hash
+    held = (parse_certificate(x.certificate) for x in store.shares.of_group(group_id) if x.certificate)
+    return not source_hash or any(
+        _list_quorums(each.statement.context) == _list_quorums(context)
+        for each in held
+        if each.hash() == source_hash
+    )
+
+
+def _list_quorums(context: SessionContext) -> tuple[int, set[str]]:
+    return context.threshold, {each.node_id for each in context.participants[: context.receivers]}
 
 
 def record_linked_keys(store: NodeStore, linked: Iterable[Sequence[str]]) -> None:
@@ -117,6 +181,8 @@ def _load_beginning(store: NodeStore, group_id: str) -> int:
     """Return since when the node's records are complete. A service signer has nobody to ask instead (R1)."""
     if store.card().kind == "service":
         return 0
+    if store.facts.about(f"changing group {group_id}"):
+        return NEVER
     joined = (fact.time for fact in store.facts.about(f"joined group {group_id}"))
     return max([int(store.setting(RECORDS_LOST_AT) or 0), *joined])
 

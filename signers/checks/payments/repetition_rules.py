@@ -19,7 +19,7 @@ from signers.checks.payments.sweeps import list_steps
 from signers.errors import format_utc, sanitize
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
-from signers.store.tables.requests import OPEN
+from signers.store.tables.requests import NEVER, OPEN
 from signers.store.tables.signed_requests import ExternalIdBinding, SignedRequestRecord
 from wire.intents.intent import Intent
 from wire.intents.payloads import DecodedPayload, is_repeated
@@ -47,7 +47,8 @@ class EqualRequest(NamedTuple):
 class PaymentMemory:
     """What a node remembers that bears on one request. Times are in Unix milliseconds.
 
-    * `records_begin` is when the node was restored or joined the request's group, or else 0.
+    * `records_begin` is the latest restore of the node or change of the request's group, or else 0. It is
+      `NEVER` while such a change is unfinished.
     * `order` is the result of checking the API client's signed request, or None if there is no such request.
     * `binding` is what the node has signed for the order's external id, and `linked_bindings` is what it has
       signed for that id under the API keys that share their ids, and for the ids of its outputs.
@@ -244,10 +245,15 @@ def _explain_gap(intent: Intent, memory: PaymentMemory) -> str:
     signed_at = (memory.order and memory.order.first_signed_at) or intent.not_before
     if memory.is_paid or signed_at > memory.records_begin + CLIENT_CLOCK_MS:
         return ""
+    change = (
+        "the group's change of holders or threshold has not finished on this node (if it has failed, request"
+        " a Refresh)"
+        if memory.records_begin == NEVER
+        else f"this node was restored, or its group changed, at {format_utc(memory.records_begin)}"
+    )
     return (
-        f"{BEFORE_RECORDS}: the order was signed at {format_utc(signed_at)}, and this node was"
-        f" restored or joined the group at {format_utc(memory.records_begin)}. Check with the other holders"
-        " and on the chain whether the order was paid or rejected before."
+        f"{BEFORE_RECORDS}: the order was signed at {format_utc(signed_at)}, and {change}. Check with the"
+        " other holders and on the chain whether the order was paid or rejected before."
     )
 
 

@@ -24,6 +24,7 @@ from mpc.protocol import Step
 from mpc.session import SessionContext
 from signers.checks import CheckedRequest
 from signers.checks.governance.vote_counting import list_approvals
+from signers.checks.payments.payment_memory import record_activation
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import NodeError, RefusalError, SessionAbort, sanitize
 from signers.session_channel import check_no_equivocation
@@ -294,6 +295,8 @@ class CeremonyRunner(NodePart):
                 self._store.sessions.finish(record.session_id, machine.round)
             elif held is not None:
                 self._activate(ceremony, record.session_id)
+            if record.round == ROUND_PREPARED:
+                record_activation(self._store, ceremony.intent.target.group_id, ceremony.context)
             self._ceremonies.queue(record.session_id, ceremony, step)
         if step.certificate is not None:
             self._ceremonies.forget(record.session_id)

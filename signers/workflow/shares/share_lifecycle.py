@@ -160,7 +160,7 @@ class ShareLifecycle(NodePart):
         if not is_superseded and certificate.statement == self.open_pending(held).statement:
             with store.database.transaction():
                 store.shares.set_final(held.session_id, encoded)
-                payment_memory.record_adopted_share(store, held)
+                payment_memory.record_adopted_share(store, held, certificate.statement.context)
                 # This share is from the backup too, so only its predecessors are released.
                 older = (each for each in store.shares.of_group(held.group_id) if each.epoch < held.epoch)
                 retired_shares.end_restore(store, older)
@@ -199,7 +199,7 @@ class ShareLifecycle(NodePart):
             if other.session_id != held.session_id:
                 self.abandon(other.session_id)
         self._store.shares.set_final(held.session_id, certificate.encode())
-        payment_memory.record_adopted_share(self._store, held)
+        payment_memory.record_adopted_share(self._store, held, ceremony.context)
         # Only Main's ceremonies bring a node up to date about the other groups.
         is_main = held.role == "main"
         retired_shares.end_restore(
