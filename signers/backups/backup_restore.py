@@ -36,10 +36,10 @@ from signers.store.engine.encryption import (
 )
 from signers.store.identity import NodeIdentity
 from signers.store.store import HIGH_WATER, RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
+from signers.store.tables.requests import NEVER
 from signers.store.tables.shares import ABANDONED, FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode, open_store
 from signers.workflow.sync.outbox import CARD_DELIVERED
-from wire.intents.intent import MAX_LIFETIME_MS
 
 
 def create_backup(
@@ -177,8 +177,8 @@ def restore_node(
         store.set_setting("organisation_id", contents.organisation_id)
         store.set_setting(CARD_DELIVERED, str(contents.card.version))
         store.set_setting(HIGH_WATER, str(contents.made_at))
-        # Until then, the coordinator can show requests again that were paid or rejected after the backup.
-        store.set_setting(RESTORED_UNTIL, str(max(clock(), contents.made_at) + MAX_LIFETIME_MS))
+        # The backup may have rules and pins that the holder has removed since.
+        store.set_setting(RESTORED_UNTIL, str(NEVER))
         store.set_setting(RECORDS_LOST_AT, str(clock()))
         store.set_setting(LOST_PERIOD, f"{contents.made_at} {clock()}")
         _restore_trust(contents, store, data_key)

@@ -16,9 +16,9 @@ from typing import NamedTuple
 from signers.checks.payments import payment_memory
 from signers.checks.payments.requesters import vetoed_id_subject
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.store import NodeStore, clock
+from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.facts import Fact
-from signers.store.tables.requests import PEER, RULE
+from signers.store.tables.requests import NEVER, PEER, RULE
 from signers.store.tables.signed_requests import SignedRequestRecord
 from signers.store.tables.spending import DAY_MS
 from wire.intents.intent import (
@@ -32,7 +32,7 @@ from wire.intents.intent import (
 from wire.votes.approval import REJECT
 
 # This setting has `_FORMAT` once the decisions that older releases stored have their facts.
-_UPGRADED, _FORMAT = "facts_recorded", "4"
+_UPGRADED, _FORMAT = "facts_recorded", "5"
 # Release 0.4.0 knows only this kind of vetoed id, which also names the payments. A rollback needs it.
 _OLD_VETO = "vetoed id"
 
@@ -85,7 +85,7 @@ def record_veto(store: NodeStore, digest: str) -> None:
 
 
 def record_older_decisions(store: NodeStore, *, again: bool = False) -> None:
-    """Record the facts of the decisions that older releases have stored.
+    """Record the facts of the decisions that older releases have stored, and prolong their running pause.
 
     Later calls do nothing without `again`, which covers a rollback followed by another upgrade.
     """
@@ -103,6 +103,9 @@ def record_older_decisions(store: NodeStore, *, again: bool = False) -> None:
             requester, _, external_id = fact.subject.removeprefix(f"{_OLD_VETO} ").split(" ", 2)
             signed = SignedRequestRecord(fact.digest, "", 0, requester=requester, external_id=external_id)
             store.facts.add(replace(fact, subject=vetoed_id_subject(signed)))
+        payment_memory.record_older_changes(store)
+        if store.latest_time() < int(store.setting(RESTORED_UNTIL) or 0):
+            store.set_setting(RESTORED_UNTIL, str(NEVER))
         store.set_setting(_UPGRADED, _FORMAT)
 
 

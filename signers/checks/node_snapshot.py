@@ -124,7 +124,7 @@ def take_snapshot(
         seen_book=load_seen_book(store, vault_id, request.policy.book)
         if intent.sign and rules.is_strict and not rules.demo
         else None,
-        restored=intent.sign is not None and request_warnings.is_restored(store, now),
+        restored=request_warnings.is_restored(store, now),
         load_warnings=lambda: [
             *request_warnings.list_warnings(store, intent, request.policy.book),
             *list_roster_warnings(store, intent, request.manifest),

@@ -56,7 +56,7 @@ def list_warnings(store: NodeStore, intent: Intent, book: AddressBook) -> list[s
 
 
 def is_restored(store: NodeStore, now: int) -> bool:
-    """Return whether requests from before the node's restore can still be valid (R30).
+    """Return whether the node was restored, and its holder has not resumed its rules since (R30).
 
     A service signer is exempt: it has nobody to ask, and does not protect against the coordinator (R1).
     """

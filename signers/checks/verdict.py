@@ -189,7 +189,7 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     elif known.decided_payment.startswith(BEFORE_RECORDS) and trusts_external_id:
         reason = "the order is older than your node's records"
     elif known.restored and (unattended or passkey_alone):
-        reason = "your node was recently restored from a backup"
+        reason = "your node was restored from a backup, and you have not resumed its rules"
     elif unattended and not (known.decided_payment and trusts_external_id):
         return Verdict(action, rules[0], "")
     else:

@@ -9,13 +9,13 @@ from signers.backups import backup_restore, file_format, rotation
 from signers.backups.file_format import BackupFile
 from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import ROOM_DOMAINS
-from signers.checks.request_warnings import is_restored
 from signers.cli.context import CliContext, ask_password, pass_context
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
 from signers.store.engine import encryption
 from signers.store.engine.encryption import UnlockSecret
 from signers.store.identity import Fingerprint
+from signers.workflow import repairs
 from signers.workflow.history import governance_status
 from signers.workflow.node import SignerNode
 
@@ -127,20 +127,17 @@ def keep(context: CliContext, folder: Path, backup_password_file: Path | None, d
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @pass_context
 def resume_rules(context: CliContext, yes: bool) -> None:
-    """Let a restored node's rules approve payments again.
+    """Read a restored node's rules and pins, and resume them.
 
-    For seven days after a restore, you approve every Sign request of an `auto` or `passkey` rule on the node,
-    because the node has forgotten what was paid or rejected since the backup. This command ends that early.
+    Until then, the node approves nothing by itself, because the backup may have rules that you have removed.
     """
     with context.unlock_node() as node:
-        if not is_restored(node.store, node.store.now()):
-            raise NodeError("not_restored", "this node's rules are not suspended by a restore")
+        shown = repairs.describe_suspended_rules(node)
+        click.echo(f"{shown}\n\n{repairs.RESUMING_RISK}")
         if not yes:
-            click.confirm(
-                "A compromised coordinator could have your rules sign a payment that was paid or rejected"
-                " after the backup was made. Resume the rules?",
-                abort=True,
-            )
+            click.confirm("Resume these rules?", abort=True)
+        if shown != repairs.describe_suspended_rules(node):
+            raise NodeError("rules_changed", "the rules or pins have just changed: run the command again")
         node.resume_rules()
     click.echo("The rules approve new requests again. Requests that already wait for you still do.")
 

@@ -54,7 +54,8 @@ from wire.votes.passkey_approval import PasskeyApproval
 
 # This setting holds the latest time that this node has seen (R15).
 HIGH_WATER = "time_high_water"
-# This setting holds the time until which a node that was restored from a backup signs nothing unattended.
+# A restored node approves nothing by itself until this time: `NEVER`, or "" once its holder has resumed the
+# rules. Releases up to 0.7.0 stored the end of seven days.
 RESTORED_UNTIL = "restored_until"
 # A restored or copied node does not know all the requests that it signed before this time.
 RECORDS_LOST_AT = "records_lost_at"

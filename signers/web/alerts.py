@@ -4,9 +4,10 @@ from urllib.parse import quote
 
 from signers.checks.governance.freeze_checks import describe_freeze
 from signers.checks.governance.seen_policies import iterate_readable
+from signers.checks.request_warnings import is_restored
 from signers.checks.share_sets.retired_shares import list_retired, map_alerts
 from signers.errors import NodeError
-from signers.store.store import NodeStore
+from signers.store.store import NodeStore, clock
 
 
 def is_clock_behind(store: NodeStore) -> bool:
@@ -34,6 +35,9 @@ def list_alerts(store: NodeStore) -> list[tuple[str, str, str]]:
         )
     if store.shares.quarantines():
         alerts.append(("Your node has missed new key shares, and is in quarantine.", "Repairs", "/repairs"))
+    if is_restored(store, clock()):
+        text = "Your node was restored, and approves nothing by itself until you resume its rules."
+        alerts.append((text, "Repairs", "/repairs"))
     for vault_id, text in map_alerts(store, list_retired(store)).items():
         alerts.append((text, "Old key shares", f"/erasures/{quote(vault_id, safe='')}"))
     # One banner is enough for a node with many vaults. The next one follows when this policy is read.

@@ -45,8 +45,9 @@ class RepairPages:
                 repairs.lift_quarantine(self._store, form.get("vault", ""))
                 return "The quarantine is lifted."
             case "rules":
-                if is_restored(self._store, clock()):
-                    self._node.resume_rules()
+                if form.get("shown") != content_hash(repairs.describe_suspended_rules(self._node)):
+                    raise stale_page_error()
+                self._node.resume_rules()
                 return "Your rules approve new requests again."
             case "change":
                 digest, text, refusals = repairs.describe_acceptance(self._store, form.get("request", "-"))
@@ -57,7 +58,11 @@ class RepairPages:
         raise NodeError("step_required", "tick the box to confirm")
 
     def _page(self, *, done: str = "", error: str = "", change: tuple[str, ...] = ()) -> PageResponse:
-        store = self._store
+        store, rules = self._store, ""
+        try:
+            rules = repairs.describe_suspended_rules(self._node) if is_restored(store, clock()) else ""
+        except NodeError as unreadable:
+            error = error or unreadable.message
         return replace(self._renderer, alerts=list_alerts(store)).render(
             "repairs.html",
             409 if error else 200,
@@ -65,7 +70,7 @@ class RepairPages:
             error=error,
             change=change,
             clock=clock() if is_clock_behind(store) else 0,
-            is_restored=is_restored(store, clock()),
+            rules=rules and (repairs.RESUMING_RISK, rules, content_hash(rules)),
             quarantines=[
                 (each.vault_id, store.vault_names.label(each.vault_id), each.message)
                 for each in store.shares.quarantines()

@@ -11,14 +11,15 @@ from signers.errors import NodeError
 from signers.platforms import desktop
 from signers.store.store import RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.notice_queue import EVENT, HolderNotice
+from signers.store.tables.requests import NEVER
 from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
-from wire.intents.intent import MAX_LIFETIME_MS
 
 # The setting is empty on a node that is not bound, such as a server's.
 _SETTING, _ANY_MACHINE = "machine", "any"
 _MOVED = (
     "Your node has started on another computer, and now counts as restored from a backup. Never start it on"
-    " the old computer again, and ask your administrator to rotate the key shares."
+    " the old computer again, and ask your administrator to rotate the key shares. It approves nothing by"
+    " itself until you resume its rules under Repairs."
 )
 
 
@@ -43,7 +44,7 @@ def check_machine(store: NodeStore, runner: CeremonyRunner) -> None:
         store.set_setting(_SETTING, current)
         if bound == _ANY_MACHINE:
             return
-        store.set_setting(RESTORED_UNTIL, str(max(clock(), store.now()) + MAX_LIFETIME_MS))
+        store.set_setting(RESTORED_UNTIL, str(NEVER))
         store.set_setting(RECORDS_LOST_AT, str(clock()))
         # The original may since have banned a peer, withdrawn an approval or continued a session.
         store.shares.delete_pairs()

@@ -289,7 +289,7 @@ class SignerNode:
             acceptances.waive(self.store, digest, recorded if refusals is None else refusals)
 
     def resume_rules(self) -> None:
-        """Let the rules of a restored node approve payments again, at the holder's request (R30)."""
+        """Let the rules of a restored node approve requests again, at the holder's request (R30)."""
         with self.store.database.transaction():
             self.store.set_setting(RESTORED_UNTIL, "")
             self.store.log("rules_resumed", "the holder ended the manual approvals that followed a restore")

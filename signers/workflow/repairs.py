@@ -3,12 +3,20 @@
 import re
 
 from signers.checks.governance import acceptances
+from signers.checks.request_warnings import is_restored
 from signers.errors import NodeError, sanitize
-from signers.store.store import NodeStore
+from signers.input_files import read_file
+from signers.store.store import NodeStore, clock
+from signers.store.tables.pins import RUN_BY
+from signers.workflow.node import SignerNode
 from signers.workflow.requests import request_status
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 
 _CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)
+RESUMING_RISK = (
+    "A restore brings back the rules, API keys and pins that you have removed since the backup, and forgets"
+    " later freezes and spending. Correct these first."
+)
 _NOTHING_TO_ACCEPT = (
     "Nothing to accept: so far, this node has no refusal of the request that you can override."
 )
@@ -27,6 +35,19 @@ def lift_quarantine(store: NodeStore, vault_id: str) -> None:
     if not store.shares.lift_quarantine(vault_id):
         raise NodeError("not_quarantined", f"vault {vault_id} is not in quarantine")
     store.log("quarantine_lifted", f"the operator lifted the quarantine of vault {vault_id}")
+
+
+def describe_suspended_rules(node: SignerNode) -> str:
+    """Return the rules and the pins that a restored node's holder must read before resuming the rules."""
+    if not is_restored(node.store, clock()):
+        raise NodeError("not_restored", "this node's rules are not suspended by a restore")
+    text = read_file(node.policy_path).decode("utf-8-sig", "replace") if node.policy_path.exists() else ""
+    rules = [line.rstrip().expandtabs() for line in text.split("\n") if line.strip()[:1] not in ("", "#")]
+    pins = [f"{pin.label}, {RUN_BY[pin.kind]}: {pin.node_id}" for pin in node.store.pins.all()]
+    lines = []
+    for heading, items in (("Rules (policy.toml, without comments):", rules), ("Pinned nodes:", pins)):
+        lines += [heading, *(f"  {sanitize(each, None)}" for each in items or ["none"])]
+    return "\n".join(lines)
 
 
 def describe_acceptance(store: NodeStore, request: str) -> tuple[str, str, list[str]]:

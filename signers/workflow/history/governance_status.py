@@ -7,8 +7,7 @@ verified.
 from signers.checks.history.history_effects import describe_conflict
 from signers.checks.history.proved_history import parse_entries
 from signers.checks.request_warnings import is_restored
-from signers.errors import format_utc
-from signers.store.store import RESTORED_UNTIL, NodeStore, clock
+from signers.store.store import NodeStore, clock
 from signers.store.tables.requests import RequestRecord
 from signers.store.tables.vault_kinds import UNPROVED
 from wire.history.state import Side, compute_state
@@ -22,13 +21,10 @@ PENDING = (
 
 
 def restore_status(store: NodeStore) -> str:
-    """Return a text that says until when a restore suspends the node's rules, or "" if it does not (R30)."""
-    if not is_restored(store, clock()):
-        return ""
-    return (
-        f"This node was restored from a backup. Until {format_utc(int(store.setting(RESTORED_UNTIL)))}, you"
-        " must approve the Sign requests of `auto` and `passkey` rules on the node. `backup resume-rules`"
-        " ends that early."
+    """Return a text that says that a restore has suspended the node's rules, or "" if it has not (R30)."""
+    return is_restored(store, clock()) * (
+        "This node was restored from a backup. It approves nothing by itself until you have read its rules"
+        " and pins, and resumed them with `backup resume-rules`."
     )
 
 

@@ -1,11 +1,13 @@
 """What a restored node remembers of its payments, and how it treats what it has forgotten (R30, R35)."""
 
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
 
 from signers.checks.payments.gap_fillers import load_nonce_history
 from signers.checks.request_warnings import is_restored
+from signers.store.store import RESTORED_UNTIL
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.backup_files import back_up, restore_from
 from tests.signers.checks.client_requests import (
@@ -19,8 +21,9 @@ from tests.signers.checks.client_requests import (
     order_after_restore,
     present_later,
 )
-from tests.signers.holder_actions import reject
+from tests.signers.holder_actions import reject, write_policies
 from tests.signers.node_records import description_after_sync, stored_record
+from tests.signers.web.page_client import Browser, hidden_fields, words
 from tests.signers.world import DAY, now_ms
 
 pytestmark = pytest.mark.security
@@ -61,12 +64,70 @@ def test_a_restored_node_signs_nothing_unattended_until_its_holder_says_so(keyed
     assert "not suspended" in keyed.command("a", "backup", "resume-rules", "--yes").output
 
 
-def test_the_rules_resume_after_the_longest_request_lifetime(keyed, monkeypatch):
+def test_a_rule_that_was_removed_after_the_backup_does_not_come_back_by_itself(keyed, monkeypatch):
     transfers = Transfers(keyed, AUTO)
     restore_from(keyed, "a", back_up(keyed))
-    for delay, verdict in ((7 * DAY - 60_000, "ask"), (7 * DAY, "auto")):
-        move_clock(monkeypatch, delay)
-        assert transfers.verdict(present_later(transfers, PAYMENT, delay)) == verdict
+    move_clock(monkeypatch, 400 * DAY)
+    assert transfers.verdict(present_later(transfers, PAYMENT, 400 * DAY)) == "ask"
+
+
+def test_a_restored_node_approves_no_refresh_by_itself(keyed):
+    transfers = Transfers(keyed, f"version = 7\n{RULE.replace('Sign', 'Refresh')}action = 'auto'\n")
+    node = restore_from(keyed, "a", back_up(keyed))
+    assert action(transfers, refresh := keyed.ask.refresh()) == "node"
+    node.resume_rules()
+    assert action(transfers, refresh) == "auto"
+
+
+@pytest.mark.released
+@pytest.mark.parametrize(("days_left", "verdict"), [(1, "ask"), (-1, "auto")])
+def test_a_pause_of_0_7_0_waits_for_the_holder_unless_it_has_ended(keyed, monkeypatch, days_left, verdict):
+    transfers = Transfers(keyed, AUTO)
+    keyed.store("a").set_setting(RESTORED_UNTIL, str(now_ms() + days_left * DAY))
+    keyed.store("a").set_setting("facts_recorded", "4")
+    assert keyed.restart("a").store.was_restored
+    move_clock(monkeypatch, 2 * DAY)
+    assert transfers.verdict(present_later(transfers, PAYMENT, 2 * DAY)) == verdict
+
+
+def test_the_command_shows_the_rules_and_pins_before_it_asks(keyed):
+    Transfers(keyed, f"# A comment\n{AUTO}")
+    restore_from(keyed, "a", back_up(keyed))
+    shown = keyed.command("a", "backup", "resume-rules", input="n\n").output.partition("[y/N]")[0]
+    assert all(text in shown for text in (*AUTO.splitlines(), keyed.node_id("b"), keyed.node_id("c")))
+    assert "A comment" not in shown
+
+
+CHANGES = {
+    "rules": lambda world: write_policies(world, AUTO.replace('"9"', '"90"'), "a"),
+    "pins": lambda world: world.pin("a", world.card("b"), "Mallory"),
+}
+
+
+@pytest.mark.parametrize("changed", CHANGES)
+def test_the_command_resumes_only_what_it_has_shown(keyed, monkeypatch, changed):
+    Transfers(keyed, AUTO)
+    restore_from(keyed, "a", back_up(keyed))
+    monkeypatch.setattr("click.confirm", lambda *_, **__: CHANGES[changed](keyed))
+    assert "rules_changed" in keyed.command("a", "backup", "resume-rules").output
+    assert is_restored(keyed.store("a"), now_ms())
+
+
+@pytest.mark.parametrize("changed", CHANGES)
+def test_the_page_resumes_only_what_it_has_shown(keyed, changed):
+    Transfers(keyed, AUTO)
+    store = restore_from(keyed, "a", back_up(keyed)).store
+    with closing(Browser(keyed)) as holder:
+        holder.open()
+        assert "until you resume its rules" in holder.get("/")[1]
+        page = holder.get("/repairs")[1]
+        assert all(text in words(page) for text in (*AUTO.splitlines(), keyed.node_id("b")))
+        CHANGES[changed](keyed)
+        assert holder.post("/repairs", **hidden_fields(page), confirmed="rules")[0].status == 409
+        assert is_restored(store, now_ms())
+        holder.post("/repairs", **holder.hidden("/repairs"), confirmed="rules")
+        assert not is_restored(store, now_ms())
+        assert "until you resume its rules" not in holder.get("/")[1]
 
 
 def test_a_restore_does_not_suspend_the_rules_of_a_service_signer(make_world):

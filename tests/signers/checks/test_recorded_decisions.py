@@ -202,12 +202,12 @@ def test_only_two_different_verified_ids_make_a_double_payment_intended(store, e
     assert is_unintended_repetition(store, second) == unintended
 
 
-def test_r30_only_signatures_are_suspended_after_a_restore_and_only_for_a_time(lone, store) -> None:
+def test_r30_a_restore_suspends_the_rules_of_every_type_and_warns_of_payments(lone, store) -> None:
     store.set_setting(RESTORED_UNTIL, str(until := now_ms() + DAY))
     assert [request_warnings.is_restored(store, until + each) for each in (-1, 0)] == [True, False]
     assert (warnings(store, pay(1)), warnings(store, intent("Refresh"))) == ([request_warnings.RESTORED], [])
     for type in ("Sign", "Refresh"):
-        assert take_snapshot(store, lone.data_key, request(type), rules()).restored == (type == "Sign")
+        assert take_snapshot(store, lone.data_key, request(type), rules()).restored
 
 
 def changed_names(store: NodeStore, asked: Intent, book: AddressBook) -> list[str]:

@@ -216,6 +216,7 @@ def test_the_node_asks_once_to_read_a_policy_that_it_has_never_shown(world):
         assert text in shown
     confirm(world)
     lose_and_restore(world, "a", save_backup(world, "a"))
+    world.nodes["a"].resume_rules()
     assert not list_alerts(world.store("a"))
     shown = world.command("a", "vault-policy", "show", VAULT).output
     assert PAYEE_TEXT in shown

@@ -59,7 +59,7 @@ class Node:
     main: str = MAIN
     main_since: int = 0
     is_restored: bool = False
-    rules_paused_until: int = 0
+    is_paused: bool = False
     applied: list[Request] = field(default_factory=list)
     pending: list[PolicyChange | RoleChange] = field(default_factory=list)
     retired: set[str] = field(default_factory=set)
@@ -138,7 +138,7 @@ class Node:
         if now is not None:
             vetoed = self.vetoed_versions(request, now)
             conditions |= {
-                "restored": lambda rule: now >= self.rules_paused_until,
+                "restored": lambda rule: not self.is_paused,
                 "withheld_freeze": lambda rule: all(
                     name == self.name or now - self.not_frozen_at.get(name, 0) < NOT_FROZEN_MS
                     for name in rule.not_frozen_by
@@ -212,10 +212,9 @@ class Node:
             and payment.amount + payment.fee <= rule.most
         )
 
-    def accepts_remotely(self, request: Request, now: int) -> bool:
+    def accepts_remotely(self, request: Request) -> bool:
         """Return whether the holder's passkey, alone or with a code, stands for an approval on the node."""
-        is_paused = isinstance(request, Sign) and now < self.rules_paused_until
-        is_enough = request in self.typed or (request.type in self.rules.passkey_alone and not is_paused)
+        is_enough = request in self.typed or (request.type in self.rules.passkey_alone and not self.is_paused)
         return is_enough and not request.needs_node and not self._must_warn(request)
 
     def _must_warn(self, request: Request) -> bool:
@@ -259,11 +258,11 @@ class Model:
             if kind and is_broken and node.name != SERVICE:
                 self.violated(kind, f"node {node.name}, {request}")
 
-    def note_remote_approvals(self, name: str, now: int) -> None:
+    def note_remote_approvals(self, name: str) -> None:
         """Record the passkey touches and codes that the node may accept at this moment."""
         node = self.nodes[name]
         for request in node.touched:
-            if node.accepts_remotely(request, now):
+            if node.accepts_remotely(request):
                 request.remote.add(name)
 
     def voted(self, name: str, request: Request, now: int) -> None:
@@ -285,6 +284,7 @@ class Model:
         target, broken = request.target, {}
         if request.type == "Refresh" and node.name not in request.by_hand | request.remote:
             node.refreshed[request] = now
+            broken["restored"] = node.is_paused
             today = [each.source.group for each, time in node.refreshed.items() if time > now - DAY_MS]
             broken["refresh_rate"] = today.count(target.group) > REFRESHES_PER_DAY
         if request.moves_main and request.chain is not None:
@@ -340,14 +340,14 @@ class Model:
                 if is_promotion and len(set(old.members) - set(misled)) < old.threshold:
                     self.violated("erased_main", f"{erased_by} erased and {set(misled)} applied {change}")
 
-    def restored(self, name: str, backup: Node, now: int) -> None:
+    def restored(self, name: str, backup: Node) -> None:
         self._forgotten |= self.nodes[name].voted - backup.voted
-        self.nodes[name] = replace(backup.backup(), is_restored=True, rules_paused_until=now + WEEK_MS)
+        self.nodes[name] = replace(backup.backup(), is_restored=True, is_paused=True)
 
     def was_asked_if_frozen(self, name: str, now: int) -> None:
         """Record the latest moment at which a node may have stated that the vault is not frozen."""
         node = self.nodes[name]
-        if not node.freezes - node.lifted and now >= node.rules_paused_until:
+        if not node.freezes - node.lifted and not node.is_paused:
             for other in self.nodes.values():
                 other.not_frozen_at[name] = now
 

@@ -132,12 +132,12 @@ class Scene:
     # What the nodes do
 
     def _observe(self, name: str, sent: list[NodeApproval | Envelope]) -> None:
-        self.model.note_remote_approvals(name, self.now)
+        self.model.note_remote_approvals(name)
         for change in self._follow_chain(name) if self.is_proved else self._newly_applied(name):
             self.counts[f"{change.type} applied"] += 1
             self.took_effect(change)
             self.model.applied(name, change)
-        self.model.note_remote_approvals(name, self.now)
+        self.model.note_remote_approvals(name)
         for each in sent:
             if isinstance(each, NodeApproval):
                 real = self.real.requests

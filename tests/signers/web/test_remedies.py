@@ -94,7 +94,8 @@ def test_each_repair_needs_its_tick_and_ends_its_state(keyed, troubled, holder):
     assert holder.post("/repairs", token=holder.token, vault=VAULT)[0].status == 409
     for name, text in (("clock", "clock went back"), ("quarantine", "in quarantine"), ("rules", "suspended")):
         assert text in holder.get("/repairs")[1]
-        assert text not in holder.post("/repairs", token=holder.token, confirmed=name, vault=VAULT)[1]
+        fields = holder.hidden("/repairs") | {"confirmed": name}
+        assert text not in holder.post("/repairs", **fields)[1]
     assert (
         "Accept the change"
         not in holder.post("/repairs/review", token=holder.token, request=troubled.digest)[1]

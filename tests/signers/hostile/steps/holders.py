@@ -114,7 +114,7 @@ def start_on_another_machine(scene: Scene, name: str, then_refresh: bool) -> Non
     node.store.set_setting("machine", "the old laptop")
     check_machine(node.store, node.runner)
     scene.counts["moved nodes"] += 1
-    scene.model.nodes[name].rules_paused_until = scene.now + 7 * 24 * HOUR_MS
+    scene.model.nodes[name].is_paused = True
     if then_refresh:
         shares.refresh_main(scene, name)
 
@@ -156,10 +156,10 @@ def restore(scene: Scene, names: str, then_refresh: bool, resumes_rules: bool) -
         scene.coordinator.deliver(name)
         restore_backup(world, name, path)
         scene.counts["restores"] += 1
-        scene.model.restored(name, remembered, scene.now)
+        scene.model.restored(name, remembered)
         scene.lost[name] = {each.target for each in scene.requests(Dealing)} - saved
         if resumes_rules:
             world.nodes[name].resume_rules()
-            scene.model.nodes[name].rules_paused_until = 0
+            scene.model.nodes[name].is_paused = False
     if then_refresh:
         shares.refresh_main(scene, names[0])
