@@ -5,6 +5,7 @@ from typing import Any
 from uuid import UUID
 
 from chains.addresses import evm_checksum_address
+from signers.checks.payments.repetition_rules import CLIENT_CLOCK_MS
 from signers.errors import RefusalError
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import BOOK, USDC_TEXT, transaction
@@ -111,6 +112,8 @@ def pay_with_disjoint_quorums(scene: Scene, members: str) -> None:
     shares.add_group.function(scene, members, "a", attempts=(ALL_ROUNDS,))
     group = [*scene.real.sets][-1]
     if group.members == members:
+        # An earlier order would go to the holder because the group is new.
+        scene.now += 2 * CLIENT_CLOCK_MS
         _expect_holder(scene, "a", _order(scene, group.group, scene.now), "disjoint_quorums")
 
 
