@@ -378,6 +378,9 @@ class Group(models.Model):
                 condition=Q(next_refresh_at__isnull=False),
                 name="group_by_next_refresh",
             ),
+            models.Index(
+                fields=["vault"], condition=Q(status="Valid", retired_at__isnull=False), name="deleted_groups"
+            ),
         ]
 
     def __str__(self) -> str:

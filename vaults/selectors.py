@@ -85,6 +85,14 @@ def groups_in_use() -> "QuerySet[Group]":
     return Group.objects.filter(status=GroupStatus.VALID, retired_at=None)
 
 
+def deleted_groups() -> "QuerySet[Group]":
+    """Return the groups of all organisations that can be put back. Callers check access.
+
+    An Erase, a Recovery and a RoleChange deactivate the share set of the group that they end.
+    """
+    return Group.objects.filter(status=GroupStatus.VALID, retired_at__isnull=False, share_sets__active=True)
+
+
 def signing_type(types: Collection[str]) -> str:
     """Return the type of the groups that sign, given the types of a vault's groups in use."""
     return GroupType.SIGNING if GroupType.SIGNING in types else GroupType.MAIN

@@ -14,6 +14,7 @@ from foundation.audit.read_only_admin import SUPERUSERS_ONLY, ReadOnlyAdmin, reg
 from quorate.console.audit.audit_events import AuditEvent, describe_events
 from quorate.console.requests.admin_table import TssRequestAdmin
 from quorate.dashboard.models import (
+    DeletionLetter,
     FreezeLetter,
     KeyPlan,
     Letter,
@@ -39,6 +40,9 @@ class LetterAdmin(ReadOnlyAdmin):
 
 register_table(
     FreezeLetter, "vault__organisation", ("vault", "node", "member", "created_at", "sent_at", "attempts")
+)
+register_table(
+    DeletionLetter, "member__organisation", ("group", "member", "created_at", "sent_at", "attempts")
 )
 register_table(PolicyDraft, SUPERUSERS_ONLY, ("vault", "member", "request"))
 register_table(SearchTerm, SUPERUSERS_ONLY, ("request", "term"))

@@ -87,6 +87,22 @@ class FreezeLetter(QueuedEmail):
         return f"freeze of {self.vault_id}"
 
 
+class DeletionLetter(QueuedEmail):
+    """An e-mail about one deletion of a group that has shares."""
+
+    group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="+", db_index=False)
+    deleted_at = models.DateTimeField()
+    member = models.ForeignKey(Member, on_delete=models.CASCADE, related_name="+")
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["group", "deleted_at", "member"], name="one_letter_per_deletion")
+        ]
+
+    def __str__(self) -> str:
+        return f"deletion of {self.group_id}"
+
+
 class KeyPlan(models.Model):
     """A vault's first key, while its invited holders set up their nodes.
 

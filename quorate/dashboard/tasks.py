@@ -30,6 +30,7 @@ def _queue_and_send() -> None:
     if approver_emails.queue_due_emails():
         approver_emails.JOB.dispatch_due()
         approver_emails.FREEZE_JOB.dispatch_due()
+        approver_emails.DELETION_JOB.dispatch_due()
 
 
 @shared_task(name="dashboard.tasks.send_letter")

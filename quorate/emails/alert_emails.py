@@ -1,24 +1,27 @@
-"""E-mails that ask for no vote: about a freeze, an objection, and a request to which a holder can object.
+"""E-mails that ask for no vote: about freezes, deleted groups, objections, and chances to object.
 
 They quote no reason, because a thief may have written it, and a mail program would turn it into a link.
 """
 
 import hashlib
 from collections.abc import Iterator
+from typing import Any
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.urls import reverse
 
 from foundation.app_settings import app_settings
-from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
+from quorate.dashboard.models import DeletionLetter, FreezeLetter, Letter, LetterKind
 from quorate.emails.offline_emails import plain_name
 from quorate.status.node_setup import node_page_url
 from tss.abilities import Ability, find_holder_ability
 from tss.models import OPEN_STATES, Freeze, Objection, State, Voter
-from tss.reports.labels import request_title
+from tss.reports.labels import label_for, request_title
 from tss.representation import request_url
-from vaults.models import Holder, Member, Role
+from vaults import upgrades
+from vaults.models import GroupStatus, GroupType, Holder, Member, Role
+from vaults.selectors import deleted_groups
 from wire.intents.intent import NOTIFYING_TYPES
 
 _CAUTION = "Decide by what your own node shows, because this e-mail could be forged.\n"
@@ -98,4 +101,44 @@ def compose_for_freeze(email: FreezeLetter) -> tuple[str, str] | None:
         "Nothing can be signed until the Main group lifts the freeze. Call that holder.\n\n"
         "The vault's page shows the reason:\n"
         f"{app_settings.SITE_URL}{reverse('admin:vault', args=[email.vault_id])}\n\n{_CAUTION}"
+    )
+
+
+def select_due_for_deletions() -> "QuerySet[Any]":
+    """Select each deleted group with each administrator and Main holder, as `member`, who was not told."""
+    members = "vault__organisation__members"
+    main_seats = Holder.objects.filter(
+        group__vault=OuterRef("vault"),
+        group__type=GroupType.MAIN,
+        group__status=GroupStatus.VALID,
+        node__owner=OuterRef("member"),
+    )
+    told = DeletionLetter.objects.filter(
+        group=OuterRef("pk"), deleted_at=OuterRef("retired_at"), member=OuterRef("member")
+    )
+    rows = deleted_groups().annotate(
+        member=F(members),
+        role=F(f"{members}__role"),
+        is_active=F(f"{members}__user__is_active"),
+        email=F(f"{members}__user__email"),
+    )
+    # A worker of 0.7.0 does not know the job that sends these e-mails.
+    is_due = upgrades.match_if_finished("0.8.0") & ~Exists(told) & (Q(role=Role.ADMIN) | Exists(main_seats))
+    return rows.filter(is_due, is_active=True, email__gt="")
+
+
+def list_due_for_deletions() -> Iterator[DeletionLetter]:
+    for group, time, member in select_due_for_deletions().values_list("pk", "retired_at", "member"):
+        yield DeletionLetter(group_id=group, deleted_at=time, member_id=member)
+
+
+def compose_for_deletion(email: DeletionLetter) -> tuple[str, str]:
+    """Return the subject and the body. A deletion still matters after the group has been put back."""
+    group = email.group
+    vault, kind = plain_name(group.vault.name) or group.vault_id, label_for(group.type)
+    return f"A {kind} of vault {vault} was deleted", (
+        f"A {kind} of the vault {vault} was deleted at {email.deleted_at:%Y-%m-%d %H:%M} UTC, which needs no "
+        "vote.\nThe vault cannot use a deleted group, but its nodes keep their shares. The audit log says "
+        "who deleted it.\n\nIf this is wrong, an administrator can put the group back on its page:\n"
+        f"{app_settings.SITE_URL}{reverse('admin:group', args=[group.vault_id, group.pk])}\n"
     )

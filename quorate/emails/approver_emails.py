@@ -18,7 +18,7 @@ from django.utils import timezone
 from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease
-from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
+from quorate.dashboard.models import DeletionLetter, FreezeLetter, Letter, LetterKind
 from quorate.emails import alert_emails, offline_emails
 from quorate.emails.sending import email_job, retry_delay
 from quorate.status.node_setup import may_get_code, node_page_url
@@ -46,6 +46,7 @@ def select_subjects() -> list["QuerySet[Any]"]:
         TssRequest.objects.filter(state__in=OPEN_STATES),
         Ceremony.objects.filter(state=CeremonyState.STALLED),
         Freeze.objects.filter(lifted_at=None),
+        alert_emails.select_due_for_deletions(),
     ]
 
 
@@ -78,15 +79,19 @@ def queue_due_emails() -> int:
 
 
 def _queue_alerts() -> int:
-    emails = list(alert_emails.list_due_for_freezes())
-    for email in emails:
-        email.message_id, email.due_at = _new_message_id(), db_clock.now_for_write()
-    count = len(FreezeLetter.objects.bulk_create(emails, ignore_conflicts=True))
+    count = _queue_rows(list(alert_emails.list_due_for_freezes()))
+    count += _queue_rows(list(alert_emails.list_due_for_deletions()))
     for kind in (LetterKind.NOTICE, LetterKind.OBJECTED):
         # A worker of 0.5.0 would take these kinds for a call to vote.
         if (due := alert_emails.list_due(kind)) and upgrades.is_finished("0.6.0"):
             count += _queue_emails(kind, due)
     return count
+
+
+def _queue_rows(emails: list[Any]) -> int:
+    for email in emails:
+        email.message_id, email.due_at = _new_message_id(), db_clock.now_for_write()
+    return len(type(emails[0]).objects.bulk_create(emails, ignore_conflicts=True)) if emails else 0
 
 
 def _new_message_id() -> str:
@@ -116,12 +121,10 @@ def _list_owners(voters: "QuerySet[Voter]") -> set[tuple[str, UUID]]:
 
 
 def _queue_emails(kind: LetterKind, recipients: set[tuple[str, UUID]]) -> int:
-    now = db_clock.now_for_write()
-    emails = [
-        Letter(request_id=request, member_id=member, kind=kind, message_id=_new_message_id(), due_at=now)
-        for request, member in sorted(recipients, key=str)
-    ]
-    return len(Letter.objects.bulk_create(emails, ignore_conflicts=True))
+    ordered = sorted(recipients, key=str)
+    return _queue_rows(
+        [Letter(request_id=request, member_id=member, kind=kind) for request, member in ordered]
+    )
 
 
 def _send(lease: Lease[Any]) -> timedelta | None:
@@ -145,6 +148,7 @@ def _send(lease: Lease[Any]) -> timedelta | None:
 
 JOB = email_job("request_emails", Letter.objects.filter(sent_at=None), _send)
 FREEZE_JOB = email_job("freeze_emails", FreezeLetter.objects.filter(sent_at=None), _send)
+DELETION_JOB = email_job("deletion_emails", DeletionLetter.objects.filter(sent_at=None), _send)
 
 
 def _vote_is_open(email: Letter) -> bool:
@@ -154,10 +158,12 @@ def _vote_is_open(email: Letter) -> bool:
     return _wanted_votes().filter(request=email.request, node__owner=email.member).exists()
 
 
-def _build_message(email: Letter | FreezeLetter) -> EmailMessage | None:
+def _build_message(email: Letter | FreezeLetter | DeletionLetter) -> EmailMessage | None:
     """Build the message, or return None if its recipient no longer needs it."""
     if isinstance(email, FreezeLetter):
         text = alert_emails.compose_for_freeze(email)
+    elif isinstance(email, DeletionLetter):
+        text = alert_emails.compose_for_deletion(email)
     elif email.kind in (LetterKind.NOTICE, LetterKind.OBJECTED):
         text = alert_emails.compose(email)
     elif email.kind == LetterKind.OFFLINE:

@@ -16,11 +16,13 @@ from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, VaultRestore
 from tss.models import State, TssRequest
 from tss.nodes import backup_status, key_risk
+from tss.reports.labels import label_for
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
 from vaults.models import GroupType, Holder, PolicyAttachment, Vault
 from vaults.policies import find_vaults_without_book
 from vaults.representation import exported_at, is_online
+from vaults.selectors import deleted_groups
 
 
 @dataclass(frozen=True)
@@ -39,7 +41,7 @@ class Health:
 
     @property
     def is_conflict(self) -> bool:
-        return self == CONFLICT
+        return self.label == CONFLICT.label
 
 
 _HOLDERS_TAB, _RECOVERY_TAB = (
@@ -106,6 +108,7 @@ LEAVERS = Health(
     "A group cannot act without holders whose owner is disabled. Replace these holders.",
     *_HOLDERS_TAB,
 )
+GROUP_DELETED = Health("warn", "Group deleted", "The vault can sign.", *_HOLDERS_TAB)
 NO_BACKUPS = Health(
     "warn", "Backups missing", "The vault can sign, but too few holders have a backup.", *_RECOVERY_TAB
 )
@@ -157,7 +160,7 @@ class HolderBackup:
 
 
 def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return the health of each vault by its id, in at most seven queries. Prefetch `root_keys`."""
+    """Return the health of each vault by its id, in at most eight queries. Prefetch `root_keys`."""
     without_book = find_vaults_without_book(vaults)
     signing = load_readiness(vaults, Holder.IS_COUNTED)
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
@@ -207,7 +210,18 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_LARGE_REQUESTER
         return READY if team.can_unfreeze() else NO_UNFREEZE
 
-    return {vault.pk: assess_one(vault) for vault in vaults}
+    deleted = defaultdict(list)
+    for vault_id, type in deleted_groups().filter(vault__in=vaults).values_list("vault", "type").distinct():
+        deleted[vault_id].append(label_for(type))
+    return {vault.pk: _add_deletions(assess_one(vault), deleted[vault.pk]) for vault in vaults}
+
+
+def _add_deletions(health: Health, kinds: Sequence[str]) -> Health:
+    """Say that groups with shares are gone, even if something else is more urgent."""
+    if not kinds:
+        return health
+    sentences = (f"A {kind} was deleted. Put it back, or erase its shares." for kind in sorted(kinds))
+    return _add_sentences(GROUP_DELETED if health == READY else health, *sentences)
 
 
 def _add_sentences(health: Health, *sentences: str) -> Health:

@@ -25,10 +25,11 @@ from tests.quorate.deposits.recorded import allocate
 from tests.quorate.deposits.sweeping import Customers
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER
-from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.request_helpers import assign_nodes, create_member, group_with_shares
 from tests.tss.simulation import SYSTEM
 from tests.vaults.conftest import VAULT_CREATED
 from tss.models import Freeze, RequestEvent, TssRequest
+from tss.services.guarded_group_changes import delete_group
 from vaults.models import Node
 from vaults.services import set_email
 from wire.signing.transfer_request import EvmCall
@@ -155,6 +156,14 @@ def freeze_emails(fixture):
     return lambda: len(mail.outbox)
 
 
+def deletion_emails(fixture):
+    holders = fixture("pipeline").coordinator
+    _add_member(holders, "admin")
+    delete_group(actor=SYSTEM, group=group_with_shares(holders, "RecoveryGroup", "Dora", "Emil"))
+    approver_emails.queue_due_emails()
+    return lambda: len(mail.outbox)
+
+
 def invitations_(fixture):
     member = _add_member(fixture("pipeline").coordinator, "approver")
     invitations.invite(actor=SYSTEM, member=member, by_email=True, may_add_node=False)
@@ -176,6 +185,7 @@ SCENARIOS = {
         webhooks_,
         request_emails,
         freeze_emails,
+        deletion_emails,
         invitations_,
     )
 }

@@ -3,6 +3,8 @@
 `bin/campaign failover` upgrades under load.
 """
 
+import json
+
 import psycopg
 import pytest
 
@@ -106,6 +108,33 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
         receive_deposit()
         at.sign(vault_id, schemes=("ed25519",))
         assert sorted(confirmed()) == sorted(addresses)
+
+
+def test_a_recovery_succeeds_from_a_group_that_0_7_0_has_deleted(tmp_path):
+    previous, board = released("0.7.0", tmp_path), ("carol", "dave")
+    with production_installation(tmp_path) as at:
+        at.make_coordinator(previous)
+        at.start_coordinator(previous)
+        at.make_nodes(previous, (*HOLDERS, *board))
+        at.start_nodes(previous, *HOLDERS, *board)
+        vault_id, main_id = at.key_gen("Treasury", HOLDERS, 2)
+        at.wait_for("the anchor", lambda: vault_id in at.signer(previous, "alice", "anchor", "list"))
+        (anchor := tmp_path / "anchor").write_text(at.signer(previous, "alice", "anchor", "export", vault_id))
+        for name in board:
+            at.signer(previous, name, "anchor", "pin", str(anchor), "--checked-how", "made on this machine")
+        group_id = at.group(vault_id, "RecoveryGroup", board, 2)
+        at.succeed(vault_id, "KeyGenFromKeyGroup", source_group_id=main_id, target_group_id=group_id)
+        at.api.post(f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups/{group_id}/delete")
+        at.lose_nodes(*HOLDERS)
+        at.start_coordinator(TODAY)
+        key = at.run_on_coordinator(TODAY, "manage.py", "create_api_key", "--name=admin", "--member=admin")
+        admin = TODAY.client(f"{at.url}/v2", json.loads(key)["api_secret"], at._response_key())
+        admin.post(f"/vaults/{vault_id}/groups/{group_id}/undelete")
+        for name in board:
+            at.write_policy(name, "Recovery")
+        target_id = at.group(vault_id, "MainGroup", board, 2)
+        at.succeed(vault_id, "Recovery", by=board, source_group_id=group_id, target_group_id=target_id)
+        at.sign(vault_id, schemes=("ed25519",))
 
 
 def test_the_oldest_rolling_release_creates_keys_signs_and_pays_on_the_new_schema(tmp_path):

@@ -10,7 +10,7 @@ from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.declared import Body
 from vaults.api.operations import BOOLEAN, NODE_ID, ApiOperation, body_object, choice, strict_object
 from vaults.api.views import require_group, require_vault
-from vaults.errors import invalid
+from vaults.errors import invalid, not_found
 from vaults.models import GroupStatus
 from vaults.responses import KeyShareHolderGroup, Policy
 from wire.intents.intent import CONVERTED, RETIRED
@@ -25,7 +25,7 @@ _PROMOTION = body_object(
 _NEW_NODE = strict_object({"new_tss_node_id": NODE_ID})
 _DELETION_WARNING = (
     "Deleting a group does not erase its key shares. Its nodes keep usable shares until an Erase request "
-    "for this group has succeeded."
+    "for this group has succeeded. Until then, an administrator can put the group back."
 )
 
 
@@ -61,6 +61,22 @@ class GroupDeleteView(ApiView):
         if group.status == GroupStatus.NEW:
             return {"submitted": True}
         return {"submitted": True, "warning": _DELETION_WARNING}
+
+
+class GroupUndeleteView(ApiView):
+    @ApiOperation(
+        "mpc_key_group.update",
+        "Put a deleted group back",
+        "Groups",
+        description="The API key must belong to a member with the role admin.",
+    )
+    def handle_post(self, request: ApiRequest, **ids: str) -> KeyShareHolderGroup:
+        vault = require_vault(request, ids["vault_id"])
+        key = selectors.parse_id(ids["key_share_holder_group_id"])
+        if key is None or (group := vault.groups.filter(pk=key).first()) is None:
+            raise not_found("key share holder group")
+        guarded_group_changes.undelete_group(actor=request.actor, group=group)
+        return representation.group(require_group(request, ids))
 
 
 class HolderReplaceView(ApiView):

@@ -7,7 +7,8 @@ from tss.api import cobo_compatible, groups, native, nodes
 
 _REQUESTS = "wallets/mpc/vaults/<id:vault_id>/tss_requests"
 _GROUP = "wallets/mpc/vaults/<id:vault_id>/key_share_holder_groups/<id:key_share_holder_group_id>"
-_HOLDER = "vaults/<id:vault_id>/groups/<id:key_share_holder_group_id>/holders/<id:tss_node_id>"
+_NATIVE_GROUP = "vaults/<id:vault_id>/groups/<id:key_share_holder_group_id>"
+_HOLDER = f"{_NATIVE_GROUP}/holders/<id:tss_node_id>"
 _NATIVE_REQUEST = "requests/<id:tss_request_id>"
 
 urlpatterns = [
@@ -16,6 +17,7 @@ urlpatterns = [
     path(f"{_REQUESTS}/<id:tss_request_id>/cancel", cobo_compatible.CompatibleRequestCancelView.as_view()),
     path(_GROUP, groups.GroupDetailView.as_view()),
     path(f"{_GROUP}/delete", groups.GroupDeleteView.as_view()),
+    path(f"{_NATIVE_GROUP}/undelete", groups.GroupUndeleteView.as_view()),
     path(f"{_HOLDER}/replace", groups.HolderReplaceView.as_view()),
     path("vaults/<id:vault_id>/backups", groups.VaultBackupsView.as_view()),
     path("vaults/<id:vault_id>/policy", groups.VaultPolicyView.as_view()),

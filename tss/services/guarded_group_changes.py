@@ -10,14 +10,17 @@ from dataclasses import replace
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
+from tss import webhook_events
 from tss.builders.params import COMPATIBLE, RequestParams
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.requests.expiry import recheck_requests
 from tss.services.creation import create_request
+from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.actors import Actor
-from vaults.errors import wrong_state
-from vaults.models import Group, GroupType, Holder, Vault
+from vaults.errors import ErrorCode, ServiceError, wrong_state
+from vaults.models import Group, GroupType, Holder, Role, Vault
+from vaults.services import group_changes
 
 # This endpoint takes the group from the URL path, so errors name the path parameter.
 _IN_PATH = replace(COMPATIBLE, target="key_share_holder_group_id")
@@ -37,6 +40,26 @@ def delete_group(*, actor: Actor, group: Group) -> Group:
             )
         vaults.retire_group(actor=actor, group=group, rows=lambda: recheck_requests(group.vault))
     return group
+
+
+def undelete_group(*, actor: Actor, group: Group) -> None:
+    """Put a deleted group back, unless it is in use. Raises ServiceError 2025 or 2029.
+
+    No vote is needed, because a deletion changes nothing on the nodes.
+    """
+    if actor.member is None or actor.member.role != Role.ADMIN:
+        raise ServiceError(ErrorCode.FORBIDDEN, "Only an administrator can put a group back.")
+
+    def announce() -> None:
+        webhook_events.emit_group_updated(group)
+        policy_updates.announce_governance_change(group.vault_id)
+        recheck_requests(group.vault)
+
+    with transaction.atomic():
+        vaults.lock_vault(group.vault)
+        group.refresh_from_db()
+        if group.retired_at is not None:
+            group_changes.undelete_group(actor=actor, group=group, rows=announce)
 
 
 def upgrade_group(

@@ -40,6 +40,21 @@ def retire_group(*, actor: Actor, group: Group, rows: Callable[[], None] | None 
     return group
 
 
+def undelete_group(*, actor: Actor, group: Group, rows: Callable[[], None]) -> None:
+    """Put a deleted group back in the locked vault. Raises ServiceError 2029 unless it has live shares."""
+    if not selectors.deleted_groups().contains(group):
+        raise wrong_state(
+            "The group cannot be put back, because it never had shares, or because an Erase, a Recovery or a "
+            "RoleChange has ended it. Create a new group instead."
+        )
+    _compare_and_swap(Group.objects.filter(pk=group.pk, retired_at=group.retired_at), retired_at=None)
+    group.retired_at = None
+    count_group(group)
+    rows()
+    detail = {"vault_id": str(group.vault_id), "type": group.type}
+    actor.record_audit_event("group.undeleted", f"group:{group.id}", detail, group.vault.organisation_id)
+
+
 def supersede_main(group: Group) -> None:
     """Retire a Main group that another group replaces. Raises ServiceError 2029 if it is not active."""
     if group.type != GroupType.MAIN or group.status != GroupStatus.VALID:

@@ -110,6 +110,7 @@ _VAULTS = {
     "vault.rescan_cancelled": "{actor} cancelled a rescan of {subject} on chain {chain_id} at block {block}",
     "group.created": "{actor} created {subject}",
     "group.deleted": "{actor} deleted {subject}",
+    "group.undeleted": "{actor} put {subject} back",
     "group.holder_changed": "{actor} changed the replacement for a holder of {subject}",
     "group.refresh_scheduled": "{actor} changed the key share rotation schedule of {subject}",
     "group.refresh_skipped": "{actor} skipped the scheduled key share rotation of {subject}",

@@ -10,3 +10,4 @@ def send_due_emails() -> None:
     polling.poll({approver_emails.queue_due_emails: approver_emails.select_subjects()})
     run_due(approver_emails.JOB)
     run_due(approver_emails.FREEZE_JOB)
+    run_due(approver_emails.DELETION_JOB)

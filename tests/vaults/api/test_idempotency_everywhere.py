@@ -177,6 +177,8 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
         "/vaults/{vault_id}/transfers/estimate",
         "/transfers/{transfer_id}/speed_up",
         "/transfers/{transfer_id}/cancel",
+        # A repetition changes nothing: tests/quorate/console/vaults/test_deleted_groups.py.
+        "/vaults/{vault_id}/groups/{key_share_holder_group_id}/undelete",
         # These are in tests/quorate/deposits/test_statements.py.
         "/rates",
         "/rates/delete",

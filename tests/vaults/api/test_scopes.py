@@ -95,6 +95,7 @@ CALLS = {
     ),
     "mpc_key_group.update": (
         f"POST {HOLDER}/replace",
+        "POST /vaults/{vault_id}/groups/{key_share_holder_group_id}/undelete",
         "PUT /vaults/{vault_id}/groups/{key_share_holder_group_id}/refresh_schedule",
         f"PUT {GROUP}",
     ),
