@@ -70,7 +70,9 @@ class RepairPages:
             error=error,
             change=change,
             clock=clock() if is_clock_behind(store) else 0,
-            rules=rules and (repairs.RESUMING_RISK, rules, content_hash(rules)),
+            suspended=rules,
+            shown=content_hash(rules),
+            risk=repairs.RESUMING_RISK,
             quarantines=[
                 (each.vault_id, store.vault_names.label(each.vault_id), each.message)
                 for each in store.shares.quarantines()

@@ -182,7 +182,7 @@ def move_to_a_new_laptop(team):
     laptop.press("I have saved the kit away from this computer")
     laptop.see("Copies of your current shares: two USB sticks")
     laptop.follow("Your node", "Repairs")
-    laptop.field("I accept that risk").check()
+    laptop.field("I have read these rules and pins").check()
     keep_light_and_dark(laptop, "repairs")
     laptop.press("Resume the rules")
     laptop.see("Your rules approve new requests again")
