@@ -44,10 +44,11 @@ def refuse_unknown_fields(value: Any, schema: Schema) -> None:
 
 
 def _find_unknown(value: Any, schema: Schema, path: str) -> Iterator[tuple[str, str, Collection[str]]]:
-    """Yield the path of each unknown field's object, its name, and the known names. Null counts as absent."""
+    """Yield the path of each unknown field's object, its name, and the known names."""
     if not isinstance(value, dict | list):
         return
-    schema = _resolve(schema, value)
+    choices = _list_choices(schema)
+    schema = _choose(choices, value)
     if isinstance(value, list):
         for position, item in enumerate(value if "items" in schema else ()):
             yield from _find_unknown(item, schema["items"], f"{path}[{position}]")
@@ -56,24 +57,29 @@ def _find_unknown(value: Any, schema: Schema, path: str) -> Iterator[tuple[str, 
         for name, item in value.items():
             if name in known:
                 yield from _find_unknown(item, known[name], f"{path}.{name}" if path else name)
-            elif item is not None:
+            # Null counts as absent, so it may stand for a field of another alternative.
+            elif item is not None or not any(name in each.get("properties", ()) for each in choices):
                 yield path, name, known
 
 
-def _resolve(schema: Schema, value: Any) -> Schema:
-    """Return the schema behind a reference, or the alternative whose field names fit `value` best."""
+def _list_choices(schema: Schema) -> list[Schema]:
+    """Return the schema behind a reference, or its alternatives other than null."""
     if isinstance(schema, Component | Parsed):
-        return _resolve(schema.schema, value)
+        return _list_choices(schema.schema)
     if "anyOf" not in schema:
-        return schema
+        return [schema]
+    return [choice for each in schema["anyOf"] if each != {"type": "null"} for choice in _list_choices(each)]
+
+
+def _choose(choices: list[Schema], value: Any) -> Schema:
+    """Return the alternative whose field names fit `value` best."""
     names = {name for name, item in value.items() if item is not None} if isinstance(value, dict) else set()
 
     def count_misfits(choice: Schema) -> int:
         return len(names - {*choice.get("properties", ())}) + len({*choice.get("required", ())} - names)
 
     # Later alternatives are the more specific ones, such as Bitcoin's, so they win a tie.
-    choices = (_resolve(each, value) for each in reversed(schema["anyOf"]) if each != {"type": "null"})
-    return min(choices, key=count_misfits)
+    return min(reversed(choices), key=count_misfits)
 
 
 def _build_error(kind: str, prefix: str, name: str, known: Collection[str]) -> ServiceError:

@@ -679,7 +679,7 @@ def test_a_misspelt_nested_field_is_refused(
 
 def test_null_and_omitted_optional_fields_get_their_defaults(keyed_api: KeyedApi) -> None:
     """null counts as absent inside too; what has a default may be left out."""
-    item = {"message": "", "path": None, "tweaks": [{"scalar": "01" * 32}], "derivation_path": None}
+    item = {"message": "", "path": None, "tweaks": [{"scalar": "01" * 32}]}
     longest = {"message": "", "path": "m" + "/2147483647" * 255}
     sign = {"scheme": "bip340", "hash": "sha256", "items": [item, longest]}
     asked = keyed_api.ask(type="Sign", sign=sign)

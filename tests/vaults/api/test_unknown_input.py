@@ -69,13 +69,21 @@ def test_every_native_endpoint_refuses_an_unknown_field_at_every_depth(tenant: T
     assert {"typex", "transfers[0].tox", "policy.book.payees[0].namex", "outputs[0].tox"} <= refused
 
 
-def test_the_error_names_the_closest_field_and_null_is_absent(tenant: Tenant) -> None:
+def test_the_error_names_the_closest_field_whatever_the_value(tenant: Tenant) -> None:
     path = f"/vaults/{tenant.vault()}/requests"
     for name, meant in (("treshold", "threshold"), ("externalId", "external_id")):
         reply = tenant.client.post(path, {"type": "Refresh", name: 2})
         assert reply.json["error_message"] == f"{name}: unknown field; did you mean {meant}?"
     assert tenant.client.post(path, {"type": "Refresh", "x" * 9000: 2}).error == (400, 2006, "x" * 64)
-    assert tenant.client.post(path, {"type": "Refresh", "treshold": None}).error[2] == "target_group_id"
+    assert tenant.client.post(path, {"type": "Refresh", "treshold": None}).error[2] == "treshold"
+    assert tenant.client.post(path, {"type": "Refresh", "threshold": None}).error[2] == "target_group_id"
+
+
+def test_null_may_stand_for_a_field_of_another_network(tenant: Tenant) -> None:
+    path, body = f"/vaults/{tenant.vault()}/transfers", {"chain_id": 1, "asset": "ETH", "from": "", "to": ""}
+    plain = tenant.client.post(path, body).error
+    assert tenant.client.post(path, body | {"fee_rate": None, "network": None}).error == plain
+    assert tenant.client.post(path, body | {"fee_rat": None}).error == (400, 2006, "fee_rat")
 
 
 def test_cobos_endpoints_ignore_unknown_input(tenant: Tenant) -> None:
