@@ -18,7 +18,8 @@ from vaults.models import Vault
 
 # This covers a fortnightly payroll, and stays well below a monthly one.
 REPEAT_DAYS = 15
-_UNPAID_STATES = (TransferState.CANCELLED, TransferState.REPLACED, TransferState.REVERTED)
+# Replaced is not among these, because the unknown transaction that won may have made the same payment.
+_UNPAID_STATES = (TransferState.CANCELLED, TransferState.REVERTED)
 # This returns the payments among the transfers that match a condition, each with its transfer's id.
 ListPayments = Callable[[Q], Iterable[tuple[UUID, Hashable]]]
 

@@ -122,7 +122,7 @@ def test_only_recent_rows_that_may_be_paid_count(payouts):
     assert named(payouts.review(*overlapping)) == [("3", first)]
     for state, counts in {
         "Cancelled": 0,
-        "Replaced": 0,
+        "Replaced": 1,
         "Reverted": 0,
         "Broadcast": 1,
         "Confirmed": 1,
