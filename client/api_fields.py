@@ -54,7 +54,11 @@ def fetch_matches(
     """Fetch the entries of a list that match `filters`."""
     query = to_api_fields(filters, allowed)
     # The API would read an empty text or list as "no filter", and return every entry.
-    if empty := next((name for name, value in filters.items() if value in ("", [""])), ""):
+    empty = next((name for name, value in filters.items() if value in ("", [""])), "")
+    # A program that has lost a customer's id must not get the other customers' entries.
+    if filters.get("external_id", "") is None:
+        empty = "external_id"
+    if empty:
         raise ValueError(f"{empty} must not be empty; leave it out to match every entry")
     if [] in query.values():
         return []

@@ -154,7 +154,7 @@ class AsyncVault:
         return AsyncBitcoinAccount(self._client, operations)
 
     async def descriptors(self, chain: str = "btc", type: str = "p2wpkh") -> Descriptors:
-        return await self._client.run(steps.descriptors(self.id, chain, type))
+        return await self._client.run(steps.descriptors(self.id, chain, type, self._xpub))
 
     async def transfer(self, **params: Unpack[TransferParams]) -> "AsyncTransfer":
         return await self._client.run(

@@ -116,7 +116,7 @@ class Quorate:
 
         `xpub` is the vault's secp256k1 key, as `quorate-signer keys` prints it on a node. With it, the
         methods that return EVM or P2WPKH addresses raise `NotVerified` for an address of any other key.
-        `allocate_address` needs it, unless you decline the check with `xpub=False`.
+        `allocate_address` and `allocated_addresses` need it, unless you decline the check with `xpub=False`.
         """
         return Vault(self, self.run(steps.vault(name)), xpub)
 
@@ -190,7 +190,7 @@ class Vault:
 
     def descriptors(self, chain: str = "btc", type: str = "p2wpkh") -> Descriptors:
         """Return the output descriptors with which a Bitcoin wallet can watch the vault."""
-        return self._client.run(steps.descriptors(self.id, chain, type))
+        return self._client.run(steps.descriptors(self.id, chain, type, self._xpub))
 
     def transfer(self, **params: Unpack[TransferParams]) -> "Transfer":
         """Pay a coin or token on an EVM chain, and return without waiting. `TransferParams` has the details.

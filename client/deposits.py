@@ -146,28 +146,32 @@ class DepositSteps:
     xpub: Xpub
     network: str | None = None
 
-    def allocate(self, external_id: str, label: str | None) -> Steps[AllocatedAddress]:
+    def _require_xpub(self) -> None:
         if self.xpub is None:
             raise ValueError(
-                "A new address must be verified. Use quorate.vault(name, xpub=KEY) with the key that"
+                "A deposit address must be verified. Use quorate.vault(name, xpub=KEY) with the key that"
                 " `quorate-signer keys` prints on a holder's node, or xpub=False to trust the coordinator."
             )
+
+    def allocate(self, external_id: str, label: str | None) -> Steps[AllocatedAddress]:
+        self._require_xpub()
         body = without_none(external_id=external_id, label=label, network=self.network)
-        address = self._parse_address((yield from request_json("POST", f"{self.path}/addresses", body=body)))
-        # A response's signature does not cover its request, so a proxy could replay another customer's.
-        if address.external_id != external_id:
-            raise NotVerified(
-                f"The address {address.address} belongs to another external_id.", "Do not use it."
-            )
-        return address
+        row = yield from request_json("POST", f"{self.path}/addresses", body=body)
+        return self._parse_address(row, external_id)
 
     def addresses(self, filters: AddressFilters, limit: int | None) -> Steps[list[AllocatedAddress]]:
+        self._require_xpub()
         rows = yield from fetch_matches(
             f"{self.path}/addresses/allocated", filters, AddressFilters, limit, self.network
         )
-        return [self._parse_address(row) for row in rows]
+        return [self._parse_address(row, filters.get("external_id")) for row in rows]
 
-    def _parse_address(self, row: ResponseBody) -> AllocatedAddress:
+    def _parse_address(self, row: ResponseBody, owner: str | None) -> AllocatedAddress:
+        # A response's signature does not cover its request, so a proxy could replay another customer's.
+        if owner is not None and str(owner) != row["external_id"]:
+            raise NotVerified(
+                f"The address {row['address']} belongs to another external_id.", "Do not use it."
+            )
         check_address(self.xpub, row["index"], row["address"], row["path"], self.network or "")
         # Watch-only wallets give out the lower indexes, and the recovery script ends before the higher ones.
         if self.network and row["index"] not in range(1000, 1_000_000):

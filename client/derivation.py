@@ -4,6 +4,7 @@ All values here are public, so plain Python is safe, and the client needs no fur
 """
 
 import hmac
+import re
 import struct
 from functools import lru_cache, partial
 from hashlib import sha256
@@ -19,8 +20,16 @@ _PARENT_PATH = (44, 60, 0, 0)
 _BITCOIN_PREFIXES = {"btc": "bc", "btc-regtest": "bcrt"} | dict.fromkeys(
     ("btc-test", "btc-testnet4", "btc-signet"), "tb"
 )
+# Each address type has the first step of its path, and the script of its descriptors.
+_SCRIPTS = {
+    "p2pkh": (44, "pkh({})"),
+    "p2sh-p2wpkh": (49, "sh(wpkh({}))"),
+    "p2wpkh": (84, "wpkh({})"),
+    "p2tr": (86, "tr({})"),
+}
 _BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 _BECH32_GENERATOR = (0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)
+_ADVICE = "Do not use it. Check that xpub belongs to this vault, and tell the coordinator's operator."
 _HARDENED = 2**31
 _BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 # A root key has the version of "xpub", and zeros for its depth, parent and child number.
@@ -65,8 +74,7 @@ def bitcoin_address(xpub: str, index: int, network: str = "btc") -> str:
     """
     if not (prefix := _BITCOIN_PREFIXES.get(network)):
         raise ValueError(f"network must be one of {', '.join(_BITCOIN_PREFIXES)}, not {network!r}")
-    key = _compress(_derive_point(xpub, _bitcoin_path(network), index))
-    program = int.from_bytes(_ripemd160(sha256(key).digest()))
+    program = int.from_bytes(_hash160(_derive_point(xpub, _bitcoin_path(network), index)))
     # The first of these 33 groups of five bits is the witness version, 0 (BIP 173).
     groups, checksum = [program >> shift & 31 for shift in range(160, -1, -5)], 1
     for value in (*(ord(c) >> 5 for c in prefix), 0, *(ord(c) & 31 for c in prefix), *groups, *bytes(5), 1):
@@ -86,8 +94,23 @@ def check_address(xpub: Xpub, index: int, address: str, path: str | None = None,
     if not _is_index(index) or address != derive(xpub, index) or path not in (None, expected_path):
         raise NotVerified(
             f"The coordinator's address {address} is not address {index} of your extended public key.",
-            "Do not use it. Check that xpub belongs to this vault, and tell the coordinator's operator.",
+            _ADVICE,
         )
+
+
+def check_descriptors(xpub: Xpub, descriptors: list[str], network: str, type: str) -> None:
+    """Raise `NotVerified` unless these are the three descriptors of `xpub`, if it is a key (R3)."""
+    if xpub is None or xpub is False:
+        return
+    purpose, script = _SCRIPTS[type]
+    path = (purpose, *_bitcoin_path(network)[1:3])
+    point, chain_code = _derive_parent(xpub, path)
+    origin = "/".join(map(str, (_hash160(_parse_root(xpub)[0])[:4].hex(), *path)))
+    key = next(iter(re.findall(rf"\]([{_BASE58}]{{{_XPUB_LENGTH}}})/", "".join(descriptors))), "")
+    expected = [script.format(f"[{origin}]{key}/{branch}/*") for branch in ("<0;1>", "0", "1")]
+    is_own_key = _decode_key(key)[13:78] == chain_code + _compress(point)
+    if not is_own_key or [each.partition("#")[0] for each in descriptors] != expected:
+        raise NotVerified("The coordinator's descriptors are not those of your extended public key.", _ADVICE)
 
 
 def _is_index(value: object) -> bool:
@@ -108,6 +131,15 @@ def _compress(point: _Point) -> bytes:
     return bytes([2 + point[1] % 2]) + point[0].to_bytes(32)
 
 
+def _hash160(point: _Point) -> bytes:
+    return _ripemd160(sha256(_compress(point)).digest())
+
+
+def _decode_key(text: str) -> bytes:
+    number: int = sum(_BASE58.index(digit) * 58**place for place, digit in enumerate(reversed(text)))
+    return number.to_bytes(_XPUB_BYTES)
+
+
 @lru_cache(maxsize=64)
 def _derive_parent(xpub: str, path: tuple[int, ...]) -> tuple[_Point, bytes]:
     key = _parse_root(xpub)
@@ -119,8 +151,7 @@ def _derive_parent(xpub: str, path: tuple[int, ...]) -> tuple[_Point, bytes]:
 def _parse_root(xpub: str) -> tuple[_Point, bytes]:
     """Return the point and the chain code of a root key."""
     if len(xpub) == _XPUB_LENGTH and set(xpub) <= set(_BASE58):
-        number = sum(_BASE58.index(digit) * 58**place for place, digit in enumerate(reversed(xpub)))
-        data = number.to_bytes(_XPUB_BYTES)
+        data = _decode_key(xpub)
         chain_code, parity, x = data[13:45], data[45] - 2, int.from_bytes(data[46:78])
         y = pow(x**3 + 7, (_P + 1) // 4, _P)
         is_point = parity in (0, 1) and x < _P and (y * y - x**3 - 7) % _P == 0

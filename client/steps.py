@@ -16,7 +16,7 @@ from typing import Any, Generic, TypeVar
 import httpx2
 
 from ._aliases import add_deprecated_aliases
-from .derivation import Xpub, check_address
+from .derivation import Xpub, check_address, check_descriptors
 from .errors import ENDS, ApiError, NotVerified, QuorateError, StillWaiting, Unreachable
 from .responses import Address, Descriptors, Explanation, Origin, RequestData, ResponseBody
 
@@ -221,10 +221,11 @@ class ExpectedGroups:
         return {"expected_group_id": group} if group else {}
 
 
-def descriptors(vault_id: str, chain: str, type: str) -> Steps[Descriptors]:
+def descriptors(vault_id: str, chain: str, type: str, xpub: Xpub) -> Steps[Descriptors]:
     """Fetch the vault's Bitcoin output descriptors for one address type."""
     query = {"chain": chain, "type": type, "count": 1}
     body = yield from request_json("GET", f"/vaults/{vault_id}/addresses", query=query)
+    check_descriptors(xpub, body["descriptors"], chain.lower(), type.lower() or "p2wpkh")
     return Descriptors(*body["descriptors"])
 
 

@@ -280,7 +280,7 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     async def compare():
         http = httpx2.AsyncClient(transport=httpx2.MockTransport(sync_to_async(world._answer)))
         async with client.AsyncQuorate("http://127.0.0.1", world.secret, public_key(), http=http) as quorate:
-            other = (await quorate.vault("Treasury")).bitcoin(NETWORK)
+            other = (await quorate.vault("Treasury", xpub=False)).bitcoin(NETWORK)
             for name in ("allocated_addresses", "balance", "address_balances", "deposits"):
                 assert await getattr(other, name)() == await sync_to_async(getattr(account, name))()
             assert (await other.transfer(to=PAYEE, amount="0.5", external_id="a")).id == paid.id

@@ -1,11 +1,13 @@
 """The Python client against the vectors that it shares with the TypeScript client."""
 
 import json
+from dataclasses import replace
 from types import SimpleNamespace
 
 import httpx2
 import pytest
 
+from chains.address_types import ADDRESS_TYPES
 from client import (
     NotVerified,
     Quorate,
@@ -19,7 +21,9 @@ from client import (
     verify_webhook,
     webhooks,
 )
+from mpc.xpub import ExtendedPublicKey
 from tests.client.vectors import NOW_MS, VAULT, VECTORS, XPUB, response_headers
+from wire.address_list import AddressQuery, list_addresses
 
 
 @pytest.fixture(autouse=True)
@@ -106,6 +110,55 @@ def test_r3_no_address_is_allocated_without_xpub_unless_the_check_is_declined(ca
     with pytest.raises(ValueError, match="xpub must be"):
         allocate(xpub="")
     assert allocate(xpub=False).address == "other"
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("cases", ["allocations", "bitcoin_allocations"])
+def test_r3_a_listed_address_is_checked_like_a_new_one(cases):
+    row = next(each["response"] for each in VECTORS[cases] if each["valid"])
+
+    def find(external_id, **options):
+        page = {"data": [row], "pagination": {"after": ""}}
+        vault = Vault(connect(lambda request: signed(page)), VAULT, **options)
+        account = vault if cases == "allocations" else vault.bitcoin()
+        return [each.address for each in account.allocated_addresses(external_id=external_id)]
+
+    assert find("c1", xpub=XPUB) == find("c1", xpub=False) == [row["address"]]
+    with pytest.raises(ValueError, match="must be verified"):
+        find("c1")
+    with pytest.raises(NotVerified, match="another external_id"):
+        find("c2", xpub=XPUB)
+
+
+@pytest.mark.security
+def test_a_lost_external_id_does_not_match_every_customer():
+    vault = Vault(connect(lambda request: signed({"data": [], "pagination": {"after": ""}})), VAULT, XPUB)
+    for account in (vault, vault.bitcoin()):
+        for find in (account.allocated_addresses, account.deposits, account.transfers):
+            assert find() == []
+            with pytest.raises(ValueError, match="external_id must not be empty"):
+                find(external_id=None)
+
+
+@pytest.mark.security
+@pytest.mark.parametrize(
+    ("chain", "type"),
+    [(chain, type) for chain, types in ADDRESS_TYPES.items() if chain.startswith("btc") for type in types],
+)
+def test_r3_descriptors_are_checked_against_xpub(chain, type):
+    def build(root):
+        return list_addresses([root], AddressQuery(chain=chain, type=type))["descriptors"]
+
+    def fetch(descriptors):
+        vault = Vault(connect(lambda request: signed({"descriptors": descriptors})), VAULT, XPUB)
+        return vault.descriptors(chain, type)
+
+    root = ExtendedPublicKey.parse(XPUB, "secp256k1")
+    own, other = build(root), build(replace(root, chain_code=bytes(32)))
+    assert fetch(own).receiving == own[1]
+    for forged in (other, [*own[:2], other[2]], [own[0], own[2], own[1]], [f"sh({each}" for each in own]):
+        with pytest.raises(NotVerified, match="descriptors"):
+            fetch(forged)
 
 
 @pytest.mark.core

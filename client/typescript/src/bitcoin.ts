@@ -49,9 +49,10 @@ export class BitcoinAccount {
   async allocatedAddresses(
     filters: Filters<"/vaults/{vault_id}/addresses/allocated"> = {},
   ): Promise<api.AllocatedBitcoinAddress[]> {
+    if (!this.#isDeclined) requireXpub(this.#addresses);
     const path = `${this.#path}/addresses/allocated`;
     const rows = await this.#connection.list<api.AllocatedBitcoinAddress>(path, this.#onNetwork(filters));
-    return rows.map((row) => this.#check(row));
+    return rows.map((row) => requireOwner(this.#check(row), `${filters.external_id ?? row.external_id}`));
   }
 
   async balance(): Promise<api.BitcoinTotal> {

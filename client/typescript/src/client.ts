@@ -36,8 +36,8 @@ export class Quorate {
    * Look up a vault by its name or id.
    *
    * `xpub` is the vault's secp256k1 key, as `quorate-signer keys` prints it on a node. With it, the methods that
-   * return EVM or P2WPKH addresses throw `NotVerified` for an address of any other key. `allocateAddress` needs it,
-   * unless you decline the check with `xpub: false`.
+   * return EVM or P2WPKH addresses throw `NotVerified` for an address of any other key. `allocateAddress` and
+   * `allocatedAddresses` need it, unless you decline the check with `xpub: false`.
    */
   async vault(name: string, options: { xpub?: string | false } = {}): Promise<Vault> {
     const { xpub, ...rest } = options;

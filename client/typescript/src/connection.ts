@@ -118,7 +118,11 @@ export class Connection {
     // The API would read an empty text or array as "no filter", and return every entry.
     for (const [name, value] of Object.entries(filters)) {
       const values = [value].flat();
-      if (values.includes("")) throw new TypeError(`${name} must not be empty; leave it out to match every entry`);
+      // A program that has lost a customer's id must not get the other customers' entries.
+      const isLost = name === "external_id" && (value === undefined || value === null);
+      if (isLost || values.includes("")) {
+        throw new TypeError(`${name} must not be empty; leave it out to match every entry`);
+      }
       if (!values.length) return [];
     }
     const entries: T[] = [];

@@ -71,11 +71,11 @@ export class Addresses {
   }
 }
 
-/** Throw unless a new address can be checked. */
+/** Throw unless a deposit address can be checked. */
 export function requireXpub(addresses: Addresses | undefined): void {
   if (addresses) return;
   throw new TypeError(
-    "A new address must be verified. Use quorate.vault(name, { xpub }) with the key that `quorate-signer keys` " +
+    "A deposit address must be verified. Use quorate.vault(name, { xpub }) with the key that `quorate-signer keys` " +
       "prints on a holder's node, or { xpub: false } to trust the coordinator.",
   );
 }

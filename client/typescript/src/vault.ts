@@ -83,9 +83,10 @@ export class Vault {
   async allocatedAddresses(
     filters: Filters<"/vaults/{vault_id}/addresses/allocated"> = {},
   ): Promise<api.AllocatedAddress[]> {
+    if (!this.#isDeclined) requireXpub(this.#addresses);
     const rows = await this.#connection.list<api.AllocatedAddress>(`${this.#path}/addresses/allocated`, filters);
     for (const row of rows) this.#addresses?.check(row.index, row);
-    return rows;
+    return rows.map((row) => requireOwner(row, `${filters.external_id ?? row.external_id}`));
   }
 
   deposits(filters: Filters<"/vaults/{vault_id}/deposits"> = {}): Promise<api.Deposit[]> {

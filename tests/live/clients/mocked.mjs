@@ -211,7 +211,9 @@ test("lists follow their pages, and an empty filter never matches everything", a
   assert.deepEqual(await vault.deposits(), [1, 2, 3, 4]);
   assert.deepEqual(await vault.deposits({ limit: 3 }), [1, 2, 3]);
   assert.deepEqual(await vault.deposits({ state: [] }), []);
-  await assert.rejects(vault.deposits({ external_id: "" }), /must not be empty/);
+  for (const external_id of ["", undefined, null]) {
+    await assert.rejects(vault.deposits({ external_id }), /must not be empty/);
+  }
 });
 
 test("no address is allocated without xpub, unless the check is declined", async () => {
@@ -219,9 +221,19 @@ test("no address is allocated without xpub, unless the check is declined", async
   const [plain, declined] = [await openVault(() => response), await openVault(() => response, { xpub: false })];
   for (const choose of [(vault) => vault, (vault) => vault.bitcoin()]) {
     await assert.rejects(choose(plain.vault).allocateAddress({ external_id: "c1" }), /must be verified/);
+    await assert.rejects(choose(plain.vault).allocatedAddresses(), /must be verified/);
     assert.deepEqual(await choose(declined.vault).allocateAddress({ external_id: "c1" }), response);
   }
   assert.deepEqual(plain.seen, []);
+});
+
+test("a customer's listed address is not another customer's", async () => {
+  const row = { address: "other", index: 1000, external_id: "c1" };
+  const { vault } = await openVault(() => page([row]), { xpub: false });
+  for (const account of [vault, vault.bitcoin()]) {
+    assert.deepEqual(await account.allocatedAddresses({ external_id: "c1" }), [row]);
+    await assert.rejects(account.allocatedAddresses({ external_id: "c2" }), /another external_id/);
+  }
 });
 
 test("bad arguments send nothing, and the secret is never shown", async () => {
