@@ -24,7 +24,7 @@ RUN command -v pg_restore || { apt-get update \
     && apt-get install --yes --no-install-recommends postgresql-client && rm -rf /var/lib/apt/lists/*; }
 RUN groupadd --gid 10001 quorate \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin quorate \
-    && install --directory --owner 10001 --group 10001 --mode 700 /var/lib/quorate /demo
+    && install --directory --owner 10001 --group 10001 --mode 700 /var/lib/quorate /var/backups/quorate /demo
 COPY --from=packages /opt/quorate/.venv/ /opt/quorate/.venv/
 # The path of the packages contains Python's version.
 RUN ln -s /opt/quorate/.venv/lib/python3*/site-packages/quorate/tree /opt/quorate/tree

@@ -142,7 +142,7 @@ services:
     image: quorate:0.8.0
     profiles: [service-signer]
     command: ["quorate", "service-signer"]
-    environment:
+    environment: &service_signer_environment
       SERVICE_SIGNER_DATABASE_URL_FILE: /run/secrets/service_signer_database_url
       SERVICE_SIGNER_STATE: /var/lib/quorate
       SERVICE_SIGNER_KEY_FILE: /run/secrets/service_signer_key
@@ -152,6 +152,29 @@ services:
     depends_on:
       signer-network: {condition: service_healthy}
       site: {condition: service_healthy}
+    healthcheck: {disable: true}
+
+  # This backs up the service signer, whose store shares a disk with the coordinator. Keep the password elsewhere,
+  # mirror the volume to another machine, and name that machine in QUORATE_NODE_BACKUP_PLACE.
+  service-signer-backup:
+    <<: *hardened
+    image: quorate:0.8.0
+    profiles: [service-signer]
+    command:
+      - sh
+      - -c
+      - >-
+        while quorate service-signer backup keep /var/backups/quorate
+        --backup-password-file /run/secrets/service_signer_backup_password; do sleep 600; done; exit 1
+    init: true
+    environment:
+      <<: *service_signer_environment
+      QUORATE_NODE_BACKUP_PLACE: "${QUORATE_NODE_BACKUP_PLACE:-}"
+    secrets: [service_signer_database_url, service_signer_key, service_signer_backup_password]
+    volumes: ["service_signer:/var/lib/quorate", "service_signer_backups:/var/backups/quorate"]
+    networks: [inside]
+    depends_on:
+      postgres: {condition: service_healthy}
     healthcheck: {disable: true}
 
   # DEMO: an organisation and three nodes that approve everything. Never use them with real keys.
@@ -193,6 +216,7 @@ networks:
 volumes:
   postgres: {}
   service_signer: {}
+  service_signer_backups: {}
   demo: {}
 
 secrets:
@@ -207,3 +231,4 @@ secrets:
   service_signer_password: {file: ./secrets/service_signer_password}
   service_signer_database_url: {file: ./secrets/service_signer_database_url}
   service_signer_key: {file: ./secrets/service_signer_key}
+  service_signer_backup_password: {file: ./secrets/service_signer_backup_password}

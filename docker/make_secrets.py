@@ -34,6 +34,7 @@ def main(folder: Path) -> None:
     keep("response_signing_key", secrets.token_hex(32))
     keep("metrics_token", secrets.token_hex(32))
     keep("service_signer_key", secrets.token_hex(32))
+    keep("service_signer_backup_password", secrets.token_hex(16))
     keep("postgres_password", secrets.token_hex(32))
     coordinator = keep("coordinator_password", secrets.token_hex(32))
     keep("database_url", f"postgresql://quorate_coordinator:{coordinator}@postgres:5432/quorate_coordinator")

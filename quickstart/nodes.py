@@ -114,12 +114,13 @@ class DemoNode:
         }
 
     def back_up(self, file: Path) -> None:
-        """Write a backup to `file` with a new password in a file next to it, and run a restore test."""
+        """Write a backup to `file` with a new password in a file next to it, test it, and confirm it."""
         password = file.with_suffix(".password")
         password.touch(mode=0o600)
         password.write_text(f"{secrets.token_hex(12)}\n")
         for subcommand in ("make", "drill"):
             self.run_command("backup", subcommand, str(file), "--backup-password-file", str(password))
+        self.run_command("backup", "confirm", "nowhere else, because this is a demo")
 
     def export_anchor(self, vault_id: str) -> Path:
         """Write a vault's trust anchor to a file for nodes that will join it (R6), and return the path."""

@@ -165,11 +165,12 @@ def relay(file: Path | None, rest: tuple[str, ...]) -> None:
 def service_signer(file: Path | None, rest: tuple[str, ...]) -> None:
     """Run the service signer, the operator's own signer node.
 
-    This is `signer run`, configured by the SERVICE_SIGNER_* variables. Other options are ignored.
+    This is `signer run`, configured by the SERVICE_SIGNER_* variables. Give another command of a node, such
+    as `backup keep`, to run that command with the same store and key.
     """
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.service_signer"
     _load_settings(file)
-    import_module("quorate.service_signer").run()
+    import_module("quorate.service_signer").run(*rest)
 
 
 @main.command(context_settings=_PASS_ALL_ON)

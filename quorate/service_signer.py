@@ -7,6 +7,7 @@ from typing import Any
 
 from celery import signals
 
+import product
 from config.settings import service_signer as settings
 from signers.cli import main as signer
 from signers.daemon import StopSignal, raise_on_stop_signal
@@ -15,16 +16,18 @@ from signers.daemon import StopSignal, raise_on_stop_signal
 _RETRY_DELAY_S = 10
 
 
-def run() -> None:
-    """Run the node until it is stopped.
+def run(*command: str) -> None:
+    """Run one `command` of the node and exit, or else run the node until it is stopped.
 
-    It is restarted after an error, for example while its database is unavailable or another process runs the
-    node.
+    The node is restarted after an error, for example while its database is unavailable or another process
+    runs the node.
     """
     key = ("--key-file", settings.SERVICE_SIGNER_KEY_FILE)
     if settings.SERVICE_SIGNER_KEY_COMMAND:
         key = ("--key-command", settings.SERVICE_SIGNER_KEY_COMMAND)
     store = ("--state", settings.SERVICE_SIGNER_STATE, "--database", settings.SERVICE_SIGNER_DATABASE_URL)
+    if command:
+        signer((*store, *key, *command), prog_name=product.command("service-signer"))
     try:
         while _signer_failed(*store, *key, "run"):
             with raise_on_stop_signal():

@@ -288,7 +288,6 @@ SAFETY_STEPS = {
         "Remove empty filters",
         "needs a new `external_id`",
         "as 64-bit integers",
-        "`erase_after_backup`",
         "older-releases/upgrading.md",
     ],
     "older-releases/upgrading.md": [

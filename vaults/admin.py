@@ -54,7 +54,7 @@ register_table(
 @admin.register(Organisation)
 class OrganisationAdmin(ReadOnlyAdmin):
     organisation_path = "id"
-    list_display = ("name", "id", "service_signer_enabled", "erase_after_backup", "created_at")
+    list_display = ("name", "id", "service_signer_enabled", "created_at")
     readonly_fields = ("id", "created_at")
 
 

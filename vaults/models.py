@@ -19,8 +19,7 @@ class Organisation(models.Model):
     name = models.CharField(max_length=100)
     # This says whether the service signer may hold shares of this organisation's keys.
     service_signer_enabled = models.BooleanField(default=True)
-    # This is the default of the policy option for a vault's first key. It is null until an administrator
-    # decides, if a release before 0.7.0 has created the organisation.
+    # Only release 0.7.0 uses this column, which can go when that release no longer runs on this schema.
     erase_after_backup = models.BooleanField(null=True, blank=True)
     time_zone = models.CharField(max_length=64, default="UTC", db_default="UTC")  # only for web pages
     created_at = models.DateTimeField(default=timezone.now, editable=False)
@@ -233,14 +232,6 @@ class VaultType(models.TextChoices):
     USER_CONTROLLED = "User-Controlled"
 
 
-class BackupChoice(models.TextChoices):
-    """How a vault got its value of `erase_after_backup`. The policy cannot say, because it omits `false`."""
-
-    EXPLICIT = "explicit", "Chosen for this vault"
-    APPLIED = "applied", "Turned on by default"
-    YIELDED = "yielded", "Off, because the default could not be applied"
-
-
 class Vault(models.Model):
     """A vault: one root key per curve, and the groups that hold shares of those keys."""
 
@@ -256,9 +247,8 @@ class Vault(models.Model):
     # reflect, and is empty if the history is not proved. The conflict is true while the entries disagree.
     history_tip = models.CharField(max_length=64, blank=True, default="", db_default="")
     history_conflict = models.BooleanField(default=False, db_default=False)
-    backup_choice = models.CharField(
-        max_length=8, choices=BackupChoice.choices, blank=True, default="", db_default=""
-    )
+    # Only release 0.7.0 uses this column, like `Organisation.erase_after_backup`.
+    backup_choice = models.CharField(max_length=8, blank=True, default="", db_default="")
     # `quorate.vault_setup.archiving` says whether the vault is still archived.
     archived_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)

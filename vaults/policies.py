@@ -7,9 +7,10 @@ from typing import Any
 from uuid import UUID
 
 from foundation.app_settings import app_settings
+from vaults import upgrades
 from vaults.descriptor_input import extract_descriptors
 from vaults.errors import invalid, wrong_state
-from vaults.models import BackupChoice, PolicyAttachment, Vault
+from vaults.models import PolicyAttachment, Vault
 from vaults.policy_input import normalize_rules
 from wire.codec.fields import WireError
 from wire.intents.intent import EXPORT
@@ -45,8 +46,7 @@ def initial_policy(vault_id: str) -> VaultPolicy:
         request_lifetime=app_settings.REQUEST_LIFETIME_MS,
         required_approvals=app_settings.REQUIRED_APPROVALS,
         erase_grace=app_settings.ERASE_GRACE_MS,
-        # The request for the first key turns this on (`tss/services/backup_default.py`).
-        erase_after_backup=False,
+        erase_after_backup=upgrades.is_finished(OPTIONS_SINCE),
     )
 
 
@@ -109,19 +109,6 @@ def current_policy(vault: Vault) -> VaultPolicy:
     return _parse_current_policy(vault.policy)
 
 
-def follows_backup_default(vault: Vault) -> bool:
-    """Return whether nobody has chosen `erase_after_backup` for this vault, which has no key yet."""
-    # Release 0.6.0 records no choice, so its changes show only in the policy.
-    is_changed = current_policy(vault).erase_after_backup != (vault.backup_choice == BackupChoice.APPLIED)
-    return vault.backup_choice != BackupChoice.EXPLICIT and not is_changed
-
-
-def find_backup_default(vault: Vault) -> bool | None:
-    """Return the organisation's default of `erase_after_backup` if the vault's first key will follow it."""
-    is_open = not vault.root_keys.all() and follows_backup_default(vault)
-    return vault.organisation.erase_after_backup if is_open else None
-
-
 class _CurrentAddressBook(AttachedAddressBook):
     """An attached address book that reads as empty while it is missing.
 
@@ -176,6 +163,12 @@ def apply_changes(
     if unknown := sorted(set(changes) - set(RULES)):
         raise invalid(at(unknown[0]), f"is not a known field; use one of {', '.join(RULES)}")
     typed = {name: changes[name] for name in RULES if changes.get(name) is not None}
+    if typed.get("erase_after_backup") is False:
+        raise invalid(
+            at("erase_after_backup"),
+            "cannot be false: nodes always keep old shares until the new shares are saved, because one lost"
+            " disk could otherwise cost the key",
+        )
     if "book" not in typed:
         require_book(policy)
     elif policy.book.is_missing:

@@ -18,7 +18,6 @@ from quorate.console.organisation import (
     nodes,
     organisation_page,
     time_zone,
-    vault_defaults,
     webhooks,
 )
 from quorate.console.overview import treasury
@@ -99,7 +98,6 @@ urlpatterns = [
     path(f"{_ORGANISATION}set-up/", vault_setup_form.set_up_vault, name="set_up_vault"),
     path(f"{_VAULT}invited/", vault_setup_form.change_invited_holders, name="invited_holders"),
     path(f"{_VAULT}invited/cancel/", vault_setup_form.cancel_setup, name="cancel_setup"),
-    path(f"{_ORGANISATION}vault-defaults/", vault_defaults.edit_vault_defaults, name="vault_defaults"),
     path(f"{_ORGANISATION}time-zone/", time_zone.edit_time_zone, name="time_zone"),
     path(f"{_ORGANISATION}people/", members.member_list, name="people"),
     path(f"{_ORGANISATION}people/invite/", invitations.invite, name="invite"),

@@ -137,7 +137,6 @@ def _advance(vault: Vault) -> None:
                 type=RequestType.KEY_GEN,
                 target_group_id=str(group.pk),
                 history=PROVED if can_prove else "",
-                prefer_backups=True,
             )
         )
         plan.delete()

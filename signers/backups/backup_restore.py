@@ -24,7 +24,6 @@ from signers.checks.share_sets import retired_shares
 from signers.errors import NodeError, format_utc
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.party import RoomParty
-from signers.store import backup_records
 from signers.store.engine.encryption import (
     KEY_FILE,
     KEY_SIZE,
@@ -42,25 +41,17 @@ from signers.workflow.node import SignerNode, open_store
 from signers.workflow.sync.outbox import CARD_DELIVERED
 
 
-def create_backup(
-    node: SignerNode, path: Path, secret: UnlockSecret, *, is_local: bool = False, is_unattended: bool = False
-) -> BackupFile:
+def create_backup(node: SignerNode, path: Path, secret: UnlockSecret) -> BackupFile:
     """Write a backup of `node` to `path`, and return it.
 
-    The file appears at `path` only after it has been read back and verified. It is not reported if it
-    `is_local`, or on a laptop (`signers.backups.saved_copy`). If it `is_unattended`, the shares count as
-    saved only on another file system than the node's. Raises NodeError.
+    The file appears at `path` only after it has been read back and verified. Its shares do not count as saved
+    yet (`signers.backups.saved_copy`). Raises NodeError.
     """
     with take_snapshot(node) as snapshot:
         state = snapshot.node_state
         plain = ((part.sets(), part.encode()) for part in snapshot.parts())
         data = file_format.encode(state.card.node_id, state.made_at, plain, secret, file_format.SCRYPT_COST)
         file_format.write(path, data, lambda written: verify_backup(written, secret))
-        hashes = _vault_certificate_hashes(snapshot.vault_shares)
-    if not is_local and not SavedCopy(node.store).needs_confirmation:
-        backup_records.record_backup_event(node.store, backup_records.BACKUP, hashes, state.made_at)
-        if not is_unattended or path.stat().st_dev != node.policy_path.parent.stat().st_dev:
-            backup_records.record_backup_event(node.store, backup_records.SAVED_COPY, hashes, state.made_at)
     return file_format.read_first_part(path)
 
 
@@ -98,12 +89,12 @@ def verify_backup(backup: BackupFile, secret: UnlockSecret) -> BackupContents:
 
 
 def run_restore_test(
-    node: SignerNode, backup: BackupFile, secret: UnlockSecret, *, is_local: bool = False
+    node: SignerNode, backup: BackupFile, secret: UnlockSecret, *, is_new_kit: bool = False
 ) -> BackupLabel:
     """Restore a temporary copy of `node` from `backup`, compare their shares, and delete the copy.
 
     Only a successful test is recorded. Raises NodeError, with the code `backup_superseded` if the node has a
-    share that the backup lacks. The test of a file that `is_local` waits for the holder to confirm a copy.
+    share that the backup lacks. The test of a file that `is_new_kit` says nothing about older copies.
     """
     if backup.label.node_id != node.identity.node_id:
         raise NodeError(
@@ -123,7 +114,6 @@ def run_restore_test(
     ):
         missing = _find_missing_share(current.live_shares(), restored.shares())
         lacks_activated = any(each not in restored.activated for each in current.activated)
-        hashes = _vault_certificate_hashes(restored.vault_shares)
     if missing is not None:
         raise NodeError(
             "backup_superseded",
@@ -134,9 +124,7 @@ def run_restore_test(
         raise NodeError(
             "backup_superseded", f"{backup.name} lacks the share of an unfinished request: make a new backup"
         )
-    saved.record_test(shares_hash, hashes, backup.label.made_at)
-    if not is_local and (saved.place or not saved.needs_confirmation):
-        backup_records.record_backup_event(node.store, backup_records.DRILL, hashes, clock())
+    saved.record_test(shares_hash, backup, is_new_kit=is_new_kit)
     return backup.label
 
 
@@ -191,9 +179,8 @@ def restore_node(
                 store.shares.retire([record], fact.time)
                 store.facts.delete(fact)
         retired_shares.record_restore(store)
-        backup_records.record_backup_event(
-            store, backup_records.BACKUP, _vault_certificate_hashes(vault_shares), contents.made_at
-        )
+        hashes = [share.certificate.hash().hex() for share in vault_shares]
+        SavedCopy(store).record_restore(hashes, contents.made_at)
         store.log("restored", f"the node was restored from a backup made at {format_utc(contents.made_at)}")
         # This precedes the commit, so that no crash leaves a node without its rules, or with half of them.
         policy = state_dir / POLICY_FILE
@@ -236,8 +223,3 @@ def _seal(share: KeyShare, vault_id: str, group_id: str, node_id: str, data_key:
     """Return the store record of a vault's share, encrypted with `data_key` and not in use yet."""
     record = ShareRecord.for_ceremony(share.statement.context, vault_id, group_id, ABANDONED)
     return replace(record, sealed=data_key.seal(share_associated_data(record, node_id), share.encode()))
-
-
-def _vault_certificate_hashes(vault_shares: Iterable[SavedShare]) -> list[str]:
-    """Return the hex certificate hashes of vault shares. The coordinator must not learn of others (R2)."""
-    return [share.certificate.hash().hex() for share in vault_shares]

@@ -17,6 +17,7 @@ from signers.backups.retention import (
     has_lost_activated_share,
     is_from_lost_period,
 )
+from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import take_snapshot, vault_sets
 from signers.errors import NodeError
 from signers.store.engine.encryption import UnlockSecret
@@ -34,12 +35,14 @@ class RotationResult:
 
     `created` is true if `newest` was just written, and false if it was still up to date. `deleted` lists the
     deleted files. `unreadable` has an error message for each file that the operator should inspect.
+    `is_saved` is true if somebody has said where the folder is copied to.
     """
 
     newest: Path
     created: bool
     deleted: tuple[Path, ...]
     unreadable: tuple[str, ...]
+    is_saved: bool
 
 
 def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: int) -> RotationResult:
@@ -50,16 +53,15 @@ def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: i
     It stays for as long as `signers.backups.retention` needs one of its shares, or its vault has a conflict.
     Raises NodeError.
     """
-    if not folder.is_dir():
-        # The folder is not created here, because it may be on a disk that is not mounted right now.
-        raise NodeError("no_folder", f"{folder} is not an existing folder: check that its disk is mounted")
+    _require_folder(folder)
     backups, unreadable = _list_backups(node, folder, clock() - days * _DAY_MS)
     newest = backups[-1] if backups else None
     created = newest is None or not _is_up_to_date(node, newest[1], secret)
     if newest is None or created:
         path = new_backup_path(node, folder)
-        newest = path, backup_restore.create_backup(node, path, secret, is_unattended=True)
+        newest = path, backup_restore.create_backup(node, path, secret)
         backups.append(newest)
+    is_saved = SavedCopy(node.store).record_automatic(newest[1])
     expired = _list_expired(node, folder, [backup for _, backup in backups], days)
     for path, backup in (each for each in backups if each[0] in expired):
         try:
@@ -72,7 +74,21 @@ def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: i
             expired.remove(path)
     for path in expired:
         path.unlink(missing_ok=True)
-    return RotationResult(newest[0], created, tuple(expired), tuple(unreadable))
+    return RotationResult(newest[0], created, tuple(expired), tuple(unreadable), is_saved)
+
+
+def confirm_mirror(node: SignerNode, folder: Path, place: str) -> None:
+    """Count the automatic backups in `folder`, which are copied to `place`. Raises NodeError."""
+    _require_folder(folder)
+    (saved := SavedCopy(node.store)).confirm_mirror(folder, place)
+    for _, backup in _list_backups(node, folder, 0)[0][-1:]:
+        saved.record_automatic(backup)
+
+
+def _require_folder(folder: Path) -> None:
+    if not folder.is_dir():
+        # The folder is not created here, because it may be on a disk that is not mounted right now.
+        raise NodeError("no_folder", f"{folder} is not an existing folder: check that its disk is mounted")
 
 
 def _list_expired(node: SignerNode, folder: Path, backups: list[BackupFile], days: int) -> list[Path]:

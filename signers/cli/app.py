@@ -13,7 +13,6 @@ from product import NODE_PAGE_PORT
 from signers.backups import backup_restore
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import correct_typed_password
-from signers.backups.saved_copy import SavedCopy
 from signers.cli.context import CliContext, pass_context
 from signers.cli.join import join_coordinator, parse_invitation
 from signers.desktop.standby import start_standby, wait_for_crash
@@ -97,7 +96,6 @@ class _NodeFolder:
                     backups = AutomaticBackups(node)
                     backups.set_password(correct_typed_password(secret.value))
                     backups.set_confirmed(not backups.password_file.exists())
-                    SavedCopy(store).record_restore(contents.made_at)
 
     def unlock(self) -> Callable[[], AbstractContextManager[SignerNode]]:
         with self.context.unlock_node() as node:

@@ -21,6 +21,7 @@ from signers.workflow.node import SignerNode
 
 # The output lists every vault share, but only this many keys of wallets and of the node's own API.
 _LISTED_ROOM_KEYS = 20
+_CONFIRM_HINT = "Keep a copy of the backup off this machine, and say where: `backup confirm PLACE`."
 _file_argument = click.argument(
     "path", metavar="FILE", type=click.Path(path_type=Path), help="The backup file, or a kit or its folder."
 )
@@ -55,9 +56,9 @@ def make(context: CliContext, path: Path, backup_password_file: Path | None) -> 
         backup_file = backup_restore.create_backup(
             node, path, read_backup_password(backup_password_file, new=True)
         )
-        _notify_coordinator(node)
     click.echo(f"Wrote {path.name} and verified that the password decrypts it.")
     _print_summary(backup_file)
+    click.echo("It counts as saved after `backup drill` and `backup confirm`.")
 
 
 @backup.command()
@@ -89,8 +90,48 @@ def drill(context: CliContext, path: Path, backup_password_file: Path | None) ->
     with context.unlock_node() as node:
         backup_restore.run_restore_test(node, backup_file, read_backup_password(backup_password_file))
         _notify_coordinator(node)
+        copy = SavedCopy(node.store)
+        is_unsaved = copy.is_outdated and not copy.mirror[0]
     click.echo(f"The restore test passed: a node restored from {path.name} has the same keys as this node.")
     _print_summary(backup_file)
+    if is_unsaved:
+        click.echo(_CONFIRM_HINT)
+
+
+@backup.command()
+@click.argument("place", help="Where the copies are, in your own words. The text stays on this node.")
+@click.option(
+    "--folder",
+    type=click.Path(path_type=Path),
+    help="Say once that every automatic backup in this folder is copied to PLACE.",
+)
+@pass_context
+def confirm(context: CliContext, place: str, folder: Path | None) -> None:
+    """Say where the copies of the last tested backup are.
+
+    Only then do its shares count as saved, so that the holders' nodes can erase older shares. The copies and
+    the backup password must survive the loss of this machine.
+    """
+    with context.unlock_node() as node:
+        if folder:
+            rotation.confirm_mirror(node, folder, place)
+        else:
+            SavedCopy(node.store).confirm(place)
+        _notify_coordinator(node)
+    click.echo(f"Every automatic backup in {folder} counts as saved." if folder else "Your shares are saved.")
+
+
+@backup.command()
+@pass_context
+def retract(context: CliContext) -> None:
+    """Stop counting copies that are lost or no longer made.
+
+    Nodes that have already learned of a saved share still count it when they erase older shares.
+    """
+    with context.unlock_node() as node:
+        SavedCopy(node.store).retract()
+        _notify_coordinator(node)
+    click.echo("No backup counts as saved until you run `backup confirm` again.")
 
 
 @backup.command()
@@ -104,19 +145,30 @@ def drill(context: CliContext, path: Path, backup_password_file: Path | None) ->
     help="The number of days to keep a backup after a newer one is written. Recovery needs backups of the"
     " same epoch, so the other holders need time to back up too.",
 )
+@click.option(
+    "--place",
+    envvar="QUORATE_NODE_BACKUP_PLACE",
+    help="Where FOLDER is copied to, as for `backup confirm`. Default: $QUORATE_NODE_BACKUP_PLACE.",
+)
 @pass_context
-def keep(context: CliContext, folder: Path, backup_password_file: Path | None, days: int) -> None:
+def keep(
+    context: CliContext, folder: Path, backup_password_file: Path | None, days: int, place: str | None
+) -> None:
     """Keep an up-to-date backup in FOLDER (for timers).
 
     Writes a new backup if the newest one lacks a share, and deletes superseded backups.
     """
     with context.unlock_node() as node:
+        if place is not None:
+            rotation.confirm_mirror(node, folder, place)
         result = rotation.rotate_backups(
             node, folder, read_backup_password(backup_password_file, new=True), days
         )
-        if result.created:
+        if result.created and result.is_saved:
             _notify_coordinator(node)
     click.echo(f"Wrote {result.newest}." if result.created else f"The backup {result.newest} is up to date.")
+    if not result.is_saved:
+        click.echo("To make it count, say where the copies are: `backup confirm PLACE --folder FOLDER`.")
     for path in result.deleted:
         click.echo(f"Deleted {path.name}, which a newer backup has replaced.")
     for message in result.unreadable:
@@ -166,6 +218,7 @@ def restore(context: CliContext, path: Path, backup_password_file: Path | None) 
         "Start the node with `run`, then check `quarantine list`. Shares that were created after the backup"
         " have not been restored. ECDSA signing needs a Refresh of each of this node's groups first."
     )
+    click.echo(_CONFIRM_HINT)
     if restored:
         click.echo(restored)
 
@@ -179,8 +232,6 @@ def read_backup_password(path: Path | None, *, new: bool = False) -> UnlockSecre
 
 def _notify_coordinator(node: SignerNode) -> None:
     """Report the backup to the coordinator. If that fails, the running node reports it later."""
-    if (copy := SavedCopy(node.store)).needs_confirmation and copy.is_outdated:
-        click.echo("This backup counts once you have tested it and confirmed its place on the Backup page.")
     with suppress(NodeError, TransportError):
         node.deliver()
 

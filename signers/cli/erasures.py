@@ -60,6 +60,10 @@ def resume(context: CliContext, vault: str, after_theft: bool, yes: bool) -> Non
         shares = retired_shares.list_retired(node.store, node.anchor(vault).vault_id)
         for share in shares:
             click.echo(sanitize(share.describe(node.store)))
+        if after_theft and shares:
+            click.echo(
+                "If the new shares are not saved, one lost disk can then cost the key and all its funds."
+            )
         if shares and not yes:
             click.confirm("Have enough holders told you that they still have their new shares?", abort=True)
         retired_shares.release(node.store, vault, shares if after_theft else ())

@@ -98,10 +98,11 @@ def unit(
             if as_root:
                 os.chown(path, owner.st_uid, owner.st_gid)
     click.echo(f"units        {folder}: {', '.join(units.render())}")
-    click.echo(f"backups      {backups}: copy them to another machine or a USB drive")
+    confirm = context.format_command("backup", "confirm", "PLACE", "--folder", str(backups))
+    click.echo(f"backups      {backups}: mirror them to another machine, and then run `{confirm}`")
     click.echo(
         f"password     {password_file}: this file contains the backup password, which is a secret. Write it"
-        " down now. Without it, no backup can be decrypted."
+        " down now, and keep it away from this machine. Without it, no backup can be decrypted."
     )
     if page:
         code = context.format_command("confirm-page", "--code")

@@ -50,7 +50,6 @@ class DesktopPage(PageApp):
             # The other program can read the sessions that browsers remember for its port.
             self._sessions.delete_all()
         self._wizard.require_backup_password()
-        SavedCopy(node.store).retract_unconfirmed()
         # Each start renews the entry, because the holder may have moved or upgraded the program.
         if not node.store.setting(_MANUAL_START_SETTING):
             self._set_start_at_login(True)

@@ -1,4 +1,7 @@
-"""The times and share sets of this node's last backup and last restore test, which holders can see."""
+"""The times and share sets of this node's last saved backup and its last restore test.
+
+`signers.backups.saved_copy` records them, once somebody has said where the backup's copy is.
+"""
 
 import json
 from collections.abc import Iterable
@@ -9,8 +12,8 @@ from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_BACKED_UP, rotating_window
 
 BACKUP, DRILL = "backup", "drill"
-# This event is a backup that would not be lost with the node's disk, as far as the node can tell.
-SAVED_COPY = "saved_copy"
+# This setting says where the holder keeps the copies of the last recovery kit.
+PLACE = "backup_place"
 # This setting says whether the holder has written down the backup password. Only the desktop app sets it.
 PASSWORD_STATE, UNCONFIRMED, CONFIRMED = "backup_password_state", "unconfirmed", "confirmed"
 
@@ -24,13 +27,8 @@ def record_backup_event(store: NodeStore, event: str, certificate_hashes: Iterab
     # Earlier releases send the first setting unchanged, so it must fit into one sync request.
     with store.database.transaction():
         store.set_setting(f"last_{event}", json.dumps({"time": time, "sets": sets[:MAX_BACKED_UP]}))
-        store.set_setting(f"last_{event}_more", json.dumps({"time": time, "sets": sets[MAX_BACKED_UP:]}))
-
-
-def retract_backup_event(store: NodeStore, event: str) -> None:
-    """Replace the last event by one without share sets. Only a new time makes the node report it."""
-    if load_event_sets(store, event):
-        record_backup_event(store, event, (), (load_event_time(store, event) or 0) + 1)
+        more = {"time": time, "sets": sets[MAX_BACKED_UP:], "has_place": True}
+        store.set_setting(f"last_{event}_more", json.dumps(more))
 
 
 def load_backup_status(store: NodeStore) -> dict[str, Json]:
@@ -51,11 +49,19 @@ def _load_event(store: NodeStore, event: str) -> Json:
 
 
 def load_event_sets(store: NodeStore, event: str) -> list[str]:
-    first, more = (json.loads(store.setting(f"last_{event}{part}") or "null") for part in ("", "_more"))
+    return _read_event(store, event)[1]
+
+
+def _read_event(store: NodeStore, event: str) -> tuple[int | None, list[str]]:
+    first, more = (json.loads(store.setting(f"last_{event}{part}") or "{}") for part in ("", "_more"))
     if not first:
-        return []
+        return None, []
     # The times differ if an earlier release has made a backup since.
-    return [*first["sets"], *(more["sets"] if more and more["time"] == first["time"] else ())]
+    more = more if more.get("time") == first["time"] else {}
+    if more.get("has_place") or (store.setting(PASSWORD_STATE) and store.setting(PLACE)):
+        return first["time"], [*first["sets"], *more.get("sets", ())]
+    # Before 0.8.0, only the desktop app asked where the copy is. An event without sets is a retraction.
+    return first["time"] + 1, []
 
 
 @dataclass(frozen=True)
@@ -94,5 +100,4 @@ def load_backup_page(store: NodeStore, position: str) -> BackupPage:
 
 def load_event_time(store: NodeStore, event: str) -> int | None:
     """Return the time of the last `BACKUP` or `DRILL` in Unix milliseconds, or None if there was none."""
-    recorded = store.setting(f"last_{event}")
-    return int(json.loads(recorded)["time"]) if recorded else None
+    return _read_event(store, event)[0]

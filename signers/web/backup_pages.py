@@ -97,9 +97,10 @@ class BackupPages:
     def _backup_page(
         self, status: int = 200, *, error: str = "", saved_path: str = "", is_tested: bool = False
     ) -> PageResponse:
+        store = self._node.store
         backup, restore_test = (
-            backup_records.load_event_time(self._node.store, event)
-            for event in (backup_records.BACKUP, backup_records.DRILL)
+            backup_records.load_event_time(store, x) if backup_records.load_event_sets(store, x) else None
+            for x in (backup_records.BACKUP, backup_records.DRILL)
         )
         page = self._renderer.render(
             "backup.html",
@@ -108,6 +109,7 @@ class BackupPages:
             saved_path=saved_path,
             is_tested=is_tested,
             place=self._copy.place,
+            mirror=self._copy.mirror[1],
             has_shares=snapshot.has_shares(self._node),
             last_backup=format_utc(backup) if backup else "",
             last_restore_test=format_utc(restore_test) if restore_test else "",
@@ -149,7 +151,7 @@ class BackupPages:
         """Return the name and the contents of a kit whose backup has passed its restore test."""
         with tempfile.TemporaryDirectory(prefix="download-", dir=self._state) as folder:
             path = rotation.new_backup_path(self._node, Path(folder))
-            backup = backup_restore.create_backup(self._node, path, secret, is_local=True)
+            backup = backup_restore.create_backup(self._node, path, secret)
             # Windows cannot delete an open file, so the kit is a file that disappears when it is closed.
             kit = tempfile.TemporaryFile(dir=self._state)  # noqa: SIM115
             write_kit(self._node, backup, kit)
@@ -158,7 +160,7 @@ class BackupPages:
                 raise NodeError(
                     "file_unwritable", "the kit is too large for this page: run `quorate-signer backup make`"
                 )
-            backup_restore.run_restore_test(self._node, backup, secret, is_local=True)
+            backup_restore.run_restore_test(self._node, backup, secret, is_new_kit=True)
         kit.seek(0)
         return f"recovery-kit-{path.stem}.zip", kit
 
@@ -170,9 +172,7 @@ class BackupPages:
         """Run the restore test of an uploaded kit. Another node's kit is refused before it is decrypted."""
         with tempfile.TemporaryDirectory(prefix="download-", dir=self._state) as folder:
             secret = encryption.parse_password(form.get("password", ""))
-            backup_restore.run_restore_test(
-                self._node, uploaded_file(form).read_backup(folder), secret, is_local=not self._copy.place
-            )
+            backup_restore.run_restore_test(self._node, uploaded_file(form).read_backup(folder), secret)
         return self._backup_page(is_tested=True)
 
     def _record_destroyed(self) -> PageResponse:

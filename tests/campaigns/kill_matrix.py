@@ -114,7 +114,7 @@ class KillMatrix:
         if cell.type == "Refresh" and self._refreshed is not None:
             return self._refreshed  # this cell starts from the epoch that the last cell left
         self._made += 1
-        vault_id, main = self._stack.main_key(f"{cell.type} {self._made}", MAIN, erase_after_backup=False)
+        vault_id, main = self._stack.main_key(f"{cell.type} {self._made}", MAIN)
         if cell.type == "Refresh":
             self._refreshed = vault_id, main
             return vault_id, main

@@ -303,6 +303,14 @@ class Installation:
         """Write a node's rules. asked: the request types that its holder has to approve."""
         (self.folder / "nodes" / name / "policy.toml").write_text(_POLICY.format(asked=json.dumps(asked)))
 
+    def save_backup(self, name: str) -> None:
+        """Back up a node of the current version, and say where the copy is."""
+        folder = Path(tempfile.mkdtemp(dir=self.folder))
+        (password := folder / "password").touch(0o600)
+        password.write_text("a password for backups")
+        options = ("--backup-password-file", str(password), "--place", "elsewhere")
+        self.signer(TODAY, name, "backup", "keep", str(folder), *options)
+
     def node_id(self, name: str) -> str:
         card = json.loads((self.folder / "nodes" / f"{name}.card.json").read_text())
         return str(card["card"]["node_id"])

@@ -179,6 +179,8 @@ class Upgrade:
         for name in HOLDERS:
             at.write_policy(name, "PolicyChange", "Erase")
         at.succeed(vault_id, "PolicyChange", by=voters, policy=self._policy_with_erase())
+        for name in voters:
+            at.save_backup(name)
         erase = at.succeed(vault_id, "Erase", by=voters, target_group_id=group_id)
         explain = f"/requests/{erase['tss_request_id']}/explain"
         at.wait_for("the erasure", lambda: not at.api.get(explain)["waiting_for"])
@@ -263,7 +265,9 @@ class Upgrade:
             at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen", "--back-to", "0.4.0")
 
     def _all_of_it(self, name: str, ecdsa: str) -> None:
-        self._at.key_gen(name, HOLDERS, 2)
+        # A proved key has `erase_after_backup`, which release 0.5.0 cannot read.
+        if self._before.version != "0.5.0":
+            self._at.key_gen(name, HOLDERS, 2)
         self._change_and_sign(ecdsa)
 
     def _change_and_sign(self, ecdsa: str) -> None:

@@ -33,7 +33,9 @@ class Boot:
         self.services = compose()["services"]
         self.port = self.signer_port = port
         self.secrets = folder / "secrets"
-        self.volumes = {name: folder / "volumes" / name for name in ("demo", "service_signer")}
+        self.volumes = {
+            name: folder / "volumes" / name for name in ("demo", "service_signer", "service_signer_backups")
+        }
         self.processes = ProcessSupervisor(folder / "logs")
         subprocess.run([sys.executable, DOCKER / "make_secrets.py", self.secrets], check=True)
 
@@ -110,16 +112,16 @@ class Boot:
                 self.succeed("site", "quorate", "manage", "audit", "checkpoint")
         self._set_up_service_signer()
         self.up("service-signer")
+        self.up("service-signer-backup")
+        self.wait_for(lambda: any(self.volumes["service_signer_backups"].glob("*.quorate")), "a backup")
         self.wait_for(lambda: self.get("/readyz?jobs=1").status == 200, "worker and beat to show themselves")
         assert set(self.get("/readyz").json()["checks"].values()) == {"ok"}
 
     def _set_up_service_signer(self):
         """Initialise and enrol the service signer as docs/operators/containers.md describes."""
         code = json.loads((self.volumes["demo"] / "setup.json").read_text())["codes"]["service"]
-        signer = "quorate signer --state $SERVICE_SIGNER_STATE --key-file $SERVICE_SIGNER_KEY_FILE"
-        signer += ' --database "$(cat $SERVICE_SIGNER_DATABASE_URL_FILE)"'
         for arguments in ("init --kind service", f"enrol http://127.0.0.1:{self.signer_port} {code}"):
-            self.succeed("service-signer", "sh", "-c", f"{signer} {arguments}")
+            self.succeed("service-signer", "quorate", "service-signer", *arguments.split())
 
     def make_a_key(self):
         """Run a KeyGen with the demo's three nodes, and return the finished request."""

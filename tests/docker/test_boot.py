@@ -28,6 +28,7 @@ class LocalBoot(Boot):
         self._replaced = {
             "/run/secrets/": f"{self.secrets}/",
             "/var/lib/quorate": str(self.volumes["service_signer"]),
+            "/var/backups/quorate": str(self.volumes["service_signer_backups"]),
             "/demo": str(self.volumes["demo"]),
             "8000": str(self.port),
         }
@@ -85,7 +86,7 @@ class LocalBoot(Boot):
         """The interpreter and the command `quorate` as the image's PATH has them."""
         if program == "sh":
             quorate = " ".join(python_command("-m", "quorate"))
-            return (program, *(text.replace("quorate signer", f"{quorate} signer") for text in arguments))
+            return (program, *(text.replace("while quorate ", f"while {quorate} ") for text in arguments))
         return python_command(*(("-m", "quorate") if program == "quorate" else ()), *arguments)
 
 

@@ -93,7 +93,9 @@ def test_service_dependencies_can_be_met_and_the_coordinator_waits_for_migration
 def test_only_the_demo_the_service_signer_and_separate_workers_need_a_compose_profile() -> None:
     profiles = {name: each["profiles"] for name, each in SERVICES.items() if "profiles" in each}
     demo = {name: ["demo"] for name in ("demo-setup", "demo-alice", "demo-bob", "demo-carol")}
-    signer = {"service-signer": ["service-signer"], "signer-network": ["service-signer"]}
+    signer = {
+        name: ["service-signer"] for name in ("service-signer", "service-signer-backup", "signer-network")
+    }
     assert profiles == signer | demo | {f"worker-{queue}": [queue] for queue in Queue}
     assert all(SERVICES[f"worker-{queue}"]["command"][-2:] == ["--queues", queue] for queue in Queue)
 
@@ -108,6 +110,8 @@ def test_every_mounted_volume_is_declared_and_every_mounted_file_exists() -> Non
 @pytest.mark.parametrize("name", OURS)
 def test_every_service_runs_a_packaged_command_or_module(name: str) -> None:
     program, *arguments = SERVICES[name]["command"]
+    if program == "sh":
+        program, *arguments = arguments[1].removeprefix("while ").split()
     if program == "quorate":
         assert arguments[0] in commands.main.commands
         return

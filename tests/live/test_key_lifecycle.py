@@ -64,8 +64,7 @@ def run_verifier(stack: Stack, request_id: str, anchor: Path, xpub: str) -> None
 
 
 def test_a_lost_node_is_replaced_and_its_old_share_stays_outdated(stack: Stack) -> None:
-    # These holders make no backups, so the default would keep their old shares.
-    vault_id, main = stack.main_key("one lost", MAIN, erase_after_backup=False)
+    vault_id, main = stack.main_key("one lost", MAIN)
     wait_for_epoch(stack, main, MAIN, 1)
     keys = root_keys(stack, vault_id)
     recovery = share_with(stack, vault_id, main, ["service", "carol", "erin"], "RecoveryGroup")
@@ -92,6 +91,7 @@ def test_a_lost_node_is_replaced_and_its_old_share_stays_outdated(stack: Stack) 
     assert {each["status"] for each in after["key_share_holders"]} == {"Valid"}
     anchor = stack.nodes["alice"].export_anchor(vault_id)
     run_verifier(stack, request_id, anchor, keys["SECP256K1"])
+    stack.save_backups(vault_id, ["alice", "carol"])
     # R28: of the old set, alice and carol have signed that theirs is erased, which makes bob's worthless.
     erased = stack.wait_for(
         lambda: (
@@ -289,11 +289,12 @@ def test_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(s
 
 @pytest.mark.story
 def test_r16_the_nodes_of_an_erased_group_erase_their_shares(stack: Stack) -> None:
-    vault_id, main = stack.main_key("Erased", MAIN, erase_after_backup=False)
+    vault_id, main = stack.main_key("Erased", MAIN)
     signing = share_with(stack, vault_id, main, ["carol", "dave"], "SigningGroup")
     creators = stack.api.get(f"/vaults/{vault_id}/policy")["policy"]["creators"]
     policy = {"creators": creators | {"Erase": creators["Sign"]}, "erase_grace": 0}
     succeeded(stack, vault_id, stack.native(vault_id, "PolicyChange", main, policy=policy))
+    stack.save_backups(vault_id, ["alice", "bob"])
     request = stack.api.vault(vault_id).erase(signing).wait(120)
     stack.wait_for(lambda: "2 of 2 nodes have erased" in request.explain().summary, "both nodes to erase")
     assert [stack.stored_epoch(name, signing) for name in ("carol", "dave")] == [0, 0]

@@ -10,6 +10,7 @@ from mpc.curves import SECP256K1
 from mpc.keyshare import KeyShare
 from signers.backups import backup_restore, file_format
 from signers.backups.contents import BackupContents
+from signers.backups.saved_copy import SavedCopy
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.party import RoomParty
 from signers.store.engine.encryption import UnlockSecret, parse_password, read_key_file
@@ -106,6 +107,12 @@ def back_up(world: World, name: str = "a") -> Path:
     path = world.folder / f"{name}.quorate"
     backup_restore.create_backup(world.nodes[name], path, PASSWORD)
     return path
+
+
+def confirm_copy(node: SignerNode, path: Path) -> None:
+    """Do what `backup drill` and `backup confirm` do."""
+    backup_restore.run_restore_test(node, file_format.read(path), PASSWORD)
+    SavedCopy(node.store).confirm("in the safe")
 
 
 def backup_contents(path: Path, secret: UnlockSecret = PASSWORD) -> BackupContents:

@@ -56,13 +56,14 @@ def next_request_date(previous: int) -> int:
 
 
 def vault_policy(vault_id: str = VAULT, **changes: Any) -> VaultPolicy:
-    """Return a policy under which anybody may request anything and retired shares are erased at once."""
+    """Return a policy under which anybody may request anything and retired shares have no grace period."""
     policy = VaultPolicy(
         vault_id=vault_id,
         creators=dict.fromkeys(REQUEST_TYPES, ("admin", "robot")),
         request_lifetime=DAY,
         required_approvals=2,
         erase_grace=0,
+        erase_after_backup=fixture_cache.PROVED,
         shared_nodes=True,
         export_approvals=2,
     )

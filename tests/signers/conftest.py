@@ -1,6 +1,7 @@
 """Fixtures that provide real nodes and close them after each test."""
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any, TypeVar
@@ -8,6 +9,8 @@ from typing import Any, TypeVar
 import pytest
 
 from signers.checks import unproved_gate
+from signers.checks.share_sets import retired_shares
+from signers.checks.share_sets.erasure_rules import list_reasons_to_keep
 from signers.store.store import NodeStore
 from tests import fixture_cache
 from tests.services.databases import temporary_database
@@ -32,6 +35,14 @@ def _close_unproved_package(request: pytest.FixtureRequest) -> Iterator[None]:
                 unproved_gate, "UnprovedPast", lambda *_, **__: pytest.fail("The vault is not proved.")
             )
         yield
+
+
+@pytest.fixture
+def without_backup_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Take out the wait for backups, which would hide whether the other reasons to keep a share work."""
+    monkeypatch.setattr(
+        retired_shares, "list_reasons_to_keep", lambda x: list_reasons_to_keep(replace(x, is_proved=False))
+    )
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from dataclasses import replace
 from signers.backups import backup_restore, file_format
 from signers.checks.share_sets import retired_shares
 from signers.workflow.node import open_store
-from tests.signers.backup_files import PASSWORD
+from tests.signers.backup_files import PASSWORD, confirm_copy
 from tests.signers.proved_vaults import NEW, SPARE, Withholding, with_intent
 from tests.signers.world import CHEAP, GROUP, SECRET
 
@@ -21,9 +21,16 @@ def reasons(world, name):
     return [reason for each in retired_shares.list_retired(world.store(name)) for reason in each.reasons]
 
 
-def save_backup(world, name):
+def make_backup(world, name):
     path = world.folder / f"{name}{len(list(world.folder.glob('*.quorate')))}.quorate"
     backup_restore.create_backup(world.nodes[name], path, PASSWORD)
+    return path
+
+
+def save_backup(world, name):
+    """Make a backup, test it, and say where its copy is."""
+    path = make_backup(world, name)
+    confirm_copy(world.nodes[name], path)
     return path
 
 

@@ -288,7 +288,7 @@ def test_an_unsupported_database_url_is_refused(tmp_path: Path) -> None:
 
 
 COMMANDS = {
-    "own": ("-m", "quorate", "service-signer", "--loglevel", "INFO"),
+    "own": ("-m", "quorate", "service-signer"),
     "celery": ("-m", "celery", "-A", "config", "worker", "--beat", "--queues", "service_signer"),
 }
 

@@ -12,9 +12,11 @@ from click.testing import CliRunner, Result
 
 from signers.cli.commands import main
 from signers.coordinator.responses import NodeSyncResponse
+from signers.store.backup_records import BACKUP, record_backup_event
 from signers.store.engine.encryption import KdfCost, UnlockSecret
 from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
+from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.pins import Pin
 from signers.store.tables.requests import REFUSED
 from signers.workflow.node import SignerNode, create_node
@@ -223,6 +225,16 @@ class World:
         return {root.xpub for key in keys for root in key.root_keys}
 
     # backups
+
+    def save_shares(self, *names: str) -> None:
+        """Let these holders, or all, save their shares without the cost of a file, and tell the others."""
+        for name in names or self.names:
+            held = (parse_certificate(x.certificate).hash().hex() for x in self.store(name).shares.active())
+            record_backup_event(self.store(name), BACKUP, held, now_ms())
+        holding = [name for name in names or self.names if self.store(name).shares.all()]
+        for _ in range(2):
+            self.announce(*holding)
+        self.sync(*names)
 
     def back_up(self, name: str) -> Path:
         """Copy the node's whole state folder, and return the copy's path."""

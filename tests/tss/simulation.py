@@ -35,12 +35,14 @@ from tss.job_queue import JobKind
 from tss.models import Ceremony, Message, State, TssRequest
 from tss.nodes import cards
 from tss.representation import milliseconds
+from tss.services import creation
+from tss.services.first_policy import complete_first_policy
 from tss.voting import node_decisions, passkey_votes
 from vaults import services as vaults
 from vaults.actors import Actor
-from vaults.models import ApiKey, BackupChoice, Group, Member, Node, Organisation, ReleaseUpgrade, Vault
+from vaults.models import ApiKey, Group, Member, Node, Organisation, ReleaseUpgrade, Vault
+from vaults.policies import current_policy
 from vaults.services import HolderChoice
-from vaults.services.vaults import record_backup_choice
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
 from wire.ceremonies.share_set_statement import SignedSetStatement
@@ -61,8 +63,19 @@ def unproved_first_keys():
 
 
 def skip_backup_default(vault):
-    """Choose `erase_after_backup: false`, so that tests can give the vault old nodes, or erase at once."""
-    record_backup_choice(vault, BackupChoice.EXPLICIT)
+    """Let a new vault keep a first policy without `erase_after_backup`, as earlier releases could."""
+    vault.policy = replace(current_policy(vault), erase_after_backup=False).encode().decode()
+    vault.backup_choice = _WITHOUT_OPTION
+    vault.save(update_fields=["policy", "backup_choice"])
+
+
+def _complete_first_policy(context, group):
+    if context.vault.backup_choice != _WITHOUT_OPTION:
+        complete_first_policy(context, group)
+
+
+# The product no longer creates such vaults, but the tests of stored vaults and of old nodes need them.
+_WITHOUT_OPTION, creation.complete_first_policy = "by test", _complete_first_policy
 
 
 def submit_decision(*, node, value):

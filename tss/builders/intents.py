@@ -110,11 +110,7 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
 def _check_can_wait_for_backups(intent: Intent, draft: Draft, current: VaultPolicy) -> None:
     policy = parse_policy(draft.new_policy) if draft.new_policy else current
     if policy.erase_after_backup and intent.history is None and intent.type != SIGN:
-        how = "Switch to a proved history first" if intent.source else "Ask for a proved history"
-        raise wrong_state(
-            f"Only a vault with a proved history can wait for backups. {how}, or turn off "
-            "`erase_after_backup` in the vault policy."
-        )
+        raise wrong_state("`erase_after_backup` needs a proved history. Switch the vault to one first.")
 
 
 def _find_document_feature(draft: Draft, policy: VaultPolicy) -> str:

@@ -62,7 +62,6 @@ class RequestParams:
     * `policy`: the rules that a PolicyChange changes.
     * `prove_history`: whether a PolicyChange also switches the vault to a proved history.
     * `history`: "proved" or "unproved" for a KeyGen or an Import; "" lets the coordinator choose.
-    * `prefer_backups`: the default of `erase_after_backup` for a first key, if the organisation has none.
     * `original_main`: what a RoleChange does with the old Main group.
     * `batch`: the messages of a Sign. It has no items if payloads determine them, and no scheme if the
       payloads are PSBTs.
@@ -97,7 +96,6 @@ class RequestParams:
     names: FieldNames = COMPATIBLE
     history: str = ""
     note_details: str = NO_DETAILS
-    prefer_backups: bool = False
 
     @property
     def vault_policy(self) -> VaultPolicy:

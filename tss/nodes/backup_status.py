@@ -98,9 +98,8 @@ def _record_events(node: Node, report: BackupReport) -> None:
     with transaction.atomic():
         # A node retracts its backup in this way, for example because the holder has lost the password.
         if report.backup and not report.backup.sets and not (report.drill and report.drill.sets):
-            ShareBackup.objects.filter(
-                node=node, share_set__active=True, made_at__lt=report.backup.time
-            ).delete()
+            until = max(each.time for each in (report.backup, report.drill) if each)
+            ShareBackup.objects.filter(node=node, share_set__active=True, made_at__lt=until).delete()
         for event, column in ((report.backup, "made_at"), (report.drill, "drilled_at")):
             if event is not None and (sets := _find_updated_sets(node, event, column)):
                 # A successful restore test implies that a backup exists.

@@ -1,4 +1,4 @@
-"""The relay of holders' statements that they have saved their shares, which `erase_after_backup` needs."""
+"""The relay of holders' statements that they have saved their shares, for which old shares wait (R26)."""
 
 from collections.abc import Sequence
 from itertools import islice, zip_longest
@@ -57,11 +57,18 @@ def list_statements(vault: Vault) -> list[Json]:
 
 
 def list_awaited_nodes(vault: Vault, share_set: ShareSet) -> list[str]:
-    """Return the nodes of the people who have not saved their share, or none if enough people have."""
+    """Return the nodes that have not saved their share, or none if enough have.
+
+    A service signer is awaited only if the set has fewer than t people.
+    """
     roster, saved = parse_manifest(share_set.manifest), _load_statements(vault)
     people = [card.node_id for card in roster.holders if card.kind != "service"]
-    missing = [each for each in people if share_set.ceremony_id not in saved.get(each, ())]
-    return missing if len(people) - len(missing) < roster.threshold else []
+    missing = [each for each in roster.node_ids if share_set.ceremony_id not in saved.get(each, ())]
+    if len(people) >= roster.threshold:
+        missing = [each for each in missing if each in people]
+        return missing if len(people) - len(missing) < roster.threshold else []
+    is_short = roster.participants - len(missing) < roster.threshold
+    return [each for each in missing if is_short or each in people]
 
 
 def _load_statements(vault: Vault) -> dict[str, dict[str, Json]]:

@@ -11,8 +11,7 @@ from tss.errors import StaleRowError
 from tss.models import RequestType, ShareSet, TssRequest
 from tss.sync import policy_updates
 from vaults import services as vaults
-from vaults.models import BackupChoice, Group, GroupStatus, GroupType, Vault
-from vaults.policies import current_policy
+from vaults.models import Group, GroupStatus, GroupType, Vault
 from wire.intents.intent import CONVERTED
 
 
@@ -33,10 +32,6 @@ def _change_policy(request: TssRequest) -> None:
     if governed.update(policy=request.new_policy) != 1:
         raise StaleRowError
     vault = Vault.objects.get(pk=request.vault_id)
-    if current_policy(vault).erase_after_backup:
-        # If the holders turn the option off again, the vault's health must not blame the default.
-        yielded = Vault.objects.filter(pk=vault.pk, backup_choice=BackupChoice.YIELDED)
-        yielded.update(backup_choice=BackupChoice.EXPLICIT)
     vaults.announce_policy(vault)
     freezes.lift_freezes(vault, parse_intent(request.intent))
 

@@ -22,7 +22,7 @@ from tss.notes import NO_DETAILS, has_psbt
 from tss.requests.lifecycle import record_creation
 from tss.requests.writes import batched_request_writes, defer_insert
 from tss.selectors import count_scope
-from tss.services.backup_default import apply_backup_default
+from tss.services.first_policy import complete_first_policy
 from tss.signals import psbt_uploaded
 from tss.sync import notify_nodes, push_events
 from vaults import row_counts
@@ -47,7 +47,7 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
         context = lock_and_load_context(wish)
         draft = build_draft(context)
         if context.type in KEY_CREATION_TYPES:
-            apply_backup_default(context, draft.target)
+            complete_first_policy(context, draft.target)
         for _ in range(_ID_TRIES):
             now = datetime.now(UTC)
             request, voters = build_rows(context, draft, _generate_id(now), now)

@@ -35,14 +35,13 @@ def request_first_key(
     nodes: Sequence[Node],
     threshold: int,
     history: str = "",
-    prefer_backups: bool = False,
     requester_votes: bool = False,
 ) -> TssRequest:
     """Return the KeyGen request for a `threshold`-of-`nodes` key in the named vault, creating it if needed.
 
     An open or successful request is returned unchanged, and a failed request is retried if that can help.
     Raises ServiceError like the API does, and 2029 if the vault already has a key with other holders.
-    `history` and `prefer_backups` are as in `RequestParams`, and an existing request must match `history`.
+    `history` is as in `RequestParams`, and an existing request must match it.
     `requester_votes` turns on that option of the vault policy.
     """
     # The input is validated before anything is created.
@@ -72,7 +71,6 @@ def request_first_key(
             type=RequestType.KEY_GEN,
             target_group_id=str(group.id),
             history=history,
-            prefer_backups=prefer_backups,
         )
     )
 

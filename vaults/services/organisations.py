@@ -44,7 +44,7 @@ def create_organisation(*, actor: Actor, name: str) -> Organisation:
     """Create an organisation (a tenant), whose new vaults wait for backups by default."""
     name = validate_name(name, field="name", max_length=100)
     with transaction.atomic():
-        organisation = Organisation.objects.create(name=name, erase_after_backup=True)
+        organisation = Organisation.objects.create(name=name)
         actor.record_audit_event(
             "organisation.created", f"organisation:{organisation.id}", {"name": name}, organisation.id
         )
@@ -60,18 +60,6 @@ def set_service_signer(*, actor: Actor, organisation: Organisation, enabled: boo
             "organisation.service_signer_set", subject, {"enabled": enabled}, organisation.id
         )
     organisation.service_signer_enabled = enabled
-    return organisation
-
-
-def set_backup_default(*, actor: Actor, organisation: Organisation, enabled: bool) -> Organisation:
-    """Set the default of `erase_after_backup` for the first keys that are requested from now on."""
-    with transaction.atomic():
-        Organisation.objects.filter(pk=organisation.pk).update(erase_after_backup=enabled)
-        subject = f"organisation:{organisation.id}"
-        actor.record_audit_event(
-            "organisation.backup_default_set", subject, {"enabled": enabled}, organisation.id
-        )
-    organisation.erase_after_backup = enabled
     return organisation
 
 

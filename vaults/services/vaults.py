@@ -12,10 +12,10 @@ from foundation.events import outbox
 from vaults import policies, representation, row_counts, selectors, upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, duplicate, invalid, wrong_state
-from vaults.models import BackupChoice, Organisation, Project, RootKey, Vault, VaultType
+from vaults.models import Organisation, Project, RootKey, Vault, VaultType
 from vaults.text_validation import validate_name
 from wire.holders.manifest import MAX_PARTICIPANTS
-from wire.policy.vault_policy import OPTIONS
+from wire.policy.vault_policy import OPTIONS, VaultPolicy
 
 _MAX_PROJECT_NAME = 100
 _MAX_VAULT_NAME = 30
@@ -153,24 +153,21 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
             "To change its policy, create a PolicyChange request for the Main group to approve."
         )
     policy = policies.apply_changes(policies.current_policy(vault), changes, predecessor=b"", path="")
+    store_first_policy(actor, vault, policy)
+    return vault
+
+
+def store_first_policy(actor: Actor, vault: Vault, policy: VaultPolicy) -> None:
+    """Store the policy of a locked vault that has no key yet. Raises ServiceError 2029."""
     for name in (name for name in OPTIONS if getattr(policy, name)):
         upgrades.require_finished(policies.OPTIONS_SINCE, f"The option `{name}`")
     with transaction.atomic():
         vault.policy = policy.encode().decode()
         vault.save(update_fields=["policy"])
-        if changes.get("erase_after_backup") is not None:
-            record_backup_choice(vault, BackupChoice.EXPLICIT)
         policies.store_new_attachments(vault, policy)
         announce_policy(vault)
         detail = {"policy_hash": policy.hash().hex(), "policy": policy.to_json()}
         actor.record_audit_event("vault.policy_changed", f"vault:{vault.id}", detail, vault.organisation_id)
-    return vault
-
-
-def record_backup_choice(vault: Vault, choice: str) -> None:
-    """Store how the vault got its value of `erase_after_backup`. The caller must have locked the vault."""
-    vault.backup_choice = choice
-    vault.save(update_fields=["backup_choice"])
 
 
 def mark_exported(vault: Vault) -> None:

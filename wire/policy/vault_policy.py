@@ -85,7 +85,8 @@ class VaultPolicy(Record):
     * `export_approvals` is that number for an Export and for a PolicyChange. A policy that allows Export must
       set it.
     * `erase_grace` is how long a retired share is retained after its successor's certificate, in milliseconds
-      (R26). With `erase_after_backup`, it also stays until t people of the new set have saved their shares.
+      (R26). In a proved vault, it also stays until the new shares are saved. Nodes before 0.8.0 wait for that
+      only with `erase_after_backup`.
     * `shared_nodes` tells whether one node may hold shares in several groups of the vault.
     * `requester_votes` lets the requester's own approval count. Only the coordinator can enforce it (R14).
     * `book` is the address book, and `spending` requires more approvals for larger payments (R35). An address

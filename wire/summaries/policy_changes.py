@@ -19,9 +19,6 @@ LOOKALIKE = "WARNING: this address resembles"
 MAX_ADDRESS_BOOK_ROWS = 200
 _NONE = "none"
 _CREATORS_LABEL, _TIERS_LABEL = "Who may create {} requests", "Approvals required for a payment"
-# An ordinary first key may have either value. The coordinator leaves the first option off while an older node
-# could refuse it. The console offers the second, which gives a coordinator nothing: it names the requester.
-_USUAL_CHOICES = ("erase_after_backup", "requester_votes")
 _CALL_LABEL = "Contract call whose amounts decide its spending tier"
 _UNCOMPARED_BOOK = ChangeRow(
     "Address book",
@@ -37,7 +34,8 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield the differences of the new policy from the current one, and from one that is overruled."""
     holders = documents.manifest.participants
     for row in documents.compare_policies(lambda old, new: _compare(old, new, holders)):
-        is_usual = documents.intent.source is None and row.what in map(_SETTING_LABELS.get, _USUAL_CHOICES)
+        # The console offers this option. It gives nothing to a coordinator, which names the requester anyway.
+        is_usual = documents.intent.source is None and row.what == _SETTING_LABELS["requester_votes"]
         yield replace(row, alarm=False) if is_usual else row
 
 
@@ -225,7 +223,7 @@ _SETTING_LABELS = {
     "required_approvals": "Minimum approvals from the source group",
     "export_approvals": "Minimum approvals for a key export",
     "erase_grace": "Grace period before retired shares are erased (milliseconds)",
-    "erase_after_backup": "Retired shares stay until the new shares are backed up",
+    "erase_after_backup": "Nodes before 0.8.0 also keep old shares until the new ones are saved",
     "requester_votes": "The requester's own approval counts",
     "shared_nodes": "A node may be in several groups",
 }

@@ -46,6 +46,8 @@ backups:
   size: 2Gi
   className: ""
   intervalSeconds: 3600
+  # Where you copy that volume to, in your own words. Only then do its backups count as saved.
+  place: ""
   resources:
     requests: {cpu: 10m, memory: 64Mi}
     limits: {memory: 1Gi}

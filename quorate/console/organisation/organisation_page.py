@@ -27,7 +27,6 @@ class AdminPageLink(NamedTuple):
 _LINKS = (
     AdminPageLink("Members", "invite members, and manage their roles and logins", "people"),
     AdminPageLink("API keys", "create and revoke keys for API clients, and read-only tokens", "api_keys"),
-    AdminPageLink("New vaults", "choose whether they wait for backups before erasing", "vault_defaults"),
     AdminPageLink("Time zone", "choose the time zone of pages and statements", "time_zone"),
     AdminPageLink("Webhooks", "send events to your own systems", "webhooks", "webhook.read"),
     AdminPageLink(

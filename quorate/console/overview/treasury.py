@@ -18,7 +18,7 @@ from quorate.console.views import live_update_response
 from quorate.networks.amounts import shorten
 from quorate.networks.reader import list_readers, list_vault_readers
 from quorate.status import vault_health
-from vaults.models import Organisation, Vault
+from vaults.models import Vault
 
 # The page lists and charts this many vaults, because each vault's chart costs queries of its own.
 _SHOWN = 5
@@ -33,7 +33,6 @@ def load_overview(request: HttpRequest) -> dict[str, Any]:
     return {
         **_load_treasury(viewer, request.GET.get("chart", "")),
         "health": selectors.health(viewer),
-        "undecided": Organisation.objects.filter(pk__in=viewer.administers, erase_after_backup=None),
         "waiting": waiting,
         "more": more,
         "under_way": selectors.running_ceremonies(viewer),

@@ -1,43 +1,27 @@
-"""The panel of a vault's page about old key shares: what their erasure waits for, and the offer to wait."""
+"""The panel of a vault's page about old key shares: what their erasure waits for."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from django.urls import reverse
-
-from quorate.console.permissions import Viewer
-from tss.builders.node_versions import ERASE_AFTER_BACKUP, FEATURE_VERSIONS, list_outdated_holders
 from tss.models import ShareSet
 from tss.nodes.saved_shares import list_awaited_nodes
 from tss.reports.pending_erasures import PendingErasure, list_pending_erasures
-from vaults import policies, upgrades
 from vaults.models import GroupType, Node, Vault
 
 
 @dataclass(frozen=True)
 class OldSharesPanel:
-    """The names of the nodes whose erasure is `overdue` or whose backup is `awaited`, and the offer's URL."""
+    """The names of the nodes whose erasure is `overdue` or whose backup is `awaited`."""
 
     overdue: Sequence[str]
     awaited: Sequence[str]
-    offer_url: str
 
 
-def load_old_shares_panel(viewer: Viewer, vault: Vault) -> OldSharesPanel:
+def load_old_shares_panel(vault: Vault) -> OldSharesPanel:
     """Return what the vault's page says about old shares."""
     pending = list(list_pending_erasures(vault))
     overdue = sorted({node.name for each in pending if each.is_overdue for node in each.nodes})
-    if policies.current_policy(vault).erase_after_backup:
-        return OldSharesPanel(overdue, _list_awaited(vault, pending), "")
-    is_offered = (
-        vault.history_tip
-        and not vault.history_conflict
-        and vault.organisation_id in viewer.works_in
-        and upgrades.is_finished(FEATURE_VERSIONS[ERASE_AFTER_BACKUP])
-        and not list_outdated_holders(vault, ERASE_AFTER_BACKUP)
-    )
-    url = f"{reverse('desk:rules', args=[vault.pk])}?erase_after_backup=on"
-    return OldSharesPanel(overdue, (), url if is_offered else "")
+    return OldSharesPanel(overdue, _list_awaited(vault, pending) if vault.history_tip else ())
 
 
 def _list_awaited(vault: Vault, pending: Sequence[PendingErasure]) -> list[str]:

@@ -19,7 +19,7 @@ from tss.reports.labels import label_for
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
 from wire.intents.intent import EXPORT, REQUEST_TYPES
-from wire.policy.vault_policy import CREATORS, OPTIONS, VaultPolicy
+from wire.policy.vault_policy import CREATORS, VaultPolicy
 
 _HOUR_MS = 3600 * 1000
 _CREATORS_FIELD_PREFIX = "may_"
@@ -28,7 +28,7 @@ _SETTINGS = (
     "export_approvals",
     "request_lifetime",
     "erase_grace",
-    *OPTIONS,
+    "requester_votes",
     "shared_nodes",
 )
 
@@ -53,16 +53,10 @@ class VaultPolicyForm(RequestForm):
     erase_grace = forms.IntegerField(
         label="Grace period (minimum hours to keep old shares after new shares are activated)", min_value=0
     )
-    erase_after_backup = forms.BooleanField(
-        label="Keep old shares until enough holders have saved their new shares",
-        help_text=f"This needs a proved history. Nodes older than {policies.OPTIONS_SINCE} can "
-        "then never hold shares of this vault.",
-        required=False,
-    )
     shared_nodes = forms.BooleanField(label="Allow a node to hold shares in several groups", required=False)
     version = forms.CharField(widget=forms.HiddenInput, required=False)
 
-    def __init__(self, data: Any, policy: VaultPolicy, backup_default: bool | None = None) -> None:
+    def __init__(self, data: Any, policy: VaultPolicy) -> None:
         current = policy.to_json()
         super().__init__(
             data,
@@ -73,12 +67,10 @@ class VaultPolicyForm(RequestForm):
                 },
                 "request_lifetime": policy.request_lifetime // _HOUR_MS,
                 "erase_grace": policy.erase_grace // _HOUR_MS,
-                **{name: getattr(policy, name) for name in OPTIONS},
+                "requester_votes": policy.requester_votes,
                 "version": _settings_version(policy),
             },
         )
-        if backup_default is not None:
-            self.initial["erase_after_backup"] = backup_default
         self._policy = policy
         for type in REQUEST_TYPES:
             self.fields[f"{_CREATORS_FIELD_PREFIX}{type}"] = forms.MultipleChoiceField(
@@ -102,7 +94,7 @@ class VaultPolicyForm(RequestForm):
             "export_approvals": values["export_approvals"] if EXPORT in creators else None,
             "request_lifetime": values["request_lifetime"] * _HOUR_MS,
             "erase_grace": values["erase_grace"] * _HOUR_MS,
-            **{name: values[name] for name in OPTIONS},
+            "requester_votes": values["requester_votes"],
             "shared_nodes": values["shared_nodes"],
         }
         # The form rounds durations to whole hours. Skip unedited fields, so that they keep their exact
@@ -112,8 +104,7 @@ class VaultPolicyForm(RequestForm):
         return {
             name: value
             for name, value in submitted.items()
-            # An edited option overrides the organisation's default, even if the policy stays the same.
-            if name not in unedited and (name in OPTIONS or value != current.get(name))
+            if name not in unedited and value != current.get(name)
         }
 
 
@@ -136,10 +127,8 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
             "current settings. Make your change again.",
         )
         return HttpResponseRedirect(request.path)
-    form = VaultPolicyForm(ctx.post_data, policy, policies.find_backup_default(vault))
+    form = VaultPolicyForm(ctx.post_data, policy)
     title = f"Vault policy of {vault.name}"
-    if not form.is_bound and request.GET.get("erase_after_backup") == "on":
-        form.initial["erase_after_backup"] = True
     if vault.root_keys.exists():
 
         def create(values: dict[str, Any]) -> TssRequest:

@@ -209,8 +209,6 @@ def _keygen_request_factory(
             nodes=[form.nodes[node_id] for node_id in values["key_share_holders"]],
             threshold=values["threshold"],
             history=values["history"],
-            # Somebody may have chosen the policy of an existing vault.
-            prefer_backups=not vault_name,
             requester_votes=values.get("requester_votes", False),
         )
 

@@ -100,7 +100,7 @@ def overview(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
         "chart": None if address else load_chart([vault], Prices([vault]), request.GET.get("chart", "")),
         "freezing": load_freeze_panel(viewer, vault),
         "vault_history": load_history_panel(viewer, vault),
-        "old_shares": load_old_shares_panel(viewer, vault),
+        "old_shares": load_old_shares_panel(vault),
     }
 
 
@@ -181,7 +181,7 @@ def policy(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndCo
     return "console/vault_policy.html", {
         **_tab_context(viewer, vault, "policy"),
         **policy_overview.context(policies.current_policy(vault), in_use),
-        "backup_default": policies.find_backup_default(vault),
+        "waits_for_backups": bool(vault.history_tip) or not vault.root_keys.all(),
         "pending_change": changes.values_list("pk", flat=True).first(),
         "limits": loss_tolerance.spending_limit_factors(in_use),
         "overlap_warnings": loss_tolerance.overlap_warnings(in_use),

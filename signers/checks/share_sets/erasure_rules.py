@@ -42,6 +42,11 @@ class Successor:
     def has_enough(self, node_ids: frozenset[str]) -> bool:
         return len(self.people & node_ids) >= min(self.threshold, len(self.people))
 
+    @property
+    def is_saved(self) -> bool:
+        """Return whether the backups recover the key, with as few service signers among them as possible."""
+        return self.has_enough(self.saved) and len(self.saved) >= self.threshold
+
 
 @dataclass(frozen=True)
 class ErasureFacts:
@@ -57,7 +62,7 @@ class ErasureFacts:
     erase_at: int = 0
     holders: frozenset[str] = frozenset()
     has_conflict: bool = False
-    waits_for_backups: bool = False
+    is_proved: bool = False
     successor: Successor | None = None
     is_paused: bool = False
     own_freeze: int = 0
@@ -77,9 +82,7 @@ def list_reasons_to_keep(known: ErasureFacts) -> list[Reason]:
         Reason.UNCONFIRMED: new
         and not new.is_recovery_group
         and not new.has_enough(new.informed | known.holders),
-        Reason.UNSAVED: known.waits_for_backups
-        and not known.releases
-        and not (new and new.has_enough(new.saved)),
+        Reason.UNSAVED: known.is_proved and not known.releases and not (new and new.is_saved),
         Reason.RESTORED: known.is_restored,
         Reason.PAUSED: known.is_paused,
         Reason.FROZEN: known.own_freeze and known.own_freeze not in known.releases,

@@ -19,7 +19,6 @@ from signers.store.tables.facts import Fact
 from signers.store.tables.shares import ShareRecord
 from wire.ceremonies.share_set_statement import SAVED
 from wire.holders.manifest import Manifest
-from wire.policy.vault_policy import VaultPolicy
 
 INFORMED = "informed"
 
@@ -46,9 +45,10 @@ class RetiredShare:
             )
         if Reason.UNSAVED in self.reasons and new:
             labels = store.pins.labels() | {store.card().node_id: "you"}
-            text += (
-                f" Not saved yet by: {', '.join(sorted(labels.get(x) or x for x in new.people - new.saved))}."
-            )
+            names = sorted(labels.get(x) or x for x in new.people - new.saved)
+            if len(new.people | new.saved) < new.threshold:
+                names.append("a service signer")
+            text += f" Not saved yet by: {', '.join(names)}."
         return text
 
 
@@ -144,13 +144,6 @@ def release(store: NodeStore, vault_id: str, shown: Collection[RetiredShare]) ->
         set_paused(store, vault_id, False)
 
 
-def waits_for_backups(store: NodeStore, vault_id: str) -> bool:
-    """Return whether the vault's policy has `erase_after_backup`, which only a proved vault can have."""
-    status = store.history.status(vault_id)
-    texts = (each.new_policy or each.policy for each in store.history.get([status.tip] if status else []))
-    return any(VaultPolicy.parse(text.encode()).erase_after_backup for text in texts)
-
-
 def record_statement(store: NodeStore, kind: str, set_hash: bytes, node_id: str) -> None:
     """Record a holder's verified statement that it is `INFORMED` of a set, or has `SAVED` its share."""
     store.facts.add(Fact(f"{kind} {set_hash.hex()}", node_id, "", 0))
@@ -177,7 +170,7 @@ def _load_group_facts(store: NodeStore, now: int, vault_id: str, group_id: str) 
     return ErasureFacts(
         now,
         has_conflict=bool(status and status.conflict),
-        waits_for_backups=waits_for_backups(store, vault_id),
+        is_proved=status is not None,
         successor=_load_successor(store, group_id, status.tip) if status else None,
         is_paused=is_paused(store, vault_id),
         own_freeze=freezes.get(store.card().node_id, 0),

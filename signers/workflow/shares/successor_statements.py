@@ -9,27 +9,24 @@ from signers.checks.share_sets.retired_shares import (
     list_retired,
     list_stating_nodes,
     record_statement,
-    waits_for_backups,
 )
-from signers.store.backup_records import DRILL, SAVED_COPY, load_event_sets, load_event_time
+from signers.store.backup_records import BACKUP, load_event_sets, load_event_time
 from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.shares import ShareRecord
 from signers.workflow.context import NodePart
 from wire.ceremonies.share_set_statement import SAVED, SignedSetStatement
 from wire.policy.policy_statement import SignedPolicyStatement
 
-_EVENTS = (SAVED_COPY, DRILL)
-
 
 class SuccessorStatements(NodePart):
     """The signer and verifier of these statements. They travel with the exchange of policy statements."""
 
-    _event_times: list[int | None] | None = None
+    _backup_time: int | None = None
 
     def list_vaults_with_news(self) -> set[str]:
         """Return the vaults whose share the holder has saved since the last call, without saying so yet."""
-        before, self._event_times = self._event_times, [load_event_time(self._store, x) for x in _EVENTS]
-        saved, own_id = self._map_saved() if before != self._event_times else {}, self._identity.node_id
+        before, self._backup_time = self._backup_time, load_event_time(self._store, BACKUP)
+        saved, own_id = self._map_saved() if before != self._backup_time else {}, self._identity.node_id
         return {
             x.vault_id
             for key, x in saved.items()
@@ -75,11 +72,11 @@ class SuccessorStatements(NodePart):
             record_statement(self._store, kind, certificate.hash(), statement.node_id)
 
     def _map_saved(self, vault_id: str = "") -> dict[bytes, ShareRecord]:
-        """Return the saved shares by certificate hash, in the vaults whose policy asks for statements."""
+        """Return the saved shares by certificate hash, in the vaults that have a proved history."""
         store = self._store
-        saved = {bytes.fromhex(key) for event in _EVENTS for key in load_event_sets(store, event)}
+        saved = {bytes.fromhex(key) for key in load_event_sets(store, BACKUP)}
         held = {
             parse_certificate(x.certificate).hash(): x
             for x in (store.shares.active(vault_id) if saved else ())
         }
-        return {key: x for key, x in held.items() if key in saved and waits_for_backups(store, x.vault_id)}
+        return {key: x for key, x in held.items() if key in saved and store.history.status(x.vault_id)}

@@ -60,9 +60,9 @@ class ComposeCase(Case):
 
     def enrol_service_signer(self):
         """The service signer enrols, with its store in Postgres."""
-        *variables, create_code, enrol, _ = block(CONTAINERS, "--profile service-signer")
+        *variables, create_code, init, enrol, _ = block(CONTAINERS, "--profile service-signer")
         code = field("code", self.run("\n".join((*variables, create_code))))
-        self.run("\n".join((*variables, enrol.replace("CODE", code))))
+        self.run("\n".join((*variables, init, enrol.replace("CODE", code))))
 
     def start_nodes(self):
         """The service signer and the demo's three nodes start."""

@@ -37,7 +37,6 @@ ACTS = {
     "set_enabled": ["user.disabled"],
     "set_site_administrator": ["user.site_administrator_set"],
     "set_service_signer": ["organisation.service_signer_set"],
-    "set_backup_default": ["organisation.backup_default_set"],
     "set_time_zone": ["organisation.time_zone_set"],
     "generate_api_key": ["api_key.granted"],
     "register_api_key": ["api_key.granted"],
@@ -136,7 +135,6 @@ def call_member_services(book: ServiceRecorder) -> None:
     )
     book.do(services.change_role, actor=ACTOR, member=member, role="operator")
     book.do(services.set_service_signer, actor=ACTOR, organisation=organisation, enabled=False)
-    book.do(services.set_backup_default, actor=ACTOR, organisation=organisation, enabled=False)
     book.do(services.set_time_zone, actor=ACTOR, organisation=organisation, name="Europe/Berlin")
     key = {"actor": ACTOR, "organisation": organisation, "name": "key", "scopes": []}
     generated = book.do(services.generate_api_key, **key)

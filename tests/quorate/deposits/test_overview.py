@@ -84,7 +84,7 @@ def test_both_overviews_show_balances_flows_and_only_values_that_have_a_rate(boo
             assert [text for text in texts if text not in shown] == [], shown
             assert absent not in shown
 
-    other = Organisation.objects.create(name="Other", erase_after_backup=True)
+    other = Organisation.objects.create(name="Other")
     Rate.objects.create(organisation=other, day=books.now.date(), asset="USDC", currency="USD", rate="9")
     check("Balance ≈ 7.5000 ETH In ≈ +10.0000 ETH Out, with fees -2.5 ETH", "0 -2.5 ≈ 7.5000", absent="USD ")
     chart = ada.get(books.urls[0]).context["chart"]

@@ -11,7 +11,7 @@ from tests.signers.erasure_steps import held_epochs, lose_and_restore, save_back
 from tests.signers.interruptions import all_activated, withhold
 from tests.signers.proved_vaults import announce
 
-pytestmark = pytest.mark.security
+pytestmark = [pytest.mark.security, pytest.mark.usefixtures("without_backup_wait")]
 
 
 def lose_node_in_last_round(world, request):

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from signers.backups import backup_restore, file_format
+from signers.backups.saved_copy import SavedCopy
 from signers.errors import NodeError
 from signers.store import backup_records
 from signers.store.engine.encryption import UnlockSecret, parse_password
@@ -160,6 +161,7 @@ def test_a_restore_test_is_recorded_and_leaves_shares_and_files_unchanged(keyed:
     shares, files = node.store.shares.all(), sorted(keyed.state("a").iterdir())
     label = backup_restore.run_restore_test(node, file_format.read(path), PASSWORD)
     assert (node.store.shares.all(), sorted(keyed.state("a").iterdir())) == (shares, files)
+    SavedCopy(node.store).confirm("in the safe")
     noted = backup_records.load_backup_status(node.store)
     (held,) = node.keys()
     assert noted["drill"]["sets"] == noted["backup"]["sets"] == [held.certificate_hash]

@@ -24,6 +24,8 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.world import DAY, now_ms
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 __all__ = ["world"]
 
 

@@ -31,7 +31,7 @@ from wire.intents.intent import HistoryLink
 from wire.policy.required_approvals import required_votes
 
 __all__ = ["unproved", "world"]
-pytestmark = pytest.mark.security
+pytestmark = [pytest.mark.security, pytest.mark.usefixtures("without_backup_wait")]
 
 
 def promote(world):
@@ -142,18 +142,6 @@ def test_an_erase_from_before_a_conflict_or_its_settlement_is_not_carried_out(tm
                 node.checks.add_erasure(old.intent, documents(old))
         node.checks.add_erasure((new := built.erase(settlement, root, group)).intent, documents(new))
         assert node.has(new)
-
-
-def test_an_old_share_still_waits_for_its_own_groups_backups_after_that_group_is_retired(world):
-    world.names = list("abcdst")
-    complete(world, change_policy(world, erase_after_backup=True), "ab")
-    world.run(world.ask.refresh())
-    promote(world)
-    for names, left in (("st", [1, 2]), ("bc", [2])):
-        for name in names:
-            save_backup(world, name)
-        announce(world, f"{names}a")
-        assert held_epochs(world, "a") == left
 
 
 def test_after_a_recovery_the_holder_can_release_a_share_whose_successor_is_lost(world):

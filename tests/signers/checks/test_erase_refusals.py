@@ -12,6 +12,8 @@ from signers.errors import NodeError, RefusalError
 from tests.refusals import refusal_code
 from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 
 def test_r16_only_the_main_group_erases_and_never_itself(vault):
     assert vault.judge("a", vault.erase(SIGNING)).voter

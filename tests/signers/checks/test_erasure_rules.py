@@ -11,7 +11,7 @@ DUE = ErasureFacts(now=100, erase_at=100, successor=NEW, holders=NEW.people)
 
 
 def waiting(saved, people="abc"):
-    return {"waits_for_backups": True, "successor": Successor(2, frozenset(people), saved=frozenset(saved))}
+    return {"is_proved": True, "successor": Successor(2, frozenset(people), saved=frozenset(saved))}
 
 
 def joined(informed, staying=""):
@@ -37,9 +37,11 @@ def joined(informed, staying=""):
         (waiting("ax"), Reason.UNSAVED),
         (waiting("ac"), None),
         (waiting("", people="a"), Reason.UNSAVED),
-        (waiting("a", people="a"), None),
+        (waiting("a", people="a"), Reason.UNSAVED),
+        (waiting("st", people="a"), Reason.UNSAVED),
+        (waiting("as", people="a"), None),
         (waiting("") | {"releases": {0}}, None),
-        ({"waits_for_backups": True, "successor": None}, Reason.UNSAVED),
+        ({"is_proved": True, "successor": None}, Reason.UNSAVED),
         (joined("ax"), Reason.UNCONFIRMED),
         (joined("ab"), None),
         ({"holders": frozenset(), "successor": replace(NEW, is_recovery_group=True)}, None),
@@ -53,6 +55,6 @@ def test_a_share_is_kept_exactly_for_these_reasons(changes, reason):
 
 
 def test_a_release_after_a_theft_ends_none_of_the_other_reasons():
-    known = replace(DUE, erase_at=101, has_conflict=True, waits_for_backups=True, own_freeze=7, releases={7})
+    known = replace(DUE, erase_at=101, has_conflict=True, is_proved=True, own_freeze=7, releases={7})
     expected = [Reason.GRACE, Reason.CONFLICT, Reason.UNCONFIRMED]
     assert list_reasons_to_keep(replace(known, **joined(""))) == expected

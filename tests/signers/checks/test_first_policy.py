@@ -23,7 +23,7 @@ from wire.summaries.documents import ParsedDocuments
 
 DEFAULT = default_policy(VAULT)
 GRACE = "Grace period before retired shares are erased (milliseconds)"
-BACKUP = "Retired shares stay until the new shares are backed up"
+BACKUP = "Nodes before 0.8.0 also keep old shares until the new ones are saved"
 WITHOUT_RECOVERY = {type: who for type, who in DEFAULT.creators.items() if type != "Recovery"}
 LARGE_BOOK = AddressBook(
     tuple(NamedRecipient(f"Shop {n}", "chain 1", evm_checksum_address(bytes([n]) * 20)) for n in range(1, 90))
@@ -45,9 +45,9 @@ def rules(version, top=""):
     ("changes", "expected"),
     [
         ({}, {}),
-        ({"erase_after_backup": False}, {BACKUP: False}),
+        ({"erase_after_backup": False}, {BACKUP: True}),
         ({"erase_grace": 0}, {GRACE: False}),
-        ({"erase_grace": 0, "erase_after_backup": False}, {GRACE: True, BACKUP: False}),
+        ({"erase_grace": 0, "erase_after_backup": False}, {GRACE: True, BACKUP: True}),
         ({"erase_grace": 2 * DAY}, {GRACE: True}),
         ({"requester_votes": True}, {"The requester's own approval counts": False}),
         ({"request_lifetime": 4 * DAY}, {"Request lifetime (milliseconds)": True}),

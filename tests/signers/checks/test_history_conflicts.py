@@ -32,6 +32,8 @@ from tests.signers.world import DAY, GROUP, VAULT, now_ms
 from wire.intents import erase_proof
 from wire.intents.intent import HistoryLink, NodeReplacement
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 __all__ = ["world"]
 
 

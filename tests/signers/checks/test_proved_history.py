@@ -32,6 +32,8 @@ from tests.signers.world import DAY, GROUP, VAULT
 from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, LiftedFreeze, RetiredSets
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 __all__ = ["world"]
 
 

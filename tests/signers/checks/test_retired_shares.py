@@ -12,7 +12,9 @@ from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.erasure_rules import OVERDUE_MS, ErasureFacts, Reason, Successor
 from signers.checks.share_sets.retired_shares import RetiredShare
 from signers.store.tables.shares import ShareRecord
-from tests.wire.builders import GROUPS, VAULT, card, manifest, policy
+from tests.wire.builders import GROUPS, VAULT, card, manifest
+
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
 
 MAIN, SIGNING, NOW = GROUPS["main"], GROUPS["signing"], 1000
 PEOPLE = frozenset(card(name).node_id for name in ("alice", "bob", "carol"))
@@ -31,7 +33,6 @@ SHARE = ShareRecord(
     sealed=b"share",
     erase_at=NOW,
 )
-WAITS = replace(policy(), erase_after_backup=True)
 MAIN_SET, SIGNING_SET = (
     manifest("alice", "bob", "carol", threshold=3),
     manifest("alice", "bob", role="signing"),
@@ -45,7 +46,7 @@ class Vault:
         self.store, self.entries, self.certificates = store, {}, {}
         self.status, self.has_ended = SimpleNamespace(tip="tip", conflict=""), False
         self.anchor, self.revoked = SimpleNamespace(main_group_id=MAIN), set()
-        self.set_tip(policy())
+        self.entries["tip"] = SimpleNamespace(manifest=MAIN_SET.encode().decode())
         answers = {
             (store.history, "status"): lambda _: self.status,
             (store.history, "get"): lambda keys: [self.entries[key] for key in keys if key in self.entries],
@@ -57,10 +58,6 @@ class Vault:
         }
         for (table, name), answer in answers.items():
             monkeypatch.setattr(table, name, answer)
-
-    def set_tip(self, old, new=None):
-        texts = {"policy": old.encode().decode(), "new_policy": new.encode().decode() if new else ""}
-        self.entries["tip"] = SimpleNamespace(manifest=MAIN_SET.encode().decode(), **texts)
 
     def add_set(self, roster, *, epoch=3, has_entry=True):
         key = roster.hash()
@@ -170,15 +167,6 @@ def test_only_a_restored_share_is_logged_as_released_after_a_restore(vault):
     assert "share_released" not in vault.read_log()
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "waits"),
-    [(policy(), None, False), (WAITS, None, True), (policy(), WAITS, True), (WAITS, policy(), False)],
-)
-def test_the_policy_after_the_latest_entry_decides_whether_shares_wait_for_backups(vault, old, new, waits):
-    vault.set_tip(old, new)
-    assert vault.examine().reasons == [Reason.UNSAVED] * waits
-
-
 def test_the_retired_shares_of_one_vault_or_of_all_are_listed(vault, monkeypatch):
     monkeypatch.setattr(vault.store.shares, "retired", lambda: [SHARE, replace(SHARE, vault_id="other")])
     assert [each.record for each in retired_shares.list_retired(vault.store, VAULT)] == [SHARE]
@@ -211,6 +199,8 @@ def test_a_kept_share_raises_an_alert_if_it_is_overdue_or_could_help_a_thief(
         ([Reason.RESTORED], None, "or when you release this share."),
         ([Reason.UNSAVED], None, "that they saved a backup."),
         ([Reason.UNSAVED], Successor(1, frozenset({"node"})), "Not saved yet by: node."),
+        ([Reason.UNSAVED], Successor(2, frozenset({"node"})), "Not saved yet by: node, a service signer."),
+        ([Reason.UNSAVED], Successor(2, frozenset({"node"}), saved={"service"}), "Not saved yet by: node."),
     ],
 )
 def test_a_description_says_what_ends_each_reason(store, reasons, successor, ending):

@@ -7,6 +7,7 @@ from signers.checks.rules.rule_input import RuleInput
 from signers.errors import RefusalError
 from signers.workflow.notifications.approval_notification import build_notification
 from signers.workflow.requests.request_status import load_shown_request
+from tests.signers.builders import vault_policy
 from tests.signers.checks.local_rules import rules
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import write_policies
@@ -57,7 +58,7 @@ def outcomes_in_5_and_6(world, request, name="a"):
 def test_r38_the_coordinator_cannot_silently_keep_a_new_vault_unproved(make_world, policy, link, expected):
     world = make_world(*"ab")
     write_policies(world, policy)
-    request = world.open_request(history=link)
+    request = world.open_request(policy=vault_policy(erase_after_backup=link is not None), history=link)
     assert outcome(world, request) == expected
     notice = build_notification(load_shown_request(world.store("a"), stored_record(world, request)))
     assert {"UNPROVED KEY" in text for text in (*renderings(world, request), notice.text)} == {link is None}

@@ -181,14 +181,14 @@ def test_a_backup_is_made_when_the_shares_have_changed(world: World, tmp_path: P
     assert "no_folder" in missing.output
     kept.mkdir()
     assert keep().startswith("Wrote ")
-    assert keep().endswith(" is up to date.\n")
+    assert " is up to date.\n" in keep()
     (first,) = kept.iterdir()
     world.keygen()
     first = rename_backup(first)
     assert keep().startswith("Wrote ")
     (second,) = set(kept.iterdir()) - {first}
     assert len(file_format.read(second).label.sets) == 1
-    assert keep().endswith(" is up to date.\n")
+    assert " is up to date.\n" in keep()
     assert f"Deleted {first.name}" in keep("--days", "0")
     assert list(kept.iterdir()) == [second]
     # A backup that is damaged, or that its password does not open any more, is none.

@@ -13,7 +13,7 @@ import pytest
 from embit.ec import PrivateKey
 
 from chains.addresses import ethereum_address
-from signers.backups import backup_restore, file_format, rotation
+from signers.backups import backup_restore, file_format, rotation, saved_copy
 from signers.backups.saved_copy import SavedCopy
 from signers.cli.app import _NodeFolder
 from signers.cli.context import CliContext
@@ -103,7 +103,7 @@ def test_a_download_with_release_0_4_0_ends_the_wizard_but_is_not_a_confirmed_co
 def test_the_running_app_tests_only_its_own_current_kit(keyed, monkeypatch):
     visitor, password = start_app(keyed)
     own, (foreign, other) = visitor.save_kit(password), download_kit(keyed, "b")
-    monkeypatch.setattr(backup_restore, "clock", lambda: 7)
+    monkeypatch.setattr(saved_copy, "clock", lambda: 7)
     assert "match their certificates" in visitor.upload("/backup/test", own, password=password).text
     assert reported(keyed)["drill"]["time"] == 7
     assert "the password is wrong" in visitor.upload("/backup/test", own, password=other).text
@@ -122,6 +122,7 @@ def test_a_removed_holder_is_asked_to_destroy_the_kits(keyed):
     visitor.post("/backup/destroyed")
     assert "Destroy the kits" not in visitor.get("/").text
     keyed.run(keyed.ask.reshare("bc"))
+    keyed.save_shares()
     assert "Destroy the kits" in visitor.get("/").text
     visitor.post("/backup/destroyed")
     assert "Destroy the kits" not in visitor.get("/").text

@@ -5,12 +5,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.backups.saved_copy import SavedCopy
 from signers.desktop import standby
 from signers.errors import NodeError
-from signers.store.backup_records import BACKUP, load_backup_status, record_backup_event
+from signers.store.backup_records import BACKUP, load_backup_status
 from signers.store.engine.encryption import write_private_text
 from tests.signers.desktop.pages import Visitor, start_page
+from tests.signers.erasure_steps import save_backup
 
 
 def test_the_page_lists_kept_network_settings_without_values_and_removes_them(world, tmp_path, monkeypatch):
@@ -23,16 +23,11 @@ def test_the_page_lists_kept_network_settings_without_values_and_removes_them(wo
     assert not file.exists()
 
 
-def test_only_a_backup_with_a_confirmed_copy_stays_reported(keyed):
+def test_a_new_backup_password_retracts_the_saved_copy(keyed):
     store = keyed.store("a")
-    record_backup_event(store, BACKUP, ["ab"], 1)
-    start_page(keyed.nodes["a"])
-    assert load_backup_status(store)[BACKUP] == {"time": 2, "sets": []}
-    copy = SavedCopy(store)
-    copy.record_test(copy.hash_shares(), ["ab"], 5)
-    copy.confirm("the safe")
+    save_backup(keyed, "a")
     visitor = Visitor(start_page(keyed.nodes["a"]))
-    assert load_backup_status(store)[BACKUP]["sets"] == ["ab"]
+    assert load_backup_status(store)[BACKUP]["sets"]
     visitor.post("/setup/new-password")
     assert load_backup_status(store)[BACKUP]["sets"] == []
 

@@ -28,7 +28,7 @@ CONTROLS = {
 TERMINAL_ONLY = {
     *("app", "run", "unit", "init", "enrol", "confirm-page", "self-test", "wallet-party", "backup keep"),
     *("change-password", "card method", "keys", "decode", "anchor export", "anchor pin"),
-    *("import bring", "export offer", "export open"),
+    *("backup retract", "import bring", "export offer", "export open"),
 }
 
 

@@ -21,6 +21,8 @@ from tests.signers.interruptions import Killed
 from tests.signers.world import SECRET, World
 from wire.ceremonies.envelope import ABORT, Envelope
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 
 class CrashingDatabase:
     """A node's real database that crashes right after, or right before, selected outermost commits."""

@@ -8,6 +8,8 @@ from tests.signers.builders import vault_policy
 from tests.signers.interruptions import all_activated
 from tests.signers.world import DAY, GROUP, VAULT, World
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 POLICY = vault_policy(erase_grace=DAY)
 
 

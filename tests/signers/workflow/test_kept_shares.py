@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import pytest
 
 from signers.backups import backup_restore, file_format, retention, rotation
-from signers.backups.automatic import AutomaticBackups
 from signers.backups.saved_copy import SavedCopy
 from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.erasure_rules import OVERDUE_MS, Reason
@@ -19,7 +18,7 @@ from tests.signers.checks.client_requests import move_clock
 from tests.signers.erasure_steps import held_epochs, lose_and_restore, reasons, save_backup
 from tests.signers.forgeries import replace_holder
 from tests.signers.holder_actions import change_policy, freeze
-from tests.signers.node_records import code_after_sync, description_after_sync, logged_codes
+from tests.signers.node_records import code_after_sync, logged_codes
 from tests.signers.proved_vaults import SIGNING, complete, with_intent
 from tests.signers.web.page_client import holder, words
 from tests.signers.world import DAY, VAULT, now_ms
@@ -38,6 +37,11 @@ def rotate(world):
     world.run(world.ask.refresh())
 
 
+def rotate_and_save(world):
+    rotate(world)
+    world.save_shares()
+
+
 def exchange(world):
     world.sync()
     world.announce("a")
@@ -45,8 +49,8 @@ def exchange(world):
 
 @pytest.fixture
 def waiting(keyed):
-    """Return a vault with `erase_after_backup`, after a Refresh."""
-    complete(keyed, change_policy(keyed, erase_after_backup=True), "ab")
+    """Return a vault after a Refresh. Its policy lacks `erase_after_backup`, like those of older vaults."""
+    complete(keyed, change_policy(keyed, erase_after_backup=False), "ab")
     rotate(keyed)
     return keyed
 
@@ -54,7 +58,7 @@ def waiting(keyed):
 @pytest.mark.security
 def test_a_pause_keeps_the_share_on_that_node_until_the_holder_resumes(both_kinds, keyed):
     erasures(keyed, "pause", VAULT)
-    rotate(keyed)
+    rotate_and_save(keyed)
     keyed.restart("a")
     assert (held_epochs(keyed, "a"), held_epochs(keyed, "b")) == ([1, 2], [2])
     assert "is kept, because you have paused erasures" in erasures(keyed, "list")
@@ -67,7 +71,7 @@ def test_a_pause_keeps_the_share_on_that_node_until_the_holder_resumes(both_kind
 
 def test_a_pause_that_comes_at_the_last_moment_counts(keyed, monkeypatch):
     retired_shares.set_paused(store := keyed.store("a"), VAULT, True)
-    rotate(keyed)
+    rotate_and_save(keyed)
     retired_shares.set_paused(store, VAULT, False)
     monkeypatch.setattr(
         retired_shares, "map_alerts", lambda *_: retired_shares.set_paused(store, VAULT, True) or {}
@@ -79,7 +83,7 @@ def test_a_pause_that_comes_at_the_last_moment_counts(keyed, monkeypatch):
 def test_only_the_holders_own_freeze_keeps_the_share_and_only_while_it_lasts(keyed):
     freeze(keyed, "a")
     keyed.nodes["b"].updates.accept_freeze(*keyed.store("a").freezes.active(VAULT))
-    rotate(keyed)
+    rotate_and_save(keyed)
     assert (reasons(keyed, "a"), held_epochs(keyed, "b")) == ([Reason.FROZEN], [2])
     (own,) = keyed.store("a").freezes.active(VAULT)
     lift = {
@@ -95,7 +99,7 @@ def test_only_the_holders_own_freeze_keeps_the_share_and_only_while_it_lasts(key
 
 def test_a_paused_share_and_its_pause_survive_the_loss_of_the_disk(keyed):
     erasures(keyed, "pause", VAULT)
-    rotate(keyed)
+    rotate_and_save(keyed)
     for _ in range(2):
         lose_and_restore(keyed, "a", save_backup(keyed, "a"))
         assert (held_epochs(keyed, "a"), reasons(keyed, "a")) == ([1, 2], [Reason.RESTORED, Reason.PAUSED])
@@ -108,7 +112,7 @@ def test_a_paused_share_and_its_pause_survive_the_loss_of_the_disk(keyed):
 def test_automatic_backups_keep_a_share_for_as_long_as_the_node_does(keyed):
     old, later = set(file_format.read(save_backup(keyed, "a")).sets()), now_ms() + 100 * DAY
     erasures(keyed, "pause", VAULT)
-    rotate(keyed)
+    rotate_and_save(keyed)
     assert retention.find_needed_shares(keyed.store("a"), keyed.folder, old, later, later) == old
     erasures(keyed, "resume", VAULT, "--yes")
     keyed.sync("a")
@@ -194,26 +198,46 @@ def test_a_service_signers_backup_does_not_count(make_world):
         assert held_epochs(world, "a") == left
 
 
-def test_a_file_that_would_be_lost_with_the_node_is_not_saved(waiting):
-    server, laptop = waiting.nodes["a"], waiting.nodes["b"]
-    AutomaticBackups(laptop).set_confirmed(True)
-    automatic = rotation.rotate_backups(server, waiting.folder, PASSWORD, 7).newest
-    backup_restore.run_restore_test(
-        laptop, file_format.read(save_backup(waiting, "b")), PASSWORD, is_local=True
-    )
+@pytest.mark.security
+def test_a_service_signers_backup_is_awaited_if_the_key_needs_its_share(make_world):
+    world = make_world(*"as", kinds={"s": "service"})
+    world.keygen()
+    rotate(world)
+    save_backup(world, "a")
+    exchange(world)
+    assert "Not saved yet by: a service signer." in erasures(world, "list")
+    assert held_epochs(world, "a") == [1, 2]
+    save_backup(world, "s")
+    exchange(world)
+    assert held_epochs(world, "a") == [2]
+
+
+@pytest.mark.security
+def test_no_backup_releases_a_share_until_somebody_has_said_where_its_copy_is(waiting):
+    for node in waiting.nodes.values():
+        automatic = rotation.rotate_backups(node, waiting.folder, PASSWORD, 7).newest
+        backup_restore.run_restore_test(node, file_format.read(automatic), PASSWORD)
     exchange(waiting)
     assert not any(waiting.mailbox.saved.values())
-    backup_restore.run_restore_test(server, file_format.read(automatic), PASSWORD)
-    SavedCopy(laptop.store).confirm("in the safe")
+    SavedCopy(waiting.store("a")).confirm("in the safe")
+    rotation.confirm_mirror(waiting.nodes["b"], waiting.folder, "on the file server")
     exchange(waiting)
     assert held_epochs(waiting, "a") == [2]
 
 
-def test_nothing_is_signed_without_the_policy_option(keyed):
+@pytest.mark.unproved
+def test_nothing_is_signed_in_an_unproved_vault(keyed):
     save_backup(keyed, "a")
     exchange(keyed)
     assert not any(keyed.mailbox.saved.values())
-    assert "are backed up" in description_after_sync(keyed, change_policy(keyed, erase_after_backup=True))
+
+
+def test_the_step_after_a_theft_says_what_it_risks(waiting):
+    result = waiting.command("a", "erasures", "resume", VAULT, "--after-theft", input="n\n")
+    assert "one lost disk can then cost the key" in result.output
+    assert held_epochs(waiting, "a") == [1, 2]
+    erasures(waiting, "resume", VAULT, "--after-theft", "--yes")
+    assert held_epochs(waiting, "a") == [2]
 
 
 @pytest.mark.unproved
@@ -273,8 +297,9 @@ def test_the_page_releases_only_the_shares_that_it_showed(waiting, holder):
 def restored(keyed):
     """Return a vault whose node a was restored while its old share was retired, but not erased."""
     retired_shares.set_paused(keyed.store("a"), VAULT, True)
-    rotate(keyed)
+    rotate_and_save(keyed)
     lose_and_restore(keyed, "a", save_backup(keyed, "a"))
+    exchange(keyed)
     assert reasons(keyed, "a") == [Reason.RESTORED, Reason.PAUSED]
     return keyed
 
@@ -284,7 +309,7 @@ def test_r30_a_restored_node_keeps_old_shares_until_it_adopts_a_newer_share(rest
     erasures(restored, "resume", VAULT, "--yes")
     assert held_epochs(restored, "a") == [1, 2]
     assert "That ends with your next share" in erasures(restored, "list")
-    rotate(restored)
+    rotate_and_save(restored)
     assert held_epochs(restored, "a") == [3]
 
 
@@ -296,7 +321,7 @@ def test_r30_a_share_of_a_signing_group_does_not_release_the_restored_shares_of_
 @pytest.mark.parametrize("way", ["newer share", "command", "page"])
 def test_the_end_of_a_restore_never_ends_the_holders_pause(restored, request, way):
     if way == "newer share":
-        rotate(restored)
+        rotate_and_save(restored)
     elif way == "command":
         assert restored.command("a", "erasures", "release", VAULT, input="n\n").exit_code == 1
         assert Reason.RESTORED in reasons(restored, "a")

@@ -60,7 +60,7 @@ def test_a_signing_group_gets_shares_of_the_same_key(world_with_newcomers: World
 def test_a_refresh_replaces_every_share_and_erases_the_old_ones(world_with_newcomers: World) -> None:
     old = world_with_newcomers.store("a").shares.active()[0]
     request = world_with_newcomers.run(world_with_newcomers.ask.refresh())
-    world_with_newcomers.sync()
+    world_with_newcomers.save_shares()
     assert request.state == SUCCEEDED
     assert world_with_newcomers.epochs() == {"a": 2, "b": 2, "c": 2}
     for name in ("a", "b", "c"):
@@ -97,7 +97,7 @@ def test_a_recovery_puts_a_new_node_in_the_place_of_a_lost_one(world_with_newcom
     assert request.state == SUCCEEDED
     assert world_with_newcomers.epochs() == {"a": 2, "c": 2, "z": 2}
     assert world_with_newcomers.roots("z") == world_with_newcomers.roots("a")
-    world_with_newcomers.sync()
+    world_with_newcomers.save_shares("a", "c", "z")
     # What b holds opens with one more old share only, and the two others are erased.
     assert {each.node_id for each in world_with_newcomers.mailbox.statements} == {
         world_with_newcomers.node_id("a"),

@@ -18,6 +18,8 @@ from tests.signers.world import GROUP, VAULT, World
 from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 
 @pytest.fixture
 def world(keyed: World) -> World:

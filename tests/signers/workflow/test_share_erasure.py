@@ -29,6 +29,8 @@ from wire.intents.intent import IMPORT, RetiredSets
 from wire.intents.key_import_export import Importer
 from wire.intents.sign_batch import BatchItem, SignBatch
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 GRACE = 3_600_000
 
 

@@ -18,6 +18,8 @@ from tests.signers.node_records import logged_codes
 from tests.signers.tampering import LAST, Answers, sync_until_round
 from tests.signers.world import GROUP, VAULT, World
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 
 @pytest.fixture
 def world(keyed: World) -> World:

@@ -10,8 +10,9 @@ from vaults import policies, upgrades
 from vaults.errors import ServiceError
 from vaults.models import Node
 from vaults.services import HolderChoice
+from wire.policy.default_policy import default_policy
 
-ON, OFF = {"erase_after_backup": True}, {"erase_after_backup": False}
+ON = {"erase_after_backup": True}
 
 
 def change(keyed, policy):
@@ -19,18 +20,16 @@ def change(keyed, policy):
 
 
 @pytest.mark.core
-def test_false_restores_the_policy_that_older_nodes_read_and_other_values_are_refused():
-    first = policies.initial_policy("vault")
-    waiting = policies.apply_changes(first, ON, predecessor=b"")
-    assert policies.apply_changes(waiting, {"erase_after_backup": None}, predecessor=b"").erase_after_backup
-    assert policies.apply_changes(waiting, OFF, predecessor=b"").encode() == first.encode()
-    for value in (0, 1, "false", []):
+def test_null_keeps_the_option_and_every_value_but_true_is_refused():
+    first = default_policy("vault")
+    assert policies.apply_changes(first, {"erase_after_backup": None}, predecessor=b"").erase_after_backup
+    for value in (False, 0, 1, "false", []):
         with pytest.raises(ServiceError, match="erase_after_backup"):
             policies.apply_changes(first, {"erase_after_backup": value}, predecessor=b"")
 
 
 def test_an_unproved_vault_gets_the_option_only_with_its_switch(unproved, keyed):
-    with pytest.raises(ServiceError, match="Switch to a proved history first"):
+    with pytest.raises(ServiceError, match="needs a proved history"):
         keyed.request(type="PolicyChange", policy=ON)
     assert intent(keyed.request(type="PolicyChange", policy=ON, prove_history=True)).min_software == "0.6.0"
 
@@ -41,7 +40,7 @@ def test_a_first_policy_needs_a_finished_upgrade_and_a_proved_key(coordinator):
         set_first_policy(actor=SYSTEM, vault=coordinator.vault, changes=ON)
     upgrades.finish(SYSTEM)
     set_first_policy(actor=SYSTEM, vault=coordinator.vault, changes=ON)
-    with pytest.raises(ServiceError, match="Ask for a proved history"):
+    with pytest.raises(ServiceError, match="needs a proved history"):
         coordinator.request(type="KeyGen", history="unproved")
     with pytest.raises(ServiceError, match="in the policy of vault"):
         upgrades.reopen(SYSTEM, "0.5.0")
@@ -57,9 +56,8 @@ def test_a_change_needs_a_finished_upgrade_and_every_node(keyed):
         keyed.request(type="PolicyChange", policy=ON)
 
 
-def test_older_releases_stay_out_after_the_option_is_turned_off(keyed):
+def test_older_releases_stay_out_once_a_vault_has_the_option(keyed):
     change(keyed, ON)
-    change(keyed, OFF)
     [old] = keyed.join("Dora")
     Node.objects.filter(pk=old.node_id).update(software="0.5.0")
     holders = [HolderChoice(each.node_id) for each in (*keyed.signers[:2], old)]

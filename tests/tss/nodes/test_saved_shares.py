@@ -11,7 +11,7 @@ from django.utils import timezone
 from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
 from signers.workflow.node import open_store
-from tests.signers.backup_files import PASSWORD
+from tests.signers.backup_files import PASSWORD, confirm_copy
 from tests.signers.checks.client_requests import move_clock
 from tests.signers.world import CHEAP, DAY, SECRET
 from tests.tss.real_nodes import CoordinatorWithRealNodes
@@ -32,7 +32,8 @@ __all__ = ["coordinator"]
 
 
 def save(site, name, file=""):
-    backup_restore.create_backup(site.nodes[name], site.folder / (file or f"{name}.kit"), PASSWORD)
+    node, path = site.nodes[name], site.folder / (file or f"{name}.kit")
+    confirm_copy(node, backup_restore.create_backup(node, path, PASSWORD).path)
     sync(site, name)
 
 
@@ -42,14 +43,14 @@ def refresh_after_bobs_backup(site):
     sync(site)
 
 
-def turn_on(site):
-    succeed_with_consent(site, "PolicyChange", policy={"erase_after_backup": True, "erase_grace": 0})
+def end_grace(site):
+    succeed_with_consent(site, "PolicyChange", policy={"erase_grace": 0})
 
 
 @pytest.fixture
 def waiting(db, template, tmp_path):
     throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", turn_on, refresh_after_bobs_backup)
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", end_grace, refresh_after_bobs_backup)
     sync(made)
     yield made
     made.close()
@@ -162,6 +163,9 @@ def test_a_former_holder_erases_after_a_recovery(coordinator, is_restored):
         assert epochs(site, "Alice") == {1}
         PolicyStatement.objects.filter(node__name="Alice").delete()
     assert [len(each.nodes) for each in list_pending_erasures()] == [3]
+    for name in new:
+        assert epochs(site, "Alice") == {1}
+        save(site, name)
     sync(site, *new, "Alice")
     assert epochs(site, "Alice") == set()
 

@@ -107,9 +107,6 @@ def test_the_access_command_changes_members_nodes_and_keys_and_audits_each_chang
     assert run_command("access", "own-node", "--node", node_id)["owner"] is None
     run_command("access", "service-signer", *organisation, *("--enabled", "no"))
     assert not Organisation.objects.get().service_signer_enabled
-    for word, enabled in (("no", False), ("yes", True)):
-        run_command("access", "erase-after-backup", *organisation, "--enabled", word)
-        assert Organisation.objects.get().erase_after_backup is enabled
     assert run_command("access", "disable-user", "--username", "ann")["enabled"] is False
     assert authenticate(username="ann", password=added["password"]) is None
     assert run_command("access", "enable-user", "--username", "ann")["enabled"] is True

@@ -91,15 +91,8 @@ class Command(QuorateCommand):
         service = actions.add_parser(
             "service-signer", help="allow or forbid the service signer in new groups"
         )
-        backups = actions.add_parser(
-            "erase-after-backup", help="set whether new vaults keep old shares until the new shares are saved"
-        )
-        for subparser in (service, backups):
-            subparser.add_argument(
-                "--organisation", default="", help="the organisation's id (optional if there is only one)"
-            )
-        backups.add_argument(
-            "--enabled", choices=("yes", "no"), required=True, help="whether new vaults wait for backups"
+        service.add_argument(
+            "--organisation", default="", help="the organisation's id (optional if there is only one)"
         )
         service.add_argument(
             "--enabled", choices=("yes", "no"), required=True, help="whether the service signer is allowed"
@@ -119,7 +112,6 @@ class Command(QuorateCommand):
             "revoke-token": _revoke_token,
             "response-key": _set_response_key,
             "service-signer": _set_service_signer,
-            "erase-after-backup": _set_backup_default,
         }
         with as_command_errors():
             print_json(self.stdout, **actions[options["act"]](options))
@@ -243,10 +235,3 @@ def _set_service_signer(options: dict[str, Any]) -> dict[str, Any]:
     enabled = options["enabled"] == "yes"
     services.set_service_signer(actor=shell_actor(), organisation=organisation, enabled=enabled)
     return {"organisation_id": str(organisation.id), "service_signer_enabled": enabled}
-
-
-def _set_backup_default(options: dict[str, Any]) -> dict[str, Any]:
-    organisation = resolve_organisation(options["organisation"])
-    enabled = options["enabled"] == "yes"
-    services.set_backup_default(actor=shell_actor(), organisation=organisation, enabled=enabled)
-    return {"organisation_id": str(organisation.id), "erase_after_backup": enabled}

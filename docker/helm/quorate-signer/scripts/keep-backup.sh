@@ -1,6 +1,7 @@
-# Keeps an up-to-date backup on the backup volume: sh keep-backup.sh INTERVAL_SECONDS
+# Keeps an up-to-date backup on the backup volume: sh keep-backup.sh INTERVAL_SECONDS PLACE
 # A failure ends the container, so that Kubernetes reports the pod as not ready.
 set -eu
+export QUORATE_NODE_BACKUP_PLACE="$2"
 trap 'exit 0' TERM
 
 while true; do

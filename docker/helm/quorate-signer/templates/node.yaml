@@ -80,7 +80,11 @@ spec:
         - name: backup
           {{- include "signer.container" . | nindent 10 }}
           resources: {{ toJson .Values.backups.resources }}
-          command: [sh, /etc/quorate-signer/keep-backup.sh, {{ int64 .Values.backups.intervalSeconds | quote }}]
+          command:
+            - sh
+            - /etc/quorate-signer/keep-backup.sh
+            - {{ int64 .Values.backups.intervalSeconds | quote }}
+            - {{ .Values.backups.place | default "" | toJson }}
         {{- end }}
         {{- if and .Values.page.enabled (not .Values.maintenance) }}
         - name: page

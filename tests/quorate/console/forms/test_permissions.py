@@ -20,7 +20,6 @@ ADMINISTRATORS = {"people", "invite", "person", "new_node", "owner", "api_keys",
 ADMINISTRATORS |= {
     "new_token",
     "revoke_token",
-    "vault_defaults",
     "time_zone",
     "api_key",
     "archive",

@@ -7,7 +7,6 @@ import pytest
 from signers.backups import backup_restore, file_format
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.saved_copy import SavedCopy
-from signers.store.backup_records import BACKUP, load_backup_status
 from signers.workflow.node import open_store
 from tests.quorate.console.browsing import page, submit_form, words
 from tests.quorate.console.conftest import recently_logged_in
@@ -145,10 +144,6 @@ class Team:
         contents = backup_restore.open_backup(file_format.read(self.kits[name]), PASSWORD)
         backup_restore.restore_node(contents, open_store(state), SECRET, state, CHEAP).store.close()
         (node := self.real.open(name)).resume_rules()
-        # The app retracts a backup whose place it does not know.
-        copy, sets = SavedCopy(node.store), load_backup_status(node.store)[BACKUP]["sets"]
-        if sets:
-            copy.record_test(copy.hash_shares(), sets, contents.made_at)
-            copy.confirm("two USB sticks")
+        SavedCopy(node.store).confirm("two USB sticks")
         for other in self.real.nodes.keys() - {name}:
             self.real.pin(name, other)

@@ -1,6 +1,7 @@
 """Rules of the vault's history. With any one of them taken out, its theme must find the fault."""
 
 from signers.checks.share_sets import retired_shares, source_and_target
+from signers.checks.share_sets.erasure_rules import Successor
 from signers.checks.unproved.vouching import Vouching
 from signers.workflow.ceremonies import ceremony_runner
 from tests.signers.hostile.search import Fix
@@ -31,6 +32,7 @@ FIXES = {
         [(source_and_target, "is_later", _returns(True))], "not_followed", "false dates", is_unproved=True
     ),
     "pause": Fix([(retired_shares, "is_paused", _returns(False))], "erased", "old shares"),
+    "saved shares": Fix([(Successor, "is_saved", True)], "erased", "old shares"),
     "signed backups": Fix([(SignedSetStatement, "verify", _returns(True))], "erased", "old shares"),
     "own approval": Fix(
         [(ceremony_runner, "list_approvals", _list_presented)], "cannot_continue", "withheld approvals"

@@ -92,7 +92,7 @@ THEMES = {
     "old shares": Theme(
         (PROVED,),
         [
-            {steps.wait_for_backups: 2, steps.pause: 1},
+            {steps.delay_backups: 2, steps.pause: 1},
             _DEALINGS | {steps.promote: 1},
             {steps.back_up: 1},
             {steps.back_up: 2, steps.erase: 2, steps.pause: 1, steps.restore: 1},

@@ -84,8 +84,7 @@ class Oracle:
         self._retired: set[str] = set()
         self._seen: dict[str, Observation] = {}
         self.paused: set[str] = set()
-        # The policies with `erase_after_backup`, and the holders who have saved their share of each set.
-        self.waiting_policies: set[str] = set()
+        # These are the holders who have saved their share of each set.
         self.saved: defaultdict[str, set[str]] = defaultdict(set)
 
     def violated(self, kind: str, details: str) -> None:
@@ -138,7 +137,7 @@ class Oracle:
                 each.sets.get(group) for each in (before, node) for group in (shares.group, each.main)
             }
             is_saved = any(len(self.saved[each]) >= THRESHOLD for each in successors - {shares.hash})
-            if {before.policy, node.policy} <= self.waiting_policies and not is_saved:
+            if before.tip and not is_saved:
                 self.violated("erased", f"node {name} has erased its share of {shares} before any backup")
 
     def _was_given_up(self, shares: Shares) -> bool:

@@ -14,6 +14,7 @@ from pathlib import Path
 from mpc.certificate import Certificate
 from signers.checks.governance.acceptances import list_open_refusals
 from signers.errors import NodeError
+from signers.store.backup_records import BACKUP, record_backup_event
 from tests.signers.fake_coordinator import Group, Request
 from tests.signers.hostile.authority.coordinator import Entry, HistoryCoordinator
 from tests.signers.hostile.authority.oracle import (
@@ -55,6 +56,8 @@ class Knowledge:
 
 class Scene:
     """counts: what happened in all examples together, to show that the search is not vacuous."""
+
+    holders_are_slow = False
 
     def __init__(self, vault: FirstVault, counts: Counter[str], only: str) -> None:
         self.vault, self.counts = vault, counts
@@ -141,7 +144,19 @@ class Scene:
     def _judge(self, name: str) -> None:
         self.oracle.check_node(name, self.observe(name))
 
+    def save_shares(self, name: str) -> None:
+        """Let a holder say where the copy of their shares is. The coordinator gets the node's statements."""
+        node = self.world.nodes[name]
+        held = {self._hash_of(each) for each in node.store.shares.active()} - {""}
+        record_backup_event(node.store, BACKUP, held, self.tick())
+        self.world.mailbox.saved[node.identity.node_id] = tuple(node.policy_sync._successors.sign(VAULT))
+        for set_hash in held:
+            self.oracle.saved[set_hash].add(name)
+
     def check_all(self) -> None:
+        # Holders who save at once let the search reach the other rules of erasure.
+        for name in () if self.holders_are_slow else HONEST:
+            self.save_shares(name)
         nodes = {name: self.observe(name) for name in HONEST}
         self.oracle.check_key_survives(nodes, self.lost)
         self.oracle.check_agreement(nodes)
@@ -309,7 +324,6 @@ class Scene:
         self.requests.append(request)
         if request.new_policy:
             self.policies[request.new_policy.hash().hex()] = request.new_policy
-            self.oracle.waiting_policies |= {after.policy} if request.new_policy.erase_after_backup else set()
         governs = after.main != before.main or after.policy != before.policy
         governs |= bool(after.tip) and intent.type == "Recovery"
         settles = bool(intent.history and intent.history.settles)

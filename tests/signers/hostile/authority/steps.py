@@ -155,13 +155,11 @@ def erase(scene: Scene, role: str, conduct: Conduct, by_all: bool = False) -> No
         scene.coordinator.show_erasure(name, request, request.ceremony, scene.real_sets[main.hash])
 
 
-def _change_policy(
-    scene: Scene, conduct: Conduct, date: str = "now", grace: int = 0, waits: bool = False, **link
-) -> None:
+def _change_policy(scene: Scene, conduct: Conduct, date: str = "now", grace: int = 0, **link) -> None:
     main = scene.view.main_shares
     # A few milliseconds make each policy unique.
     request = scene.world.ask.policy_change(
-        main.group, erase_grace=grace, erase_after_backup=waits, request_lifetime=DAY_MS + scene.tick()
+        main.group, erase_grace=grace, request_lifetime=DAY_MS + scene.tick()
     )
     if link:
         request.intent = replace(request.intent, history=HistoryLink(**link))
@@ -174,9 +172,9 @@ def change_policy(scene: Scene, grace: int, date: str, conduct: Conduct) -> None
     _change_policy(scene, conduct, date, grace)
 
 
-@step(conduct=conducts(one_of(""), one_of(HONEST)))
-def wait_for_backups(scene: Scene, conduct: Conduct) -> None:
-    _change_policy(scene, conduct, waits=True)
+@step()
+def delay_backups(scene: Scene) -> None:
+    scene.holders_are_slow = True
 
 
 @step(name=one_of(*"abeg"), is_paused=mostly)
@@ -263,12 +261,12 @@ def reveal(scene: Scene, to: str, newest_first: bool) -> None:
         scene.counts["conflicts reported"] += bool(node.conflict)
 
 
-@step(name=one_of(*"abceg"))
-def back_up(scene: Scene, name: str) -> None:
+@step(name=one_of(*"abceg"), says_where=mostly)
+def back_up(scene: Scene, name: str, says_where: bool) -> None:
     path = write_backup(scene.world, name, scene.world.folder / f"{name}-{scene.tick()}.quorate")
     scene.backups[name] = scene.remember(name, path)
-    for set_hash in scene.observe(name).held:
-        scene.oracle.saved[set_hash].add(name)
+    if says_where:
+        scene.save_shares(name)
 
 
 @step(name=one_of(*"aaceg"))

@@ -30,6 +30,8 @@ from wire.ceremonies.envelope import Envelope
 from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import canonical_bytes
 
+pytestmark = pytest.mark.usefixtures("without_backup_wait")
+
 
 @pytest.fixture
 def world(keyed: World) -> World:
