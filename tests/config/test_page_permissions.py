@@ -154,7 +154,7 @@ ORGANISATION = {
     "cobo": "callback entry optin order wallet walletaddress",
     "deposits": "addressbalance adjustment balancereading daytotals deposit outflow rate tracegap vaultscan",
     "audit": "auditrow",
-    "dashboard": "freezeletter keyplan letter",
+    "dashboard": "deletionletter freezeletter keyplan letter",
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
     " objection policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"

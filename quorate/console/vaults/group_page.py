@@ -11,7 +11,7 @@ from tss.models import OPEN_STATES, RequestType, ShareSet, State, TssRequest
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
 from tss.reports.labels import group_name
 from vaults.models import Group, GroupStatus, GroupType, Vault
-from vaults.selectors import groups_in_use, parse_id
+from vaults.selectors import deleted_groups, groups_in_use, parse_id
 from wire.intents.intent import ERASE
 
 
@@ -71,6 +71,7 @@ def context(vault: Vault, group: Group) -> dict[str, Any]:
         "group": group,
         "holders": group.holders.order_by("index"),
         "shares": shares,
+        "can_be_put_back": deleted_groups().contains(group),
         "needed": approvals_needed(group),
         "save_other_shares": SAVE_OTHER_SHARES,
         "erase": erases.filter(state=State.SUCCEEDED).first(),

@@ -48,7 +48,7 @@ _KEYGEN_GUIDE = Guide(
     (
         BACK_UP,
         "You create a Recovery group, in case too many holders are lost.",
-        "The vault shows its addresses, and can receive funds.",
+        "The vault shows its addresses as soon as one lost disk cannot cost its key.",
     ),
 )
 
@@ -367,7 +367,8 @@ def delete_group(request: HttpRequest, vault_id: str, group_id: str) -> HttpResp
         title=f"Delete a {label_for(group.type)} of {vault.name}",
         about=group_label(group),
         lead=f"Afterwards, the vault's {label_for(signing[0].type)} signs the payments." if signing else "",
-        caution="This cannot be undone. The group's nodes keep any shares until an Erase request succeeds.",
+        caution="The group's nodes keep any shares until an Erase request succeeds. Until then, an "
+        "administrator can put a group with shares back.",
         button="Delete group",
         back=back,
     )

@@ -238,6 +238,7 @@ def _tab_context(viewer: Viewer, vault: Vault, tab: str) -> dict[str, Any]:
         "more_acts": actions.secondary_vault_actions(viewer, vault),
         "is_member": vault.organisation_id in viewer.organisations,
         "may_act": vault.organisation_id in viewer.works_in,
+        "may_administer": vault.organisation_id in viewer.administers,
         "exported_at": exported_at(vault),
         "is_archived": is_archived(vault),
     }

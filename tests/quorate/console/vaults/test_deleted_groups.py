@@ -8,6 +8,7 @@ from django.utils import timezone
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
 from quorate.status import vault_health
+from tests.quorate.console.browsing import submit_form, text_of
 from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM
@@ -61,7 +62,7 @@ def test_only_an_administrator_puts_back_a_group_that_cobos_call_has_deleted(
 def test_the_health_says_that_the_group_is_gone_until_the_console_puts_it_back(
     keyed, recovery_group, ada, olga
 ):
-    now = timezone.now()
+    ids, now = (keyed.vault.pk, recovery_group.pk), timezone.now()
     delete_group(actor=SYSTEM, group=recovery_group)
     assert health().label == "Backups missing"
     assert "A Recovery group was deleted" in health().sentence
@@ -69,7 +70,8 @@ def test_the_health_says_that_the_group_is_gone_until_the_console_puts_it_back(
         share_set = ShareSet.objects.get(group=keyed.group)
         ShareBackup.objects.create(share_set=share_set, node_id=each.node_id, made_at=now, drilled_at=now)
     assert (health().label, health().level) == ("Group deleted", "warn")
-    undelete_group(actor=Actor.of_member(Member.objects.get(name="ada")), group=recovery_group)
+    assert ["Put this group back" in text_of(each, "group", *ids) for each in (ada, olga)] == [True, False]
+    assert [submit_form(each, "undelete_group", *ids).status_code for each in (olga, ada)] == [403, 302]
     assert health().label == "Ready"
 
 
