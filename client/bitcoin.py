@@ -33,6 +33,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = _build_parser().parse_args(argv)
     try:
         configuration = Configuration.read(options.config)
+        # A wallet derives its receiving addresses from the descriptors (R3).
+        if options.command in ("descriptors", "getdescriptors") and configuration.xpub is None:
+            raise QuorateError(
+                f"Descriptors must be verified. In {options.config}, set xpub to the key that"
+                " `quorate-signer keys` prints on a holder's node, or to false to trust the coordinator."
+            )
         signer = ExternalSigner(configuration.open(), options.chain, options.group or configuration.group)
         if options.fingerprint not in ("", signer.fingerprint()):
             raise QuorateError(
@@ -75,7 +81,7 @@ def _build_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--stdin", action="store_true", help="Read the command and its arguments from standard input."
     )
-    commands = parser.add_subparsers(required=True, metavar="COMMAND")
+    commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def command(name: str, run: Run, help: str) -> argparse.ArgumentParser:
         """Add the subcommand `name`, which calls `run`, and return its parser."""

@@ -9,9 +9,11 @@ from typing import Self
 
 from ._aliases import add_deprecated_aliases
 from .blocking import Quorate, Vault
+from .derivation import Xpub, evm_address
 from .errors import QuorateError
 
 DEFAULT_PATH = Path("~/.config/quorate/client.toml")
+_OPTIONAL = {"group", "xpub"}
 
 
 @dataclass(frozen=True)
@@ -19,7 +21,7 @@ class Configuration:
     """The contents of client.toml.
 
     `url`, `key` and `response_key` are the arguments of `Quorate`. `vault` is the vault's name or id.
-    `group` is optional, and is the id of the Signing group that signs.
+    `group` is optional, and is the id of the Signing group that signs. `xpub` is as in `Quorate.vault`.
     """
 
     url: str
@@ -27,13 +29,14 @@ class Configuration:
     response_key: str
     vault: str
     group: str = ""
+    xpub: Xpub = None
 
     @classmethod
     def read(cls, path: Path) -> Self:
         """Load the file at `path`. Raises `QuorateError` if it is invalid or accessible to other users."""
-        names = [name for name in cls.__annotations__ if name != "group"]
+        names = [name for name in cls.__annotations__ if name not in _OPTIONAL]
         hint = (
-            f"The file must set {', '.join(names)} and may set group,"
+            f"The file must set {', '.join(names)} and may set group and xpub,"
             ' each on a line such as url = "https://..."'
         )
         try:
@@ -45,8 +48,8 @@ class Configuration:
             raise QuorateError(f"Cannot read {path}: {error.strerror}.", hint) from None
         except ValueError as error:
             raise QuorateError(f"{path} is not valid TOML: {error}.", hint) from None
-        if values.keys() - {"group"} != set(names) or not all(
-            isinstance(value, str) for value in values.values()
+        if values.keys() - _OPTIONAL != set(names) or not all(
+            isinstance(value, str) or (name == "xpub" and value is False) for name, value in values.items()
         ):
             raise QuorateError(f"{path} has a missing, unknown or unquoted setting.", hint)
         return cls(**values)
@@ -57,7 +60,12 @@ class Configuration:
             quorate = Quorate(self.url, self.key, self.response_key)
         except ValueError:
             raise QuorateError("The settings key and response_key must each have 64 hex digits.") from None
-        return quorate.vault(self.vault)
+        try:
+            if isinstance(self.xpub, str):
+                evm_address(self.xpub, 0)
+        except ValueError as error:
+            raise QuorateError(f"The setting {error}.") from None
+        return quorate.vault(self.vault, xpub=self.xpub)
 
 
 add_deprecated_aliases(globals(), USUAL="DEFAULT_PATH")

@@ -13,6 +13,7 @@ from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.client.conftest import ClientWorld
 from tss.models import TssRequest
+from vaults.models import RootKey
 
 Command = Callable[..., tuple[int, str, str]]
 PAYMENT = {
@@ -47,6 +48,7 @@ def command(
         "key": world.secret,
         "response_key": public_key(),
         "vault": "Treasury",
+        "xpub": RootKey.objects.get(vault__name="Treasury", curve="SECP256K1").root_extended_public_key,
     }
     config.write_text("".join(f'{name} = "{each}"\n' for name, each in lines.items()))
     config.chmod(0o600)

@@ -19,6 +19,7 @@ from client import bitcoin_core, configuration
 from tests.chains.psbt_builders import PATHS
 from tests.client.conftest import ClientWorld
 from tests.client.payments import Command, build_psbt, command, latest_request
+from tests.client.vectors import XPUB
 from tss.models import TssRequest
 
 __all__ = ["command"]
@@ -109,6 +110,28 @@ def test_the_descriptors_command_prints_receive_and_change_descriptors_of_each_t
     assert [each["range"] for each in imported] == [[0, 9999]] * 8
     assert json.loads(command("descriptors", "--core", "--last-index", "20000")[1])[0]["range"] == [0, 20000]
     assert command("descriptors", "--last-index", "20000")[0] == 1
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("name", ["descriptors", "getdescriptors"])
+def test_r3_descriptors_are_printed_only_if_they_are_verified_or_the_check_is_declined(
+    command: Command, tmp_path: Path, name: str
+) -> None:
+    file, verified = tmp_path / "client.toml", command(name)
+    without = file.read_text().partition("xpub")[0]
+    for line, problem in {
+        "": "must be verified",
+        f'xpub = "{XPUB}"': "not those of your extended public key",
+        'xpub = ""': "xpub must be",
+        "xpub = true": "unquoted setting",
+    }.items():
+        file.write_text(without + line)
+        code, printed, error = command(name)
+        assert (code, printed, problem in error) == (1, "", True), error
+    file.write_text(without + "xpub = false")
+    assert command(name) == verified == (0, verified[1], "")
+    file.write_text(without)
+    assert command("enumerate")[0] == 0
 
 
 @pytest.mark.core

@@ -30,7 +30,9 @@ def user_environment(home: Path) -> dict[str, str]:
 def shell(vault: LiveVault, tmp_path: Path) -> Callable[..., str]:
     """A function that runs a shell command for a user who has installed and configured the client."""
     settings = docs_example('vault = "Treasury"')
+    keys = vault.stack.api.get(f"/wallets/mpc/vaults/{vault.id}")["root_pubkeys"]
     for shown, real in (
+        ("xpub661...", next(each["root_pubkey"] for each in keys if each["curve"] == "SECP256K1")),
         ("https://quorate.example.com", vault.stack.site_url),
         ("SECRET_HEX", vault.stack.setup["api_secret"]),
         ("52ab...", vault.stack.response_key),
