@@ -32,6 +32,7 @@ from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tests.wire.builders import BATCH
 from tss.models import TssRequest
+from tss.nodes.key_risk import release_addresses
 from vaults import services as vaults
 
 
@@ -44,6 +45,7 @@ def test_looking_at_every_page_changes_nothing(
     keyed: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     request = keyed.request(type="Refresh")
+    release_addresses(request.vault)  # The first page that shows an address would record this.
     append_pending()  # A pending event has its own page only until then.
     addresses = [*page_urls(request)]
     # None is forgotten here when one is added.

@@ -13,6 +13,7 @@ from tests.quorate.console.forms.form_urls import urls_of_forms
 from tests.services.browser import LEAKED_REPR
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
+from tss.nodes.key_risk import release_addresses
 from tss.services import cancel_request
 from vaults import services as vaults
 
@@ -35,7 +36,7 @@ ADMINISTRATORS |= {
     "adjust_balance",
 }
 ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index", "retire_node"}
-ADMINISTRATORS |= {"review_access"}
+ADMINISTRATORS |= {"review_access", "undelete_group"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
 READERS |= {"book_descriptor", "payments_form", "sweep_progress", "restore", "webhook_event", "coins"}
 
@@ -52,6 +53,7 @@ def test_each_form_opens_only_for_the_roles_that_may_use_it(
     vaults.add_member(actor=SYSTEM, organisation=other, user=user, role="admin", name="Gus")
     gus, request = recently_logged_in("gus"), keyed.request(type="Refresh")
     cancel_request(actor=keyed.actor, request=request)
+    release_addresses(keyed.vault)  # The first form that shows an address would record this.
     found, before = urls_of_forms(keyed, request), database_snapshot()
     for name, address in found.items():
         answers = {who: browser.get(address) for who, browser in (("ada", ada), ("olga", olga), ("rob", rob))}
