@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from signers.checks.history.removed_holders import record_removals
-from signers.checks.payments.payment_memory import begin_records, record_main_group
+from signers.checks.payments.payment_memory import record_takeovers
 from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
@@ -48,10 +48,7 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
     _write_groups(store, data_key, state, side, vault_id)
     _write_revocations(store, data_key, side, vault_id)
     record_removals(store, state, side)
-    # The remaining groups take over the orders of an erased group, or of a conflict's other side (R35).
-    for entry in (*side.erased, *(each for each in side.chain if each.link.settles)):
-        for group_id in side.sets:
-            begin_records(store, group_id, entry.digest.hex(), entry.intent.expires)
+    record_takeovers(store, (each.intent for each in (*side.erased, *side.chain)))
     if state.exported:
         store.anchors.mark_exported(vault_id, store.now())
     store.history.set_status(status := _build_status(state, side, before))
@@ -93,7 +90,6 @@ def _write_groups(store: NodeStore, data_key: DataKey, state: VaultState, side: 
         if live.group_id not in side.retired:
             anchors.unretire(vault_id, live.group_id, live.epoch)
     anchors.set_governance(vault_id, side.governance, data_key)
-    record_main_group(store, vault_id)
     # A withheld Erase must not end a Recovery group long afterwards, when that group may be needed.
     for erase in (each.intent for each in side.erased if store.now() < erase_proof.valid_until(each.intent)):
         anchors.retire_group(vault_id, erase.target.group_id)

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from chains.bitcoin.spend import BitcoinSpend
@@ -11,6 +12,7 @@ from signers.checks.payments.gap_fillers import has_only_empty_transactions, loa
 from signers.checks.payments.repetition_rules import EqualRequest, PaymentAssessment, PaymentMemory
 from signers.checks.payments.requesters import vetoed_id_subject
 from signers.checks.payments.sweeps import sweep_subject
+from signers.errors import RefusalError, refuse_on_error
 from signers.store.store import RECORDS_LOST_AT, NodeStore, clock
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.facts import Fact
@@ -18,7 +20,7 @@ from signers.store.tables.requests import NEVER
 from signers.store.tables.shares import ShareRecord
 from signers.store.tables.signed_requests import SignedRequestRecord
 from signers.store.tables.spending import DAY_MS
-from wire.intents.intent import MAX_LIFETIME_MS, Intent
+from wire.intents.intent import ERASE, MAX_LIFETIME_MS, ROLE_CHANGE, Intent
 from wire.signing.bitcoin_request import find_spend
 from wire.signing.conflict_keys import conflict_keys, payload_conflict_keys
 from wire.votes.approval import APPROVE
@@ -82,25 +84,23 @@ def record_adopted_share(store: NodeStore, share: ShareRecord, context: SessionC
     for fact in (unfinished := store.facts.about(f"changing group {share.group_id}")):
         store.facts.delete(fact)
     if unfinished or not _continues(store, share.group_id, context):
-        begin_records(store, share.group_id, share.session_id)
+        _begin_records(store, share.group_id, share.session_id)
 
 
-def record_main_group(store: NodeStore, vault_id: str) -> None:
-    """Let a new Main group's records begin, because it takes over the orders that name no group."""
-    if anchor := store.anchors.unauthenticated(vault_id):
-        group_id, since = anchor.main_group_id, anchor.main_since
-        first = [each.digest for each in store.shares.of_group(group_id) if not each.base]
-        # The group of the first key may have become Main a second time.
-        if not first or any(
-            Intent.parse(x.intent.encode()).not_before != since for x in store.history.get(first)
-        ):
-            begin_records(store, group_id, f"Main since {since}", since + MAX_LIFETIME_MS)
+def record_takeovers(store: NodeStore, completed: Iterable[Intent]) -> None:
+    """Let all records of a vault begin at each request after which a group takes over another's orders."""
+    for intent in completed:
+        if intent.type in (ERASE, ROLE_CHANGE) or (intent.history and intent.history.settles):
+            for group_id in {each.group_id for each in store.shares.of_vault(intent.vault_id)}:
+                _begin_records(store, group_id, intent.digest().hex(), intent.expires)
 
 
 def record_older_changes(store: NodeStore) -> None:
     """Add the changes of groups that releases up to 0.7.0 did not record, each at its latest likely time."""
-    for vault_id in store.anchors.vault_ids():
-        record_main_group(store, vault_id)
+    for digest in store.history.digests():
+        # A damaged entry must not keep the node from starting.
+        with suppress(RefusalError), refuse_on_error():
+            record_takeovers(store, (Intent.parse(x.intent.encode()) for x in store.history.get([digest])))
     for share in store.shares.all():
         # A share from a backup has no session, and the records begin at the restore.
         if share.certificate and (session := store.sessions.get(share.session_id)):
@@ -110,10 +110,10 @@ def record_older_changes(store: NodeStore) -> None:
                 held = store.shares.of_group(share.group_id)
                 ends = (each.erase_at for each in held if each.epoch == share.epoch - 1)
                 ended = max([session.started_at + _CEREMONY_MS, *ends])
-                begin_records(store, share.group_id, share.session_id, ended)
+                _begin_records(store, share.group_id, share.session_id, ended)
 
 
-def begin_records(store: NodeStore, group_id: str, change: str, latest: int = NEVER) -> None:
+def _begin_records(store: NodeStore, group_id: str, change: str, latest: int = NEVER) -> None:
     """Take a group's records as complete only from now, or from `latest` if that has passed.
 
     Only the first call for each `change` counts.

@@ -33,7 +33,7 @@ from signers.checks.governance.vote_counting import (
 )
 from signers.checks.holders.roster import TrustedPeers
 from signers.checks.intent_checks import check_new_policy, check_vault_policy
-from signers.checks.payments.payment_memory import record_main_group
+from signers.checks.payments.payment_memory import record_takeovers
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.checks.share_sets.erase_checks import check_not_erased
 from signers.checks.share_sets.type_rules import check_eligible, check_type_rules
@@ -314,7 +314,7 @@ def apply_change(store: NodeStore, data_key: DataKey, intent: Intent) -> None:
         anchor = store.anchors.require(intent.vault_id, data_key).anchor
         before = Governance(anchor.policy_hash, anchor.main_group_id, anchor.main_since)
         store.anchors.set_governance(intent.vault_id, apply_unchecked(before, intent), data_key)
-        record_main_group(store, intent.vault_id)
+        record_takeovers(store, [intent])
         store.pending_changes.clear_verified(intent)
         if intent.type == POLICY_CHANGE:
             store.freezes.lift(intent)

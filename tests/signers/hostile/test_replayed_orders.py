@@ -8,6 +8,7 @@ from itertools import count
 
 import pytest
 
+from signers.checks.decision_facts import record_older_decisions
 from signers.checks.payments.repetition_rules import BEFORE_RECORDS, CLIENT_CLOCK_MS
 from signers.store.tables.facts import Fact
 from tests.chains.evm_builders import PAYEE_TEXT
@@ -131,7 +132,8 @@ def test_a_new_signing_group_pays_only_new_orders(start):
     replay.pay("cd", SIGNING)
 
 
-def test_the_main_group_pays_no_order_of_an_erased_signing_group(start):
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_the_main_group_pays_no_order_of_an_erased_signing_group(start, is_upgraded):
     replay, world = start("abc", others="de")
     world.run(world.ask.share_to(SIGNING, "de"))
     creators = {**world.ask.policy.creators, "Erase": ("admin", "robot")}
@@ -140,6 +142,7 @@ def test_the_main_group_pays_no_order_of_an_erased_signing_group(start):
     order = replay.pay("de", SIGNING)
     complete_erase(world, world.ask.erase(SIGNING), "abc")
     announce(world, "abc")
+    replay.upgrade_from_0_7_0("ab" * is_upgraded)
     replay.assert_left_to_holder(order, "ab")
     replay.pay("ab")
 
@@ -165,6 +168,18 @@ def test_a_promoted_group_pays_no_order_of_the_former_main_group(start, both_kin
     replay.upgrade_from_0_7_0("de" * is_upgraded)
     replay.assert_left_to_holder(order, "de", SIGNING)
     replay.pay("de", SIGNING)
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_a_main_group_that_becomes_the_signing_group_pays_no_order_again(start, both_kinds, is_upgraded):
+    replay, world = start("abc", others="de")
+    world.run(world.ask.share_to(SIGNING, "de"))
+    order = replay.pay("de", SIGNING)
+    complete(world, world.ask.role_change(SIGNING, original_main="signing"), "abde")
+    announce(world, "ab")
+    replay.upgrade_from_0_7_0("ab" * is_upgraded)
+    replay.assert_left_to_holder(order, "ab")
+    replay.pay("ab")
 
 
 def test_a_holder_who_slept_through_two_changes_pays_no_order_from_between_them(start):
@@ -237,3 +252,8 @@ def test_a_refresh_ends_the_wait_for_a_change_that_has_failed(start):
     world.run(world.ask.refresh())
     replay.assert_left_to_holder(order, "ab")
     replay.pay("ab")
+
+
+def test_a_damaged_entry_does_not_keep_a_node_from_starting(keyed):
+    assert keyed.store("a").database.execute("UPDATE history SET documents = '{}'")
+    record_older_decisions(keyed.store("a"), again=True)
