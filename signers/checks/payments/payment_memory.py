@@ -74,7 +74,7 @@ def record_vetoed(store: NodeStore, intent: Intent, now: int) -> None:
 
 def record_activation(store: NodeStore, group_id: str, context: SessionContext) -> None:
     """Remember that other holders of a group may pay from now on, even if no certificate arrives here."""
-    if store.shares.epoch_of(group_id) and not _continues(store, group_id, context):
+    if store.shares.epoch_of(group_id) and not _continues(store.shares.of_group(group_id), context):
         store.facts.add(Fact(f"changing group {group_id}", context.session_id().hex(), "", clock()))
 
 
@@ -83,7 +83,7 @@ def record_adopted_share(store: NodeStore, share: ShareRecord, context: SessionC
     # A hostile participant may have completed a change that the holders have given up.
     for fact in (unfinished := store.facts.about(f"changing group {share.group_id}")):
         store.facts.delete(fact)
-    if unfinished or not _continues(store, share.group_id, context):
+    if unfinished or not _continues(store.shares.of_group(share.group_id), context):
         _begin_records(store, share.group_id, share.session_id)
 
 
@@ -101,16 +101,17 @@ def record_older_changes(store: NodeStore) -> None:
         # A damaged entry must not keep the node from starting.
         with suppress(RefusalError), refuse_on_error():
             record_takeovers(store, (Intent.parse(x.intent.encode()) for x in store.history.get([digest])))
+    earlier: dict[str, list[ShareRecord]] = {}
     for share in store.shares.all():
+        held = earlier.setdefault(share.group_id, [])
         # A share from a backup has no session, and the records begin at the restore.
-        if share.certificate and (session := store.sessions.get(share.session_id)):
-            context = parse_certificate(share.certificate).statement.context
-            if not _continues(store, share.group_id, context):
-                # A stalled ceremony ends late, but always before the grace period of the previous share.
-                held = store.shares.of_group(share.group_id)
-                ends = (each.erase_at for each in held if each.epoch == share.epoch - 1)
-                ended = max([session.started_at + _CEREMONY_MS, *ends])
-                _begin_records(store, share.group_id, share.session_id, ended)
+        session = store.sessions.get(share.session_id) if share.certificate else None
+        if session and not _continues(held, parse_certificate(share.certificate).statement.context):
+            # A stalled ceremony ends late, but always before the grace period of the previous share.
+            ends = (each.erase_at for each in held if each.epoch == share.epoch - 1)
+            ended = max([session.started_at + _CEREMONY_MS, *ends])
+            _begin_records(store, share.group_id, share.session_id, ended)
+        held.append(share)
 
 
 def _begin_records(store: NodeStore, group_id: str, change: str, latest: int = NEVER) -> None:
@@ -121,13 +122,13 @@ def _begin_records(store: NodeStore, group_id: str, change: str, latest: int = N
     store.facts.add(Fact(f"joined group {group_id}", change, "", min(store.latest_time(), latest)))
 
 
-def _continues(store: NodeStore, group_id: str, context: SessionContext) -> bool:
-    """Return whether a share set is a first key, or renews this node's set for the same quorums.
+def _continues(shares: Sequence[ShareRecord], context: SessionContext) -> bool:
+    """Return whether a share set is a first key, or renews one of `shares` for the same quorums.
 
     A node knows only what it has signed. Quorums overlap only while the holders and the threshold stay.
     """
     source_hash = context.previous_certificate_hash
-    held = (parse_certificate(x.certificate) for x in store.shares.of_group(group_id) if x.certificate)
+    held = (parse_certificate(x.certificate) for x in reversed(shares) if x.certificate)
     return not source_hash or any(
         _list_quorums(each.statement.context) == _list_quorums(context)
         for each in held

@@ -5,10 +5,12 @@ Each order is paid once, and then shown with another nonce to a quorum that has 
 
 from dataclasses import replace
 from itertools import count
+from unittest.mock import Mock
 
 import pytest
 
 from signers.checks.decision_facts import record_older_decisions
+from signers.checks.payments import payment_memory
 from signers.checks.payments.repetition_rules import BEFORE_RECORDS, CLIENT_CLOCK_MS
 from signers.store.tables.facts import Fact
 from tests.chains.evm_builders import PAYEE_TEXT
@@ -257,3 +259,15 @@ def test_a_refresh_ends_the_wait_for_a_change_that_has_failed(start):
 def test_a_damaged_entry_does_not_keep_a_node_from_starting(keyed):
     assert keyed.store("a").database.execute("UPDATE history SET documents = '{}'")
     record_older_decisions(keyed.store("a"), again=True)
+
+
+def test_a_start_reads_no_more_certificates_for_a_late_refresh_than_for_an_early_one(keyed, monkeypatch):
+    parse = Mock(wraps=payment_memory.parse_certificate)
+    monkeypatch.setattr(payment_memory, "parse_certificate", parse)
+    counts = []
+    for _ in range(3):
+        keyed.run(keyed.ask.refresh())
+        parse.reset_mock()
+        record_older_decisions(keyed.store("a"), again=True)
+        counts.append(parse.call_count)
+    assert counts[2] - counts[1] == counts[1] - counts[0] > 0
