@@ -124,10 +124,7 @@ def confirm(context: CliContext, place: str, folder: Path | None) -> None:
 @backup.command()
 @pass_context
 def retract(context: CliContext) -> None:
-    """Stop counting copies that are lost or no longer made.
-
-    Nodes that have already learned of a saved share still count it when they erase older shares.
-    """
+    """Stop counting copies that are lost or no longer made."""
     with context.unlock_node() as node:
         SavedCopy(node.store).retract()
         _notify_coordinator(node)

@@ -149,6 +149,14 @@ def record_statement(store: NodeStore, kind: str, set_hash: bytes, node_id: str)
     store.facts.add(Fact(f"{kind} {set_hash.hex()}", node_id, "", 0))
 
 
+def forget_saved(store: NodeStore, vault_id: str) -> None:
+    """Forget who has saved a share, because a holder may have retracted. Ended groups repeat nothing."""
+    for group_id in store.anchors.groups(vault_id):
+        if (live := store.anchors.newest(group_id)) and not store.anchors.is_out_of_use(vault_id, group_id):
+            for fact in store.facts.about(f"{SAVED} {live.certificate_hash.hex()}"):
+                store.facts.delete(fact)
+
+
 def list_stating_nodes(store: NodeStore, kind: str, set_hash: bytes) -> frozenset[str]:
     return frozenset(each.digest for each in store.facts.about(f"{kind} {set_hash.hex()}"))
 

@@ -1,11 +1,12 @@
 """The statements by which holders show that a new share set is safe, so that old shares can go (R26)."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from mpc.certificate import Certificate
 from signers.checks.share_sets.erasure_rules import Reason
 from signers.checks.share_sets.retired_shares import (
     INFORMED,
+    forget_saved,
     list_retired,
     list_stating_nodes,
     record_statement,
@@ -24,13 +25,12 @@ class SuccessorStatements(NodePart):
     _backup_time: int | None = None
 
     def list_vaults_with_news(self) -> set[str]:
-        """Return the vaults whose share the holder has saved since the last call, without saying so yet."""
+        """Return the vaults in which a share was saved or retracted since the last call, and not stated."""
         before, self._backup_time = self._backup_time, load_event_time(self._store, BACKUP)
-        saved, own_id = self._map_saved() if before != self._backup_time else {}, self._identity.node_id
         return {
-            x.vault_id
-            for key, x in saved.items()
-            if own_id not in list_stating_nodes(self._store, SAVED, key)
+            share.vault_id
+            for key, share, is_saved in (self._list_shares() if before != self._backup_time else ())
+            if is_saved != (self._identity.node_id in list_stating_nodes(self._store, SAVED, key))
         }
 
     def sign(self, vault_id: str) -> list[SignedSetStatement]:
@@ -45,7 +45,8 @@ class SuccessorStatements(NodePart):
                 self._identity.node_id,
                 0,
             ).signed_by(self._identity.sign)
-            for each in self._map_saved(vault_id).values()
+            for _, each, is_saved in self._list_shares(vault_id)
+            if is_saved
         ]
 
     def record(
@@ -53,10 +54,12 @@ class SuccessorStatements(NodePart):
     ) -> None:
         """Record the valid statements by the holders of each group's live set, and ignore the others."""
         store = self._store
-        for each in saved:
-            live = store.anchors.newest_certificate(each.group_id)
-            if live and (each.state, each.session_id) == (SAVED, live.statement.context.session_id()):
-                self._record_if_signed(SAVED, live, each)
+        with store.database.exclusive_transaction():
+            forget_saved(store, vault_id)
+            for each in saved:
+                live = store.anchors.newest_certificate(each.group_id)
+                if live and (each.state, each.session_id) == (SAVED, live.statement.context.session_id()):
+                    self._record_if_signed(SAVED, live, each)
         if any(Reason.UNCONFIRMED in each.reasons for each in list_retired(store, vault_id)):
             for statement in policies:
                 for group in statement.groups:
@@ -71,12 +74,10 @@ class SuccessorStatements(NodePart):
         if key is not None and statement.verify(key):
             record_statement(self._store, kind, certificate.hash(), statement.node_id)
 
-    def _map_saved(self, vault_id: str = "") -> dict[bytes, ShareRecord]:
-        """Return the saved shares by certificate hash, in the vaults that have a proved history."""
-        store = self._store
-        saved = {bytes.fromhex(key) for key in load_event_sets(store, BACKUP)}
-        held = {
-            parse_certificate(x.certificate).hash(): x
-            for x in (store.shares.active(vault_id) if saved else ())
-        }
-        return {key: x for key, x in held.items() if key in saved and store.history.status(x.vault_id)}
+    def _list_shares(self, vault_id: str = "") -> Iterator[tuple[bytes, ShareRecord, bool]]:
+        """Yield each active share of a proved vault, with its certificate hash and whether it is saved."""
+        saved = set(load_event_sets(self._store, BACKUP))
+        for share in self._store.shares.active(vault_id):
+            if self._store.history.status(share.vault_id):
+                key = parse_certificate(share.certificate).hash()
+                yield key, share, key.hex() in saved

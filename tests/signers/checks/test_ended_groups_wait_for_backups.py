@@ -27,3 +27,16 @@ def test_the_shares_of_an_erased_group_wait_for_the_main_groups_backups(world):
         save_backup(world, name)
         announce(world, f"{name}f")
         assert held_epochs(world, "f", SPARE) == left
+
+
+def test_statements_about_an_ended_group_outlast_a_restore_of_the_database(world):
+    world.names = list("abcdst")
+    world.run(world.ask.refresh())
+    save_backup(world, "b")
+    announce(world, "ba")
+    complete(world, world.ask.role_change(SIGNING), "abst")
+    announce(world, "abst")
+    world.mailbox.saved.clear()
+    save_backup(world, "c")
+    announce(world, "ca")
+    assert held_epochs(world, "a") == [2]

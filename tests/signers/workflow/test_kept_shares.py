@@ -15,7 +15,7 @@ from signers.workflow.shares import successor_statements
 from tests.signers.backup_files import PASSWORD
 from tests.signers.builders import vault_policy
 from tests.signers.checks.client_requests import move_clock
-from tests.signers.erasure_steps import held_epochs, lose_and_restore, reasons, save_backup
+from tests.signers.erasure_steps import held_epochs, lose_and_restore, make_backup, reasons, save_backup
 from tests.signers.forgeries import replace_holder
 from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, logged_codes
@@ -177,6 +177,34 @@ def test_a_saved_share_is_news_only_until_the_node_has_said_so(waiting):
     assert statements_of(waiting).list_vaults_with_news() == {VAULT}
     exchange(waiting)
     assert statements_of(waiting).list_vaults_with_news() == set()
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("name", "ab")
+@pytest.mark.parametrize("is_from_0_7_0", [False, True])
+def test_a_statement_stops_counting_when_its_node_no_longer_makes_it(waiting, name, is_from_0_7_0):
+    save_backup(waiting, name)
+    exchange(waiting)
+    if is_from_0_7_0:  # That release counted a tested backup on the node's own disk.
+        waiting.store(name).set_setting("last_backup_more", "")
+        waiting.restart(name)
+    else:
+        SavedCopy(waiting.store(name)).retract()
+    save_backup(waiting, "c")
+    waiting.sync(name, "c")
+    waiting.announce("a")
+    assert held_epochs(waiting, "a") == [1, 2]
+
+
+def test_a_restored_node_repeats_its_statement_when_the_holder_confirms_the_copy(waiting):
+    save_backup(waiting, "b")
+    exchange(waiting)
+    lose_and_restore(waiting, "b", make_backup(waiting, "b"))
+    waiting.sync("b", "b")
+    assert not waiting.mailbox.saved[waiting.node_id("b")]
+    SavedCopy(waiting.store("b")).confirm("in the safe")
+    waiting.sync("b")
+    assert waiting.mailbox.saved[waiting.node_id("b")]
 
 
 def test_a_statement_about_an_unknown_group_is_ignored(keyed, monkeypatch):
