@@ -20,7 +20,7 @@ from tss.requests import preconditions
 from tss.requests.expiry import recheck_requests
 from tss.signals import keys_generated
 from tss.sync import epoch_copies, policy_updates
-from vaults import row_counts, selectors, upgrades
+from vaults import row_counts, selectors
 from vaults import services as vaults
 from vaults.models import Curve, Group, GroupStatus, GroupType, Holder, KeyShareGroup, RootKey
 
@@ -96,8 +96,7 @@ def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Cert
     if (intent := parse_intent(request.intent)).source is None:
         # This is not in `store_keys`, because a key that nodes hand back after a restore may have been used.
         if intent.importer is None:
-            # An older release gives out addresses without recording it.
-            RootKey.objects.filter(vault=vault).update(is_unused=upgrades.is_finished("0.8.0"))
+            RootKey.objects.filter(vault=vault).update(is_unused=True)
             keys_generated.send(TssRequest, vault_id=request.vault_id)
         vaults.announce_vault(vault, "mpc_vaults.updated")
     policy_updates.mark_policy_update(vault.pk)

@@ -239,13 +239,12 @@ def test_a_deposit_to_an_address_from_the_root_key_raises_the_alert(entrances):
     assert (health().label, alerts(), bool(withheld())) == ("Key at risk", 1, True)
 
 
-@pytest.mark.parametrize("is_rolled_back", [False, True])
-def test_a_key_goes_on_if_an_older_release_may_have_shown_its_addresses(db, is_rolled_back):
-    if not is_rolled_back:
-        ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
+@pytest.mark.security
+def test_a_new_key_waits_for_backups_during_an_upgrade_and_goes_on_after_a_rollback(db):
+    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
     SimulatedCoordinator.with_key(2, 2)
-    if is_rolled_back:
-        upgrades.reopen(SYSTEM, "0.7.0")
+    assert withheld()
+    upgrades.reopen(SYSTEM, "0.7.0")
     upgrades.finish(SYSTEM)
     assert (health().label, alerts(), withheld()) == ("Key at risk", 1, "")
 
