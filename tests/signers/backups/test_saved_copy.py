@@ -10,6 +10,9 @@ from signers.store.backup_records import BACKUP, DRILL, PASSWORD_STATE, PLACE, l
 from tests.signers.backup_files import PASSWORD
 from tests.signers.checks.client_requests import move_clock
 from tests.signers.erasure_steps import lose_and_restore, make_backup, save_backup
+from tests.signers.web.page_client import holder
+
+__all__ = ["holder"]
 
 
 def reported(world, event=BACKUP):
@@ -84,6 +87,14 @@ def test_a_setting_makes_the_statement_for_a_container(keyed, backup, folder, mo
     monkeypatch.setenv("QUORATE_NODE_BACKUP_PLACE", "the file server")
     assert "To make it count" not in backup("keep", folder)
     assert reported(keyed) == active(keyed)
+
+
+def test_the_page_asks_for_no_other_copy_if_the_automatic_backups_count(holder, backup, folder):
+    assert "none confirmed" in holder.get("/backup")[1]
+    backup("keep", folder, "--place", "the file server")
+    page = holder.get("/backup")[1]
+    assert "the file server" in page
+    assert "none confirmed" not in page
 
 
 def test_an_outdated_automatic_backup_does_not_displace_a_kit(keyed, backup, folder):
