@@ -27,25 +27,6 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
-# Released programs print these paths, so each has a page that links to the new place.
-not_in_nav: |
-  /api.md
-  /architecture.md
-  /client.md
-  /containers.md
-  /development.md
-  /ethereum.md
-  /failures.md
-  /holder.md
-  /operations.md
-  /packages.md
-  /recovery.md
-  /reference/protocol.md
-  /reference/vault-history.md
-  /settings.md
-  /vertex-api.md
-  /wallets.md
-
 nav:
   - Overview: index.md
   - Tutorial: tutorial.md
@@ -174,7 +155,6 @@ nav:
       - older-releases/nodes.md
       - older-releases/policy-versions.md
       - older-releases/stored-data.md
-      - older-releases/python-names.md
   - Specification for auditors:
       - specification/reviewing.md
       - specification/trust-rules.md

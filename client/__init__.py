@@ -5,7 +5,6 @@ The package imports nothing else from the project. It uses relative imports, bec
 the repository and `quorate_client` when it is installed.
 """
 
-from ._aliases import add_deprecated_aliases
 from .asynchronous import AsyncBitcoinAccount, AsyncQuorate, AsyncRequest, AsyncTransfer, AsyncVault
 from .bitcoin_account import (
     BitcoinAddressBalance,
@@ -47,8 +46,6 @@ from .signing import SignedCalls
 from .sweeps import Sweep, SweepSender
 from .transfers import SweepResult
 from .webhooks import verify_webhook
-
-add_deprecated_aliases(globals(), answers="responses", site="endpoint")
 
 __all__ = [
     "AccountBalances",

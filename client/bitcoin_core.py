@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from . import steps
-from ._aliases import add_deprecated_aliases
 from .blocking import Request, Vault
 from .errors import ApiError, QuorateError, StillWaiting
 from .payloads import SignParams
@@ -129,6 +128,3 @@ def _wait_or_cancel(request: Request) -> Request:
             " wait for manual approval.",
             "Sign a PSBT file with `quorate-bitcoin sign`, or add node rules that approve the payment.",
         ) from None
-
-
-add_deprecated_aliases(globals(), Signer="ExternalSigner", whole="sign_psbt_fully")

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from ._aliases import add_deprecated_aliases
 from .blocking import Quorate, Vault
 from .derivation import Xpub, evm_address
 from .errors import QuorateError
@@ -66,6 +65,3 @@ class Configuration:
         except ValueError as error:
             raise QuorateError(f"The setting {error}.") from None
         return quorate.vault(self.vault, xpub=self.xpub)
-
-
-add_deprecated_aliases(globals(), USUAL="DEFAULT_PATH")

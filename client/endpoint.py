@@ -5,7 +5,6 @@ from urllib.parse import urlsplit
 
 import httpx2
 
-from ._aliases import add_deprecated_aliases
 from .signing import SignedCalls
 from .steps import HttpStep
 
@@ -50,6 +49,3 @@ class ApiEndpoint:
             "headers": call.headers,
             "auth": self._auth,
         }
-
-
-add_deprecated_aliases(globals(), Site="ApiEndpoint")

@@ -6,7 +6,6 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
-from ._aliases import add_deprecated_aliases
 from .ethereum_transaction import unsigned
 
 # The path of each chain's first address, which is the vault's default address.
@@ -129,6 +128,3 @@ _KINDS: Mapping[str, Any] = {
     # The coordinator chooses the scheme that the PSBT's inputs need.
     "psbt": ("psbt", None, "", _encode_psbt, {}),
 }
-
-
-add_deprecated_aliases(globals(), Wanted="SignParams")

@@ -6,8 +6,6 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
 
-from ._aliases import add_deprecated_aliases
-
 ResponseBody = Mapping[str, Any]
 
 
@@ -326,6 +324,3 @@ class Estimate:
     warnings: list[str]
     transfer_id: str | None
     refusal: Refusal | None
-
-
-add_deprecated_aliases(globals(), Answer="ResponseBody")

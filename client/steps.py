@@ -15,7 +15,6 @@ from typing import Any, Generic, TypeVar
 
 import httpx2
 
-from ._aliases import add_deprecated_aliases
 from .derivation import Xpub, check_address, check_descriptors
 from .errors import ENDS, ApiError, NotVerified, QuorateError, StillWaiting, Unreachable
 from .responses import Address, Descriptors, Explanation, Origin, RequestData, ResponseBody
@@ -326,6 +325,3 @@ def explain(id: str) -> Steps[Explanation]:
     """Fetch the explanation of a request's state."""
     body = yield from request_json("GET", f"/requests/{id}/explain")
     return Explanation(body["summary"], body["next"])
-
-
-add_deprecated_aliases(globals(), Call="HttpStep", ask="request_json", Requests="RequestSteps")

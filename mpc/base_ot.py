@@ -14,7 +14,6 @@ CSPRNG, and both points are uniform for either choice.
 import hashlib
 from dataclasses import dataclass
 
-from mpc._aliases import add_deprecated_aliases
 from mpc.bits import Bits, from_rows, np, to_rows, unpack
 from mpc.curves import SECP256K1, Point
 from mpc.encoding import HASH_SIZE, encode_field, encode_fields
@@ -149,6 +148,3 @@ def _labels(bits: Bits) -> list[bytes]:
 
 def _point_pair(offer: bytes, number: int) -> bytes:
     return offer[number * 2 * POINT_SIZE : (number + 1) * 2 * POINT_SIZE]
-
-
-add_deprecated_aliases(globals(), Chosen="OtReceiverSeeds", Offered="OtSenderSeeds")

@@ -7,7 +7,6 @@ give the same result everywhere.
 
 from collections.abc import Mapping, Sequence
 
-from mpc._aliases import add_deprecated_aliases
 from mpc.certificate import (
     Certificate,
     CurveResult,
@@ -381,6 +380,3 @@ def check_activated(
             raise FaultyParticipant(
                 index, "activated_signature", "the signature is not valid for this transcript"
             )
-
-
-add_deprecated_aliases(globals(), judge_complaint="blame_for_complaint")

@@ -8,7 +8,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeVar
 
-from mpc._aliases import add_deprecated_aliases
 from mpc.certificate import SIGNATURE_SIZE, is_signed
 from mpc.curves import SCALAR_SIZE, SECP256K1, Point
 from mpc.encoding import HASH_SIZE, Reader, parse_record, tagged_hash
@@ -217,6 +216,3 @@ def _parse(sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
         return parse_record(body, len(body), read)
     except EncodingError as error:
         raise MalformedMessage(sender, error.field, error.detail) from None
-
-
-add_deprecated_aliases(globals(), Request="OtRequest")

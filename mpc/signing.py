@@ -12,7 +12,6 @@ from enum import Enum
 from functools import cached_property, lru_cache
 from typing import NamedTuple, Protocol
 
-from mpc._aliases import add_deprecated_aliases
 from mpc.certificate import Statement
 from mpc.curves import SCALAR_SIZE, SECP256K1, Curve, Point, curve_named
 from mpc.encoding import HASH_SIZE, Writer, tagged_hash
@@ -307,6 +306,3 @@ def _descend(
 def is_low(s: bytes) -> bool:
     """Return whether an ECDSA s is at most half the group order (BIP 146)."""
     return int.from_bytes(s, "big") <= SECP256K1.order // 2
-
-
-add_deprecated_aliases(globals(), Delivery="RoundDelivery", Item="SigningItem")

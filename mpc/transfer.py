@@ -3,7 +3,6 @@
 import hashlib
 from typing import NamedTuple
 
-from mpc._aliases import add_deprecated_aliases
 from mpc.encoding import encode_fields, encode_first, tagged_hash
 
 
@@ -36,6 +35,3 @@ class OtContext(NamedTuple):
     @property
     def _identity(self) -> tuple[bytes, bytes, bytes]:
         return self.session, self.sender.to_bytes(2, "big"), self.receiver.to_bytes(2, "big")
-
-
-add_deprecated_aliases(globals(), Transfer="OtContext")

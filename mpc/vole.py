@@ -23,7 +23,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
-from mpc._aliases import add_deprecated_aliases
 from mpc.base_ot import OtSenderSeeds
 from mpc.bits import unpack
 from mpc.curves import SCALAR_SIZE, SECP256K1
@@ -180,6 +179,3 @@ def _encode_scalars(rows: Limbs) -> tuple[bytes, ...]:
 
 def _check_digest(transfer: OtContext, item: int, checks: bytes) -> bytes:
     return transfer.hash("quorate/product-check/v1", item.to_bytes(2, "big"), checks)
-
-
-add_deprecated_aliases(globals(), Wanted="BobSecrets")

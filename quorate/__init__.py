@@ -5,7 +5,6 @@ In the `quorate` distribution it holds the command, the setup, and the Django ap
 """
 
 import sys
-from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 
@@ -85,7 +84,5 @@ def _has_code(spec: ModuleSpec) -> bool:
 
 if _TREE.is_dir():
     sys.meta_path.insert(0, _TreeFinder())
-if __name__ == "quorate":
-    import_module("quorate.moved_modules").install_aliases()
-    if _TREE.is_dir() and _SHARED in sys.modules:
-        vars(sys.modules[_SHARED]).setdefault("__path__", [])
+if __name__ == "quorate" and _TREE.is_dir() and _SHARED in sys.modules:
+    vars(sys.modules[_SHARED]).setdefault("__path__", [])

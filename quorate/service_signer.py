@@ -1,11 +1,6 @@
 """The service signer's process: `signer run --database`, configured by `config.settings.service_signer`."""
 
-import sys
 import time
-import traceback
-from typing import Any
-
-from celery import signals
 
 import product
 from config.settings import service_signer as settings
@@ -43,14 +38,3 @@ def _signer_failed(*arguments: str) -> bool:
     except SystemExit as end:
         return bool(end.code)
     return False
-
-
-@signals.celeryd_init.connect
-def _run_instead_of_worker(**_: Any) -> None:
-    """Run the node in place of a Celery worker, since 0.1.0 starts it as `celery -A config worker`."""
-    try:
-        run()
-    except Exception:  # noqa: BLE001
-        # Celery would log the exception and continue as a worker that never gets a task.
-        sys.exit(traceback.format_exc())
-    sys.exit()

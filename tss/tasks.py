@@ -25,11 +25,6 @@ def run_due_step(kind: str, reference: str) -> None:
     driver.run_due_step(job_queue.JobKind(kind), reference)
 
 
-@shared_task(name="tss.tasks.run_job")
-def discard_old_job(job_id: int) -> None:
-    """Discard a task that an older release left in the queue. `advance_requests` finds its work."""
-
-
 @shared_task(name="tss.tasks.sweep")
 def advance_requests() -> None:
     """Enqueue due jobs, expire overdue requests, create scheduled Refresh requests, and write a heartbeat."""

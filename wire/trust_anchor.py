@@ -10,7 +10,6 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.codec.record import Hash, Id, Record, Time, list_of
-from wire.holders.fingerprint import comparison_words
 from wire.intents.intent import CURVES, ExpectedKey
 
 _TAG, _VAULT_TAG = "quorate/anchor/v1", "quorate/vault-words/v1"
@@ -51,11 +50,3 @@ class TrustAnchor(Record):
         Unlike the anchor's fingerprint, it is the same on all nodes for the whole life of the vault.
         """
         return vault_fingerprint_hash(self.organisation_id, self.vault_id, self.certificate_hash)
-
-    def fingerprint(self) -> str:
-        """Return the anchor's fingerprint in the word form that older nodes show."""
-        return comparison_words(self.fingerprint_hash())
-
-    def vault_fingerprint(self) -> str:
-        """Return the vault's fingerprint in the word form that older nodes show."""
-        return comparison_words(self.vault_fingerprint_hash())

@@ -19,9 +19,3 @@ SERVICE_SIGNER_DATABASE_URL = direct_connection_url(postgres_settings(require_te
 SERVICE_SIGNER_STATE = require_text("SERVICE_SIGNER_STATE")
 SERVICE_SIGNER_KEY_COMMAND = read_text("SERVICE_SIGNER_KEY_COMMAND")
 SERVICE_SIGNER_KEY_FILE = "" if SERVICE_SIGNER_KEY_COMMAND else require_text("SERVICE_SIGNER_KEY_FILE")
-
-# A Celery worker with these settings turns into the node before it connects to a broker. A beat process with
-# these settings schedules nothing.
-CELERY_IMPORTS = ("quorate.service_signer",)
-CELERY_BROKER_URL = "memory://"
-CELERY_BEAT_SCHEDULER = "celery.beat:Scheduler"  # this scheduler writes no file

@@ -1,1 +1,1 @@
-"""The public path of the app `foundation.audit`. Its `models` is an alias (`quorate.moved_modules`)."""
+"""The documented path of the audit log's models, whose app is `foundation.audit`."""

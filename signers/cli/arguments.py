@@ -37,7 +37,6 @@ ed25519_hex_option = click.option(
 )
 
 
-words_option = click.option("--words", is_flag=True, help="Also print the 12 words that older nodes show.")
 kind_option = click.option(
     "--kind",
     type=click.Choice(NODE_KINDS),

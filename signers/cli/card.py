@@ -64,7 +64,7 @@ def add_passkey(context: CliContext, file: Path, yes: bool) -> None:
 
 @card.command("remove-passkey")
 @click.argument(
-    "fingerprint", help="The passkey's fingerprint, in quotes: the code, the start of the code, or the words."
+    "fingerprint", help="The passkey's fingerprint, in quotes: the code, or the start of the code."
 )
 @pass_context
 def remove_passkey(context: CliContext, fingerprint: str) -> None:

@@ -167,7 +167,7 @@ def _print_summary(
 ) -> None:
     click.echo(sanitize(f"Joined {url} as {name}."))
     click.echo()
-    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format(with_words=False))
+    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format())
     click.echo()
     click.echo(f"folder       {context.state}")
     if not context.has_secret_option and (key_file := context.sibling_path(".key")).exists():

@@ -72,8 +72,7 @@ def info(context: CliContext, as_json: bool, qr: bool) -> None:
         if as_json:
             click.echo(json.dumps(store.card().to_json(), sort_keys=True))
             return
-        # Words next to a QR code would look like a wallet's seed phrase.
-        _print_identity(store, with_words=not qr)
+        _print_identity(store)
         if qr:
             card = store.card()
             click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).qr())
@@ -259,8 +258,8 @@ def change_password(
     click.echo("Changed the password or key that unlocks this node.")
 
 
-def _print_identity(store: NodeStore, *, with_words: bool = True) -> None:
+def _print_identity(store: NodeStore) -> None:
     card = store.card()
-    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format(with_words=with_words))
+    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format())
     click.echo(f"{'kind':<13}{card.kind}, software {__version__}")
     click.echo(f"{'coordinator':<13}{store.setting('coordinator') or '(not enrolled)'}")

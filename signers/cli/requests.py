@@ -5,24 +5,20 @@ from contextlib import suppress
 import click
 
 from product import NODE_PAGE_PORT
-from signers.cli.arguments import vault_argument, words_option
+from signers.cli.arguments import vault_argument
 from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import TransportError
 from signers.daemon import StopSignal, raise_on_stop_signal
 from signers.errors import NodeError, sanitize
-from signers.store.identity import WORDS_NOTE
 from signers.store.store import NodeStore
 from signers.store.tables.requests import RequestRecord
 from signers.web.access_code import persistent_access_code, revoke_access
 from signers.workflow.node import SignerNode
 from signers.workflow.requests import request_status
 from signers.workflow.requests.request_description import quote_untrusted
-from wire.holders.fingerprint import comparison_words, words_to_hex
 from wire.summaries.descriptor_previews import preview_lines
 
-_REQUEST_HELP = (
-    "A request ID, or the request's digest in quotes: the code, the start of the code, or the words."
-)
+_REQUEST_HELP = "A request ID, or the request's digest in quotes: the code, or the start of the code."
 
 
 @click.command()
@@ -44,9 +40,8 @@ def requests(context: CliContext, show_all: bool) -> None:
 @click.command()
 @click.argument("request", help=_REQUEST_HELP)
 @click.option("--all-changes", is_flag=True, help="Also list every change of the address book.")
-@words_option
 @pass_context
-def show(context: CliContext, request: str, all_changes: bool, words: bool) -> None:
+def show(context: CliContext, request: str, all_changes: bool) -> None:
     """Show what REQUEST would do.
 
     Needs no password.
@@ -55,8 +50,6 @@ def show(context: CliContext, request: str, all_changes: bool, words: bool) -> N
         record = _find_request(store, request)
         click.echo(request_status.full_description(store, record))
         click.echo(sanitize(f"{'status':<13}{request_status.status_text(store, record)}"))
-        if words:
-            click.echo(f"{'words':<13}{comparison_words(bytes.fromhex(record.digest))}\n{'':<13}{WORDS_NOTE}")
         if all_changes:
             changes = request_status.list_address_book_changes(store, record, previews=True)
             click.echo(f"Changes of the address book: {len(changes):,}")
@@ -224,26 +217,18 @@ def _find_or_fetch_request(node: SignerNode, text: str) -> RequestRecord:
     """Return the request like `_find_request`, but first sync with the coordinator if the node does not know
     it.
     """
-    if not _matching_digests(node.store, text) and node.store.setting("coordinator"):
+    if not node.store.request_ids.matching(text) and node.store.setting("coordinator"):
         with suppress(TransportError):
             node.fetch_requests()
     return _find_request(node.store, text)
 
 
-def _matching_digests(store: NodeStore, text: str) -> set[str]:
-    """Return the digests of the requests that `text` can mean."""
-    if prefix := words_to_hex(text):
-        # Words always name a digest, even if the coordinator has given another request the prefix as its ID.
-        return {digest for digest in store.request_ids.matching(prefix) if digest.startswith(prefix)}
-    return store.request_ids.matching(text)
-
-
 def _find_request(store: NodeStore, text: str) -> RequestRecord:
-    """Return the request whose ID, digest prefix or digest words are `text`.
+    """Return the request whose ID or digest prefix is `text`.
 
     Raises NodeError `unknown_request` or `ambiguous_request`.
     """
-    digests = _matching_digests(store, text)
+    digests = store.request_ids.matching(text)
     if not digests:
         raise NodeError("unknown_request", f"this node does not know request {text}")
     if len(digests) > 1:

@@ -5,18 +5,18 @@ from pathlib import Path
 
 import click
 
-from signers.cli.arguments import vault_argument, words_option
+from signers.cli.arguments import vault_argument
 from signers.cli.context import CliContext, pass_context
 from signers.coordinator.responses import ListedPeer
 from signers.errors import NodeError, sanitize
 from signers.input_files import read_json
-from signers.store.identity import WORDS_NOTE, Fingerprint, check_node_id, format_fingerprint
+from signers.store.identity import Fingerprint, check_node_id, format_fingerprint
 from signers.store.tables.anchors import AnchorRecord
 from signers.store.tables.pins import RUN_BY, Pin
 from signers.workflow import repairs
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.holders.fingerprint import comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import NODE_KINDS, HolderCard, identity_hash
 from wire.trust_anchor import TrustAnchor
 
@@ -43,7 +43,6 @@ _INTRODUCTION_NOTICE = (
     help="Who runs the node: `api` for a holder, or `service` for the coordinator's operator. Required if"
     " TARGET is a node ID.",
 )
-@words_option
 @pass_context
 def pin(
     context: CliContext,
@@ -51,7 +50,6 @@ def pin(
     label: str,
     checked_how: str | None,
     kind: str | None,
-    words: bool,
 ) -> None:
     """Trust other nodes after comparing their fingerprints.
 
@@ -61,7 +59,7 @@ def pin(
     if not targets:
         if label or kind:
             raise click.UsageError("--label and --kind can be used only with a TARGET.")
-        _pin_interactively(context, checked_how, words)
+        _pin_interactively(context, checked_how)
         return
     if not checked_how:
         raise click.UsageError("Use --checked-how to record how you compared the fingerprints.")
@@ -79,12 +77,12 @@ def pin(
     for (node_id, signing_key, encryption_key, known_kind), _ in peers:
         click.echo(f"Pinned {node_id} as {labels[node_id]}, {RUN_BY[known_kind]}.")
         if signing_key:
-            click.echo(Fingerprint.from_keys(signing_key, encryption_key).format(with_words=words))
+            click.echo(Fingerprint.from_keys(signing_key, encryption_key).format())
     if introduces:
         click.echo(_INTRODUCTION_NOTICE)
 
 
-def _pin_interactively(context: CliContext, checked_how: str | None, words: bool) -> None:
+def _pin_interactively(context: CliContext, checked_how: str | None) -> None:
     """Fetch the unpinned peers from the coordinator, and pin those that the operator confirms.
 
     A card proves its own node ID, but only people can verify who operates that node (R5).
@@ -102,8 +100,8 @@ def _pin_interactively(context: CliContext, checked_how: str | None, words: bool
             "Compare fingerprints in person or by telephone, not through a channel that the coordinator"
             " controls."
         )
-        click.echo(f"\nYour own node:\n{_format_card_fingerprint(own_card, words)}")
-        confirmed = [peer for peer in peers if _confirm_fingerprint(peer, words)]
+        click.echo(f"\nYour own node:\n{_format_card_fingerprint(own_card)}")
+        confirmed = [peer for peer in peers if _confirm_fingerprint(peer)]
         if not confirmed:
             click.echo("Nothing was pinned.")
             return
@@ -124,16 +122,14 @@ def _ask_how() -> str:
             return how
 
 
-def _confirm_fingerprint(peer: ListedPeer, words: bool) -> bool:
+def _confirm_fingerprint(peer: ListedPeer) -> bool:
     """Print the fingerprint of `peer`, and return whether the operator confirms it."""
-    click.echo(f"\n{peer.name}, {RUN_BY[peer.card.kind]}:\n{_format_card_fingerprint(peer.card, words)}")
+    click.echo(f"\n{peer.name}, {RUN_BY[peer.card.kind]}:\n{_format_card_fingerprint(peer.card)}")
     return click.confirm(f"Did {peer.name} read out the same fingerprint?")
 
 
-def _format_card_fingerprint(card: HolderCard, words: bool) -> str:
-    return format_fingerprint(
-        identity_hash(card.signing_key, card.encryption_key), indent=2, with_words=words
-    )
+def _format_card_fingerprint(card: HolderCard) -> str:
+    return format_fingerprint(identity_hash(card.signing_key, card.encryption_key), indent=2)
 
 
 @click.command()
@@ -199,9 +195,8 @@ def export_anchor(context: CliContext, vault: str) -> None:
 @click.option(
     "--checked-how", help="How you compared the fingerprint. By default, the command prompts for this."
 )
-@words_option
 @pass_context
-def join_vault(context: CliContext, vault: str, checked_how: str | None, words: bool) -> None:
+def join_vault(context: CliContext, vault: str, checked_how: str | None) -> None:
     """Fetch and pin the trust anchor of VAULT.
 
     The anchor comes from the coordinator, so you must first compare the vault's fingerprint with a holder of
@@ -210,7 +205,7 @@ def join_vault(context: CliContext, vault: str, checked_how: str | None, words: 
     with context.unlock_node() as node:
         offered = node.fetch_anchor(vault)
         click.echo(f"Vault {vault}:")
-        click.echo(format_fingerprint(offered.vault_fingerprint_hash(), indent=2, with_words=words))
+        click.echo(format_fingerprint(offered.vault_fingerprint_hash(), indent=2))
         click.echo(
             "Ask a holder of this vault for the vault fingerprint that `anchor list` shows on their node."
             " Ask by telephone, not through the coordinator."
@@ -273,8 +268,6 @@ def _print_anchor(anchor: TrustAnchor) -> None:
     anchor_hash, vault_hash = anchor.fingerprint_hash(), anchor.vault_fingerprint_hash()
     click.echo(f"  anchor fingerprint  {grouped_code(anchor_hash)}")
     click.echo(f"  vault fingerprint   {grouped_code(vault_hash)}")
-    for label, digest in (("words", anchor_hash), ("vault words", vault_hash)):
-        click.echo(f"  {label:<13}{comparison_words(digest)}\n  {'':<13}{WORDS_NOTE}")
 
 
 def _parse_target(target: str, kind: str | None) -> tuple[str, bytes, bytes, str]:

@@ -13,11 +13,10 @@ from mpc.encoding import HASH_SIZE
 from mpc.errors import EncodingError
 from signers.errors import NodeError
 from signers.store.engine.encryption import AssociatedData, DataKey
-from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import NODE_ID_PREFIX, HolderCard, identity_hash, node_id
 
 SECRET_SIZE = 64
-WORDS_NOTE = f"({WORDS_LABEL}; for comparison with older nodes)"
 
 
 class NodeIdentity:
@@ -72,7 +71,7 @@ class NodeIdentity:
 class Fingerprint:
     """A node's fingerprint, which two operators compare by telephone (R4).
 
-    The node id, the grouped code and the words for older nodes all encode `digest`, the identity hash.
+    The node id and the grouped code both encode `digest`, the identity hash.
     """
 
     node_id: str
@@ -86,9 +85,9 @@ class Fingerprint:
     def code(self) -> str:
         return grouped_code(self.digest)
 
-    def format(self, *, with_words: bool = True) -> str:
+    def format(self) -> str:
         """Return the node id and the fingerprint on labelled lines, for a terminal."""
-        return f"node id      {self.node_id}\n{format_fingerprint(self.digest, with_words=with_words)}"
+        return f"node id      {self.node_id}\n{format_fingerprint(self.digest)}"
 
     def qr(self) -> str:
         """Return a QR code of the node id, drawn with terminal characters."""
@@ -97,14 +96,9 @@ class Fingerprint:
         return out.getvalue()
 
 
-def format_fingerprint(
-    digest: bytes, *, label: str = "fingerprint", indent: int = 0, with_words: bool = True
-) -> str:
-    """Return labelled lines for a terminal: the grouped code of any public hash, followed by its words."""
-    rows = [(label, grouped_code(digest))]
-    if with_words:
-        rows += [("words", comparison_words(digest)), ("", WORDS_NOTE)]
-    return "\n".join(f"{' ' * indent}{name:<13}{value}" for name, value in rows)
+def format_fingerprint(digest: bytes, *, label: str = "fingerprint", indent: int = 0) -> str:
+    """Return a labelled line for a terminal, with the grouped code of any public hash."""
+    return f"{' ' * indent}{label:<13}{grouped_code(digest)}"
 
 
 def is_node_id(text: str) -> bool:

@@ -13,7 +13,7 @@ from typing import IO
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from signers.errors import format_utc, sanitize
-from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 
 TEMPLATES = Environment(
     loader=FileSystemLoader(Path(__file__).with_name("templates")),
@@ -24,9 +24,8 @@ TEMPLATES = Environment(
     # An upgrade replaces the files, but a running process must keep the templates that match its code.
     auto_reload=False,
 )
-TEMPLATES.filters.update(sanitize=sanitize, grouped_code=grouped_code, comparison_words=comparison_words)
+TEMPLATES.filters.update(sanitize=sanitize, grouped_code=grouped_code)
 TEMPLATES.filters["format_utc"] = format_utc
-TEMPLATES.globals["WORDS_LABEL"] = WORDS_LABEL
 for _name in TEMPLATES.list_templates():
     TEMPLATES.get_template(_name)
 

@@ -1,4 +1,4 @@
-"""The command `bin/campaign` and its aliases, in a mock checkout that installs nothing."""
+"""The command `bin/campaign`, in a mock checkout that installs nothing."""
 
 import os
 import re
@@ -13,7 +13,6 @@ from bin._campaign import CAMPAIGNS, main
 from product import ROOT
 
 TABLE = "tests/campaigns/campaigns.toml"
-ALIASES = [name for name in CAMPAIGNS if (ROOT / "bin" / name).exists()]
 FOLDERS = {
     "chains": "tests/live/chains",
     "chaos": "tests/live/chaos",
@@ -57,10 +56,9 @@ def test_a_file_argument_replaces_the_folder(tmp_path, name, with_file):
     assert [line.partition("::")[0] for line in done.stdout.splitlines() if "::" in line] == expected
 
 
-@pytest.mark.parametrize("name", ALIASES)
-def test_a_released_name_passes_on_its_arguments_and_the_exit_code(tmp_path, name):
-    table = f"""[{name}]\nenvironments = []\nrun = 'printf "%s|" "$@"; exit 7'"""
-    done = run_in_checkout(tmp_path, {TABLE: table}, name, "-k", "two $words", "--help")
+def test_a_campaign_passes_on_its_arguments_and_the_exit_code(tmp_path):
+    table = """[chaos]\nenvironments = []\nrun = 'printf "%s|" "$@"; exit 7'"""
+    done = run_in_checkout(tmp_path, {TABLE: table}, "campaign", "chaos", "-k", "two $words", "--help")
     assert (done.stdout, done.returncode) == ("-k|two $words|--help|", 7)
 
 
@@ -83,8 +81,3 @@ def test_a_campaign_is_listed_and_names_only_things_that_exist(name, capsys):
 def test_an_unknown_campaign_is_refused(capsys):
     assert main(["race"]) == 2
     assert "`race` names no campaign" in capsys.readouterr().err
-
-
-def test_the_manual_uses_no_alias():
-    pages = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/**/*.md")]
-    assert not [page for page in pages if re.search(rf"bin/({'|'.join(CAMPAIGNS)})\b", page.read_text())]

@@ -136,11 +136,6 @@ def test_a_command_runs_its_own_modules_in_any_folder(installed, tmp_path, packa
 
 
 _EXTEND_SETTINGS = "from config.settings.embedded import *\n"
-_APPS_OF_0_3_0 = """
-renamed = [app.replace("foundation.audit", "quorate.audit") for app in INSTALLED_APPS]
-added = "foundation.events", "quorate.deposits", "quorate.bitcoin", "quorate.cobo", "quorate.console"
-INSTALLED_APPS = tuple(app for app in renamed if app not in added)
-"""
 _LOAD_MODELS = """
 import os, quorate, django
 os.environ.update(DJANGO_SETTINGS_MODULE="own_settings", QUORATE_STATE=os.path.abspath("state"))
@@ -150,27 +145,20 @@ from quorate.webhooks.models import OutboxEvent
 assert (AuditRow._meta.app_label, OutboxEvent._meta.app_label) == ("audit", "webhooks")
 """
 _OWN_FOUNDATION = "import foundation\nassert 'tree' not in foundation.__file__\n"
-# Each entry has a program, its other files, and its own settings.
-PROGRAMS_OF_0_3_0 = {
-    "old path of a type": (
-        f"import quorate\nfrom wire.sign_batch import SignBatch{_LOAD_MODELS}"
-        "import tss.types\nassert tss.types.SignBatch is SignBatch",
-        [],
-        "",
-    ),
-    "unused folder": (_LOAD_MODELS, ["config/gunicorn.conf.py", "config/settings.py"], ""),
-    "unused modules": (_LOAD_MODELS, ["config.py", "product.py", "tss.py", "wire.py"], ""),
-    "foundation first": (_OWN_FOUNDATION + _LOAD_MODELS, ["foundation.py"], ""),
-    "foundation last": (_LOAD_MODELS + _OWN_FOUNDATION, ["foundation.py"], ""),
-    "foundation package": (f"{_LOAD_MODELS}import foundation.money", ["foundation/money.py"], ""),
-    "listed apps": (f"{_LOAD_MODELS}import config.urls", [], _APPS_OF_0_3_0),
+# Each entry has a program and its other files.
+PROGRAMS = {
+    "unused folder": (_LOAD_MODELS, ["config/gunicorn.conf.py", "config/settings.py"]),
+    "unused modules": (_LOAD_MODELS, ["config.py", "product.py", "tss.py", "wire.py"]),
+    "foundation first": (_OWN_FOUNDATION + _LOAD_MODELS, ["foundation.py"]),
+    "foundation last": (_LOAD_MODELS + _OWN_FOUNDATION, ["foundation.py"]),
+    "foundation package": (f"{_LOAD_MODELS}import foundation.money", ["foundation/money.py"]),
 }
 
 
-@pytest.mark.parametrize("name", PROGRAMS_OF_0_3_0)
-def test_a_program_written_for_0_3_0_loads_the_models(installed, tmp_path, name):
-    program, own_files, settings = PROGRAMS_OF_0_3_0[name]
-    (tmp_path / "own_settings.py").write_text(_EXTEND_SETTINGS + settings)
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_a_program_with_modules_of_its_own_loads_the_models(installed, tmp_path, name):
+    program, own_files = PROGRAMS[name]
+    (tmp_path / "own_settings.py").write_text(_EXTEND_SETTINGS)
     run_python(installed, tmp_path, own_files, "-c", program)
 
 

@@ -1,7 +1,6 @@
-"""Tests that the node leads with a fingerprint's grouped code, labels its words, and accepts both forms."""
+"""Tests that the node shows a fingerprint as a grouped code, and accepts that code."""
 
 import json
-from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
@@ -12,30 +11,25 @@ from tests.services.browser import DESKTOP, PHONE, chromium, tab
 from tests.signers.cli.running import command_of, confirm_page, run, run_ok
 from tests.signers.web.page_client import Browser
 from tests.signers.world import World
-from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code, words_to_hex
+from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import identity_hash
-
-FORMS = pytest.mark.parametrize("form", [grouped_code, comparison_words])
 
 
 def assert_shows(text: str, digest: bytes) -> None:
-    assert text.index(grouped_code(digest)) < text.index(comparison_words(digest))
-    assert WORDS_LABEL in text
+    assert grouped_code(digest) in text
 
 
-def test_info_and_the_holders_page_show_the_code_first_and_no_words_beside_a_qr_code(world: World) -> None:
+def test_info_and_the_holders_page_show_the_code(world: World) -> None:
     card = world.store("a").card()
     digest = identity_hash(card.signing_key, card.encryption_key)
     assert_shows(run_ok(world.state("a"), "info"), digest)
     with_qr = run_ok(world.state("a"), "info", "--qr")
     assert grouped_code(digest) in with_qr
-    assert comparison_words(digest) not in with_qr
     world.nodes["a"].unpinned_peers = list
     with closing(Browser(world)) as browser:
         browser.open()
         page = browser.get("/holders")[1]
     assert_shows(page, digest)
-    assert "<ol" not in page
 
 
 def test_a_vault_has_the_same_code_in_the_terminal_and_on_the_page(world: World) -> None:
@@ -49,17 +43,14 @@ def test_a_vault_has_the_same_code_in_the_terminal_and_on_the_page(world: World)
         assert_shows(browser.get("/vaults")[1], record.anchor.vault_fingerprint_hash())
 
 
-@FORMS
-def test_a_request_is_found_by_either_form_of_its_digest(world: World, form: Callable[[bytes], str]) -> None:
+def test_a_request_is_found_by_the_code_of_its_digest(world: World) -> None:
     digest = bytes.fromhex(world.open_request().digest)
     world.sync("a")
-    assert_shows(run_ok(world.state("a"), "show", "--words", form(digest).upper()), digest)
-    assert comparison_words(digest) not in run_ok(world.state("a"), "show", form(digest))
-    assert "unknown_request" in run(world.state("a"), "show", form(bytes(32))).output
+    assert_shows(run_ok(world.state("a"), "show", grouped_code(digest).upper()), digest)
+    assert "unknown_request" in run(world.state("a"), "show", grouped_code(bytes(32))).output
 
 
-@FORMS
-def test_a_passkey_is_removed_by_either_form(tmp_path: Path, form: Callable[[bytes], str]) -> None:
+def test_a_passkey_is_removed_by_its_code(tmp_path: Path) -> None:
     folder, file, credential = (
         tmp_path / "node",
         tmp_path / "key.json",
@@ -68,16 +59,9 @@ def test_a_passkey_is_removed_by_either_form(tmp_path: Path, form: Callable[[byt
     file.write_text(json.dumps(credential.to_json()))
     run_ok(folder, "init")
     assert_shows(run_ok(folder, "card", "add-passkey", str(file), "--yes"), credential.fingerprint())
-    assert "unknown_passkey" in run(folder, "card", "remove-passkey", form(bytes(32))).output
-    run_ok(folder, "card", "remove-passkey", form(credential.fingerprint()))
+    assert "unknown_passkey" in run(folder, "card", "remove-passkey", grouped_code(bytes(32))).output
+    run_ok(folder, "card", "remove-passkey", grouped_code(credential.fingerprint()))
     assert "blue key" not in run_ok(folder, "card", "show")
-
-
-@pytest.mark.parametrize(
-    "text", ["", "abandon " * 11, "abandon " * 12, "abandon " * 11 + "abut", "face " * 16]
-)
-def test_invalid_fingerprint_words_convert_to_an_empty_hash(text: str) -> None:
-    assert words_to_hex(text) == ""
 
 
 @pytest.mark.story

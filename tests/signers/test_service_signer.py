@@ -13,7 +13,6 @@ from typing import Any
 
 import psycopg
 import pytest
-from celery import signals
 from click.testing import CliRunner
 
 from product import ROOT
@@ -287,16 +286,8 @@ def test_an_unsupported_database_url_is_refused(tmp_path: Path) -> None:
     assert caught.value.code == "bad_database_url"
 
 
-COMMANDS = {
-    "own": ("-m", "quorate", "service-signer"),
-    "celery": ("-m", "celery", "-A", "config", "worker", "--beat", "--queues", "service_signer"),
-}
-
-
 @contextlib.contextmanager
-def start_service_signer(
-    world: ServiceWorld, command: str, until: str, **settings: str
-) -> Iterator[list[str]]:
+def start_service_signer(world: ServiceWorld, until: str, **settings: str) -> Iterator[list[str]]:
     """The service signer's process once it has said `until`, and all it says; it ends well by a signal."""
     environment = {
         "PATH": os.environ["PATH"],
@@ -308,7 +299,9 @@ def start_service_signer(
     }
     log, said = world.folder / "service.log", list[str]()
     with log.open("w") as file:
-        process = subprocess.Popen(python_command(*COMMANDS[command]), cwd=ROOT, env=environment, stderr=file)
+        process = subprocess.Popen(
+            python_command("-m", "quorate", "service-signer"), cwd=ROOT, env=environment, stderr=file
+        )
     try:
         wait_for(lambda: until in log.read_text() or process.poll() is not None, seconds=60)
         assert process.poll() is None, log.read_text()
@@ -321,13 +314,10 @@ def start_service_signer(
         process.wait()
 
 
-@pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.story
-def test_the_service_signer_reports_an_unreachable_database_without_its_password(
-    world: ServiceWorld, command: str
-) -> None:
+def test_the_service_signer_reports_an_unreachable_database_without_its_password(world: ServiceWorld) -> None:
     url = f"postgresql://me:secret@127.0.0.1:{free_port()}/node"
-    with start_service_signer(world, command, "error: ", SERVICE_SIGNER_DATABASE_URL=url) as said:
+    with start_service_signer(world, "error: ", SERVICE_SIGNER_DATABASE_URL=url) as said:
         pass
     assert said[0].startswith("error: database_unreachable: the node's database")
     assert set(said) == {said[0]}
@@ -340,7 +330,6 @@ def service_signer(monkeypatch: pytest.MonkeyPatch) -> Any:
     for name in ("STATE", "KEY_FILE"):
         monkeypatch.setenv(f"SERVICE_SIGNER_{name}", "/nowhere")
     monkeypatch.setenv("SERVICE_SIGNER_DATABASE_URL", "postgresql://127.0.0.1:1/nothing")
-    monkeypatch.setattr(sys, "argv", sys.argv)  # config.celery sets it when a worker begins
     return importlib.import_module("quorate.service_signer")
 
 
@@ -355,35 +344,23 @@ def test_the_service_signer_restarts_until_it_exits_with_status_0(
     assert ends == [1]
 
 
-@pytest.mark.core
-def test_an_unexpected_exception_ends_the_celery_worker(
-    service_signer: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(service_signer, "signer", lambda *_, **__: 1 / 0)
-    with pytest.raises(SystemExit, match="ZeroDivisionError"):
-        signals.celeryd_init.send(sender="worker")
-
-
 @pytest.mark.story
-@pytest.mark.parametrize("command", COMMANDS)
 def test_the_service_signer_unlocks_with_a_key_command_and_contacts_the_coordinator(
-    world: ServiceWorld, command: str
+    world: ServiceWorld,
 ) -> None:
     key = world.state("s") / "key"
     with server(reply(EMPTY)) as (url, seen):
         world.store("s").set_setting("coordinator", url)
-        with start_service_signer(
-            world, command, "error: key_command_failed", SERVICE_SIGNER_KEY_COMMAND="false"
-        ):
+        with start_service_signer(world, "error: key_command_failed", SERVICE_SIGNER_KEY_COMMAND="false"):
             assert not seen
         by_program = {"SERVICE_SIGNER_KEY_FILE": "", "SERVICE_SIGNER_KEY_COMMAND": f"cat '{key}'"}
-        with start_service_signer(world, command, "event=started", **by_program) as said:
+        with start_service_signer(world, "event=started", **by_program) as said:
             wait_for(lambda: seen, seconds=60)
     assert key.read_text().strip() not in "".join(said)
 
 
 def test_the_service_signer_imports_no_coordinator_packages(world: ServiceWorld) -> None:
-    with start_service_signer(world, "celery", "event=started", PYTHONPROFILEIMPORTTIME="1") as said:
+    with start_service_signer(world, "event=started", PYTHONPROFILEIMPORTTIME="1") as said:
         pass
     loaded = {
         line.rpartition("|")[2].strip().split(".")[0] for line in said if line.startswith("import time")

@@ -189,9 +189,8 @@ def test_running_a_job_twice_starts_one_ceremony(coordinator: SimulatedCoordinat
 def test_sweeper_enqueues_a_job_whose_task_message_was_lost(
     coordinator: SimulatedCoordinator, enqueued_jobs: list[tuple[str, str]]
 ) -> None:
-    """The message is gone, as after a flush of Redis, or is one of 0.1.0: the next sweep finds the row."""
+    """The message is gone, as after a flush of Redis: the next sweep finds the row."""
     request = coordinator.approved()
-    app.tasks["tss.tasks.run_job"](7)
     tasks.advance_requests()
     assert enqueued_jobs == [(START, request.id)]
     tasks.run_due_step(*enqueued_jobs[0])

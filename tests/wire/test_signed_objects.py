@@ -254,8 +254,8 @@ def test_r6_the_anchor_fingerprint_changes_with_every_field() -> None:
         {"main_group_id": "another"},
         {"main_since": 1},
     ]
-    words = {replace(anchor(), **changes).fingerprint() for changes in changed}  # type: ignore[arg-type]
-    assert len(words | {anchor().fingerprint()}) == len(changed) + 1
+    hashes = {replace(anchor(), **changes).fingerprint_hash() for changes in changed}  # type: ignore[arg-type]
+    assert len(hashes | {anchor().fingerprint_hash()}) == len(changed) + 1
 
 
 @pytest.mark.parametrize(

@@ -52,7 +52,6 @@ from wire.audit_checkpoint import link_hash
 from wire.ceremonies.ceremony_context import session_context, signing_context
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 from wire.codec.canonical_json import Json, canonical_bytes
-from wire.holders.holder_card import fingerprint_words
 from wire.intents.erase_proof import is_proved
 from wire.intents.intent import ERASE, REQUEST_TYPES
 
@@ -118,7 +117,6 @@ def _identity() -> Json:
         "signing_seed": identity_key("alice").encode().hex(),
         "encryption_private_key": encryption_key("alice").encode().hex(),
         "node_id": alice.node_id,
-        "words": fingerprint_words(alice.signing_key, alice.encryption_key),
         "holder_card": alice.to_json(),
         "holder_card_with_passkey": with_passkeys("alice", authenticator().credential("blue key")).to_json(),
     }
@@ -129,10 +127,10 @@ def _documents() -> Json:
     return {
         "manifest": {"text": main_group().encode().decode(), "hash": main_group().hash().hex()},
         "policy": {"text": policy().encode().decode(), "hash": policy().hash().hex()},
-        "anchor": {"text": anchor().encode().decode(), "words": anchor().fingerprint()},
+        "anchor": {"text": anchor().encode().decode(), "fingerprint": anchor().fingerprint_hash().hex()},
         "credential": {
             "text": canonical_bytes(credential.to_json()).decode(),
-            "words": credential.fingerprint_words(),
+            "fingerprint": credential.fingerprint().hex(),
         },
         "passkey_challenge": {
             "digest": said.digest.hex(),

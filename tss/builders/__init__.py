@@ -9,7 +9,6 @@ from functools import partial
 
 from django.db import transaction
 
-from mpc._aliases import add_deprecated_aliases
 from tss.builders import admission
 from tss.builders.context import CreationContext, lock_and_load_context
 from tss.builders.draft import Draft
@@ -62,6 +61,4 @@ BUILDERS: dict[RequestType, Callable[[RequestParams], Draft]] = {
 }
 
 __all__ = ["BUILDERS", "Draft", "RequestParams"]
-
-add_deprecated_aliases(globals(), Wish="RequestParams")
 __all__ += ["Wish"]

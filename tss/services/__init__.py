@@ -4,7 +4,6 @@ The package also creates a vault's first key and the scheduled Refresh requests.
 handled in `tss.voting`.
 """
 
-from mpc._aliases import add_deprecated_aliases
 from tss.requests.expiry import expire_if_overdue, expire_overdue, expire_request, recheck_requests
 from tss.services.cancel_retry import cancel_request, retry_request
 from tss.services.creation import create_request
@@ -27,15 +26,4 @@ __all__ = [
     "resubmit_request",
     "retry_request",
 ]
-
-add_deprecated_aliases(
-    globals(),
-    ask_again="resubmit_request",
-    ask_for_first_key="request_first_key",
-    can_ask_again="can_resubmit",
-    expire="expire_request",
-    expired="expire_if_overdue",
-    freeze="freeze_vault",
-    recheck="recheck_requests",
-)
 __all__ += ["ask_again", "ask_for_first_key", "can_ask_again", "expire", "expired", "freeze", "recheck"]

@@ -4,7 +4,6 @@ Each service takes its actor as an argument, runs in one transaction with its au
 ServiceError on failure.
 """
 
-from mpc._aliases import add_deprecated_aliases
 from vaults.services.api_keys import (
     GeneratedKey,
     generate_api_key,
@@ -105,12 +104,4 @@ __all__ = [
     "update_project",
     "update_vault",
 ]
-
-add_deprecated_aliases(
-    globals(),
-    hold_vault="lock_vault",
-    holding_vault="lock_vault_sql",
-    share_vault="lock_vault_shared",
-    sharing_vault="lock_vault_shared_sql",
-)
 __all__ += ["hold_vault", "holding_vault", "share_vault", "sharing_vault"]

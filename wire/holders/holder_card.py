@@ -9,7 +9,6 @@ from mpc.encoding import tagged_hash
 from wire.codec.canonical_json import Json, canonical_bytes
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.signed_record import verify_signature
-from wire.holders.fingerprint import comparison_words
 from wire.holders.passkey_credential import MAX_CREDENTIALS, PasskeyCredential
 
 NODE_ID_PREFIX = "quo"
@@ -31,11 +30,6 @@ def identity_hash(signing_key: bytes, encryption_key: bytes) -> bytes:
 def node_id(signing_key: bytes, encryption_key: bytes) -> str:
     """Return the node id for these public keys: "quo" followed by the identity hash in Base58."""
     return NODE_ID_PREFIX + b58encode(identity_hash(signing_key, encryption_key))
-
-
-def fingerprint_words(signing_key: bytes, encryption_key: bytes) -> str:
-    """Return a node's fingerprint in the word form that older nodes show (R4)."""
-    return comparison_words(identity_hash(signing_key, encryption_key))
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,6 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Record, data, text, texts
 from wire.codec.signed_record import verify_signature
-from wire.holders.fingerprint import comparison_words
 
 # RS256 is supported because Windows Hello uses it on many machines.
 ES256, EDDSA, RS256 = "ES256", "EdDSA", "RS256"
@@ -65,10 +64,6 @@ class PasskeyCredential(Record):
     def fingerprint(self) -> bytes:
         """Return the 32-byte hash of the credential, which a person compares between page and node (R7)."""
         return tagged_hash(_TAG, self.encode())
-
-    def fingerprint_words(self) -> str:
-        """Return the fingerprint in the word form that older nodes show."""
-        return comparison_words(self.fingerprint())
 
     def verify(self, message: bytes, signature: bytes) -> bool:
         """Return whether `signature` is this credential's signature of `message`. Never raises.

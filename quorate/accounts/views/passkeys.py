@@ -21,7 +21,7 @@ from quorate.accounts.views.base import (
     require_recent_login,
 )
 from vaults.models import Node
-from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 from wire.holders.passkey_credential import PasskeyCredential
 
 
@@ -87,7 +87,6 @@ def _render_list(request: HttpRequest, user: User, error: AccountError | None = 
         passkeys=rows,
         nodes=nodes,
         awaits_node=not nodes and any(map(invitations.may_add_own_node, user.memberships.all())),
-        words_label=WORDS_LABEL,
         recent=sessions.is_recent_login(request),
         error=error.message if error else "",
     )
@@ -107,7 +106,6 @@ def _passkey_context(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
         "credential": json.dumps(passkey.credential, separators=(",", ":")),
         "label": credential.label,
         "fingerprint": grouped_code(fingerprint),
-        "words": comparison_words(fingerprint),
         "cards": ", ".join(node_names),
         "is_on_all_cards": len(node_names) == len(nodes),
     }

@@ -1,39 +1,22 @@
 """Display formats in which users compare digests and node ids: fingerprints and QR codes."""
 
 import io
-from dataclasses import dataclass
 from functools import lru_cache
 
 import segno
 
 from mpc.base58 import b58decode
 from mpc.errors import EncodingError
-from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import NODE_ID_PREFIX
 
 
-@dataclass(frozen=True)
-class Fingerprint:
-    """A public hash for templates. Show `code` first, and the words with parts/fingerprint_words.html."""
-
-    digest: bytes
-    words_label = WORDS_LABEL
-
-    @property
-    def code(self) -> str:
-        return grouped_code(self.digest)
-
-    @property
-    def words(self) -> str:
-        return comparison_words(self.digest)
-
-
-def node_fingerprint(node_id: str) -> Fingerprint | None:
-    """Return a node's fingerprint (R4) from its id (the hash of its keys), or None for an invalid id."""
+def node_fingerprint(node_id: str) -> str:
+    """Return a node's fingerprint (R4) from its id (the hash of its keys), or "" for an invalid id."""
     try:
-        return Fingerprint(b58decode(node_id.removeprefix(NODE_ID_PREFIX)).rjust(32, b"\0"))
+        return grouped_code(b58decode(node_id.removeprefix(NODE_ID_PREFIX)).rjust(32, b"\0"))
     except EncodingError:
-        return None
+        return ""
 
 
 @lru_cache(maxsize=256)

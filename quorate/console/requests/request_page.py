@@ -308,7 +308,7 @@ def vote_meters(viewer: Viewer, request: TssRequest) -> tuple[VoteMeter, ...]:
 class NamedMember(MemberChange):
     """A member of the roster, with its fingerprint and its display name, which is not part of the intent."""
 
-    fingerprint: fingerprints.Fingerprint | None
+    fingerprint: str
     name: str
 
 
@@ -331,7 +331,6 @@ def _digest_context(digest: str) -> dict[str, Any]:
     """Return the context that shows a digest as a fingerprint and as a QR code."""
     return {
         "digest": digest,
-        "digest_fingerprint": fingerprints.Fingerprint(bytes.fromhex(digest)),
         "digest_qr": fingerprints.qr_code_svg(digest, "QR code of the digest"),
     }
 

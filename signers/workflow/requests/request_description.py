@@ -74,7 +74,7 @@ def describe_request(request: "ShownRequest", requester: str = "") -> str:
         "Holders:" if intent.makes_shares else "Holders (unchanged):",
         *request.roster_lines(),
         "",
-        format_fingerprint(bytes.fromhex(summary.digest), label="digest", with_words=False),
+        format_fingerprint(bytes.fromhex(summary.digest), label="digest"),
     ]
     return "\n".join(lines)
 

@@ -10,7 +10,7 @@ from tests.live.browser_users import add_approver, open_account, origin
 from tests.live.stack import Stack
 from tests.services.browser import PHONE, chromium, tab
 from tests.signers.cli.running import confirm_page
-from wire.holders.fingerprint import comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 
 pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
@@ -65,16 +65,12 @@ def test_desktop_and_phone_pages_follow_a_key_generation_to_its_success(
             at.keep(f"{kind}-inbox")
             row.get_by_role("link", name="Generate key").click()
             expect(at.page.get_by_text("Generate a new root key")).to_be_visible()
-            # The page and the holder's own node name the same digest and the same words.
-            said = stack.nodes["alice"].run_command("show", "--words", request_id)
+            # The page and the holder's own node name the same digest.
+            said = stack.nodes["alice"].run_command("show", request_id)
             digest = bytes.fromhex(request["digest"])
             assert grouped_code(digest) in said
-            assert comparison_words(digest) in said
             shown = "".join(at.page.locator("#digest-title ~ .q-digest span").all_inner_texts())
             assert shown == request["digest"]
-            expect(at.page.locator("#digest-title ~ details .q-words")).to_contain_text(
-                comparison_words(digest)
-            )
             at.keep(f"{kind}-request-waiting")
             at.open(f"/admin/request/{request_id}/ceremony/")
             expect(at.page.get_by_text("No ceremony has started")).to_be_visible()

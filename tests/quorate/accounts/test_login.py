@@ -17,7 +17,7 @@ from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.quorate.accounts.conftest import PASSWORD, BrowserUser, create_logged_in_user
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from vaults import services as vaults
-from wire.holders.fingerprint import comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 from wire.holders.passkey_credential import EDDSA, RS256
 
 
@@ -246,7 +246,7 @@ def test_only_the_owner_can_download_the_credential_file_of_a_passkey(
     assert alice.client.get(url).json() == alice.device.credential("blue key").to_json()
     page = alice.client.get("/account/passkeys").content.decode()
     fingerprint = alice.device.credential("blue key").fingerprint()
-    assert page.index(grouped_code(fingerprint)) < page.index(comparison_words(fingerprint))
+    assert grouped_code(fingerprint) in page
     assert "It is on the card of: Holder A" in page
     assert create_logged_in_user(coordinator, "bert").client.get(url).status_code == 404
 

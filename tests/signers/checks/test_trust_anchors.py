@@ -102,9 +102,8 @@ def test_r6_the_anchor_fingerprint_changes_with_every_field(vault: VaultHistory)
         replace(anchor, policy_hash=bytes(32)),
         replace(anchor, main_group_id="main-2"),
     ]
-    assert len({each.fingerprint() for each in (anchor, *others)}) == 7
+    assert len({each.fingerprint_hash() for each in (anchor, *others)}) == 7
     assert TrustAnchor.parse(anchor.encode()) == anchor
-    assert len(anchor.fingerprint().split()) == 12
 
 
 @pytest.mark.parametrize("change", [lambda text: text + b" ", lambda text: text.replace(b'"v":1', b'"v":2')])

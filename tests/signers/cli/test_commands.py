@@ -459,7 +459,7 @@ def test_r7_a_passkey_goes_onto_the_card_and_off_again(folder: Path, tmp_path: P
     assert run(folder, "card", "add-passkey", str(file), input="n\n").exit_code == 1
     assert "version 1, approval method: node" in run_ok(folder, "card", "show")
     shown = run_ok(folder, "card", "add-passkey", str(file), input="y\n")
-    assert credential.fingerprint_words() in shown
+    assert credential.fingerprint().hex() in shown.replace(" ", "")
     assert "not_enrolled" not in shown
     run_ok(folder, "card", "method", "both")
     assert "version 3, approval method: both" in run_ok(folder, "card", "show")

@@ -38,8 +38,10 @@ def test_r6_a_new_node_joins_a_vault_by_comparing_only_the_vault_fingerprint(
         coordinator.nodes["Dave"].store, vault_id, fetch_anchor(coordinator, "Dave", vault_id)
     )
     assert {
-        each.anchor(vault_id).vault_fingerprint() for each in coordinator.nodes.values() if each is not dave
-    } == {offered.vault_fingerprint()}
+        each.anchor(vault_id).vault_fingerprint_hash()
+        for each in coordinator.nodes.values()
+        if each is not dave
+    } == {offered.vault_fingerprint_hash()}
     dave.pin_anchor(offered, checked_how="telephone", pinned_by="dave")
     coordinator.succeed("KeyGenFromKeyGroup", group, source_group_id=main)
     assert dave.anchor(vault_id) == coordinator.nodes["Alice"].anchor(vault_id)
@@ -61,8 +63,8 @@ def test_r6_an_altered_trust_anchor_is_refused_or_has_another_fingerprint(
         assert caught.value.code == "bad_anchor"
     moved = replace(coordinator.nodes["Alice"].anchor(vault_id), certificate_hash=bytes(32))
     assert (
-        moved.vault_fingerprint()
-        != anchor_from_origin(coordinator.nodes["Alice"].store, vault_id, good).vault_fingerprint()
+        moved.vault_fingerprint_hash()
+        != anchor_from_origin(coordinator.nodes["Alice"].store, vault_id, good).vault_fingerprint_hash()
     )
     for unknown in (other, "Treasury"):
         with pytest.raises(NodeError, match="The vault does not exist"):

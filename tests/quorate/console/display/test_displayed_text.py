@@ -5,11 +5,11 @@ import re
 import pytest
 from django.test import Client as Browser
 
-from quorate.console.display.fingerprints import node_fingerprint
 from tests.quorate.console.browsing import read_page
 from tests.tss.simulation import SimulatedCoordinator
 from tss.reports.labels import as_sentence, humanize_sentence, replace_ids_with_names
-from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
+from wire.holders.holder_card import identity_hash
 
 
 @pytest.mark.parametrize(
@@ -40,21 +40,14 @@ def test_a_group_has_one_article_after_its_id_is_removed(keyed: SimulatedCoordin
     )
 
 
-def test_the_code_of_a_digest_is_shown_before_its_comparison_words(
-    keyed: SimulatedCoordinator, ann: Browser
-) -> None:
+def test_digests_and_fingerprints_are_shown_as_codes(keyed: SimulatedCoordinator, ann: Browser) -> None:
     request = keyed.request(type="Refresh")
-    node = node_fingerprint(keyed.signers[0].node_id)
-    assert node is not None
+    card = keyed.signers[0].card
+    node = identity_hash(card.signing_key, card.encryption_key)
     request_page = read_page(ann, "request", request.id)
     for page, digest in (
         (request_page, bytes.fromhex(request.digest)),
-        (request_page, node.digest),
-        (read_page(ann, "nodes"), node.digest),
+        (request_page, node),
+        (read_page(ann, "nodes"), node),
     ):
-        text = re.sub(r"<[^>]+>", "", page)
-        assert text.index(grouped_code(digest)) < text.index(f"({WORDS_LABEL}): {comparison_words(digest)}")
-    # Browsers open only one of the details that share a name.
-    qr_code, words = re.findall(r'<details name="digest-form">(.*?)</details>', request_page, re.DOTALL)
-    assert "<svg" in qr_code
-    assert WORDS_LABEL in words
+        assert grouped_code(digest) in re.sub(r"<[^>]+>", "", page)

@@ -28,7 +28,7 @@ from tss.services import cancel_request
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Node
-from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import grouped_code
 
 
 @pytest.mark.core
@@ -39,7 +39,6 @@ def test_r10_the_digest_is_shown_to_be_compared_elsewhere(
     page = read_page(ann, "request", request.id)
     for start in range(0, 64, 4):
         assert f"<span>{request.digest[start : start + 4]}</span>" in page
-    assert f"({WORDS_LABEL}): {comparison_words(bytes.fromhex(request.digest))}" in page
     assert 'class="qr"' in page
     assert "style=" not in page
     assert f"bin/signer --state FOLDER show {request.id}" in page
