@@ -95,28 +95,24 @@ class RoomConnection:
             )
         return response.parties
 
-    def fetch_round(self, round: int) -> RoomResponse:
-        """Return the envelopes of a round without waiting. Raises CeremonyFailed or TransportError."""
-        return self._poll_with_timeout(RoomRequest(self.party.name, self._ticket, round), _GRACE_S)
-
     def send_and_wait(
         self,
         round: int,
         envelopes: tuple[bytes, ...],
         is_complete: Callable[[RoomResponse], bool],
         missing: str,
-        on_poll: Callable[[], None] | None = None,
+        *,
+        polls_briefly: bool = False,
     ) -> RoomResponse:
         """Submit `envelopes`, and poll until `is_complete` accepts the relay's response.
 
-        `missing` describes what did not arrive, for the timeout message. If `on_poll` is given, polls are
-        short, and it is called after each incomplete one.
+        `missing` describes what did not arrive, for the timeout message.
 
         Requests to an unreachable relay are retried. Raises CeremonyFailed `timed_out`, or with the relay's
         own code if it rejects the request.
         """
         back_off, last_error = BackOff(), ""
-        max_wait_ms = _POLL_MS if on_poll is None else _SHORT_POLL_MS
+        max_wait_ms = _SHORT_POLL_MS if polls_briefly else _POLL_MS
         while (remaining_s := self._deadline - time.monotonic()) > 0:
             if envelopes and self._before_send:
                 self._before_send()
@@ -135,8 +131,6 @@ class RoomConnection:
                 if is_complete(response):
                     return response
                 last_error = ""
-                if on_poll is not None:
-                    on_poll()
                 if time.monotonic() - started > 0.5:
                     back_off.succeeded()
                     continue

@@ -5,7 +5,7 @@ fails. Messages that it forges, alters or replays from another session are rejec
 """
 
 import secrets
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 
 from mpc.encoding import encode_fields
 from mpc.errors import DecryptionFailed, InvalidPoint
@@ -58,15 +58,13 @@ class RoomChannel(SessionChannel):
         self,
         round: int,
         envelopes: tuple[bytes, ...],
-        on_poll: Callable[[], None] | None = None,
         senders: Collection[str] = (),
         polled: RoomResponse | None = None,
     ) -> dict[int, bytes]:
         """Send this party's envelopes for a round, and return every other party's body by position.
 
-        `on_poll` is called periodically during the wait, and can end it by raising an exception. With
-        `senders`, the wait ends as soon as the parties with these IDs have sent their messages. A party that
-        sends nothing can pass a response that it has already `polled`.
+        With `senders`, the wait ends as soon as the parties with these IDs have sent their messages. A party
+        that sends nothing can pass a response that it has already `polled`.
 
         Raises CeremonyFailed with the code `timed_out`, `peer_left` (with that party's reason),
         `disagreement` (a party runs a different session), `relay_cheats`, `equivocation` or `bad_sealing`.
@@ -74,9 +72,8 @@ class RoomChannel(SessionChannel):
         received: dict[int, Envelope] = {}
         room_round = self._first_round + round
         awaited = {self._roster.index(name) + 1 for name in senders or self._roster} - {self.index}
-        if len(awaited) < len(self._roster) - 1:
-            # The relay ends a long poll only for a complete round, so the polls must be short.
-            on_poll = on_poll or (lambda: None)
+        # The relay ends a long poll only for a complete round.
+        polls_briefly = len(awaited) < len(self._roster) - 1
 
         def is_complete(response: RoomResponse) -> bool:
             received.clear()
@@ -95,19 +92,11 @@ class RoomChannel(SessionChannel):
             return awaited <= received.keys()
 
         if polled is None or not is_complete(polled):
+            missing = f"not all messages of round {round} arrived"
             self._connection.send_and_wait(
-                room_round, envelopes, is_complete, f"not all messages of round {round} arrived", on_poll
+                room_round, envelopes, is_complete, missing, polls_briefly=polls_briefly
             )
         return {position: self._decrypt_body(envelope) for position, envelope in received.items()}
-
-    def has_peer_started(self) -> bool:
-        """Return whether another party has already sent a first-round message of this session."""
-        for data in self._connection.fetch_round(self._first_round).envelopes:
-            envelope = _parse_envelope(data)
-            if self.is_for_session(envelope) and envelope.type == ROUND_MESSAGE:
-                self._verify_envelope(envelope, self._first_round)
-                return True
-        return False
 
     def send_abort(self, round: int, reason: CeremonyFailed) -> None:
         """Tell the other parties why this party leaves. Delivery is best effort."""

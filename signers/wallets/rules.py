@@ -1,7 +1,7 @@
 """The wallet signer's rules in DIR/wallets.toml, which its operator writes. Everything else is denied.
 
-- `version`: 1 or 2. Version 2 refuses `sign-ecdsa/1`, and requires the operation export for a layout in which
-  the user's shares reach the threshold.
+- `version`: 1 or 2. Version 2 requires the operation export for a layout in which the user's shares
+  reach the threshold.
 - `second_store`: the absolute path of the folder that `wallet-store init` has prepared.
 - `[[environment]]`: an application for whose wallets this signer holds shares.
     - `id`: the environment's ID.
@@ -83,8 +83,8 @@ def find_second_store(rules_path: Path) -> Path | None:
 @cache
 def _warn_about_version_1(path: Path) -> None:
     logging.getLogger("quorate.wallets").warning(
-        "event=old_rules detail=%s has version 1, so users can sign with sign-ecdsa/1, and can get their"
-        " private key through a 2-of-3 layout even if export is denied. Set version = 2 to refuse both.",
+        "event=old_rules detail=%s has version 1, so users can get their private key through a 2-of-3 layout"
+        " even if export is denied. Set version = 2 to refuse that.",
         path,
     )
 

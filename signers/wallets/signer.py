@@ -215,7 +215,7 @@ class WalletSigner:
             invitation = RoomInvitation(order, tuple(key.party_id for key in own))
             return self._confirm_shares(request, self._wallet_shares.make_shares(invitation, own))
         if order.operation is WalletOperation.SIGN:
-            self._wallet_shares.sign(order, own, request.message, allow_older=not rules.is_strict)
+            self._wallet_shares.sign(order, own, request.message)
         else:
             self._wallet_shares.export(order, own)
             # This copies the mark of the export to the second store.

@@ -174,26 +174,17 @@ class WalletShares:
             raise CeremonyFailed("foreign_certificate", "no pending share matches this certificate")
         return adopted
 
-    def sign(
-        self, order: WalletOrder, keys: Sequence[RoomKey], message: str, *, allow_older: bool = True
-    ) -> Signature:
+    def sign(self, order: WalletOrder, keys: Sequence[RoomKey], message: str) -> Signature:
         """Sign `message`, whose hash is in `order`, with the shares `keys`.
 
-        `allow_older` lets another party select `sign-ecdsa/1`. Raises NodeError or CeremonyFailed.
+        Raises NodeError or CeremonyFailed.
         """
         chain = order_chain(order)
         root = _root_key(order, keys[0])
         item = chain.signing_item(message, formatted=order.formatted, root=root)
         results = _run_for_each_key(
             keys,
-            lambda key: signing.sign(
-                self.keys,
-                key,
-                self._join_params(order, key),
-                chain.protocol,
-                (item,),
-                allow_older=allow_older,
-            ),
+            lambda key: signing.sign(self.keys, key, self._join_params(order, key), chain.protocol, (item,)),
         )
         return results[0][0]
 

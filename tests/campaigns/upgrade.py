@@ -372,7 +372,8 @@ def open_demo(before: Program, folder: Path, say: Callable[[str], None]) -> None
         say(f"ok  {time.monotonic() - began:6.1f} s  bin/quickstart of {program.version}")
     assert printed[before] == printed[TODAY], printed
     began = time.monotonic()
-    check_demo(folder, device=before)
+    # A device of 0.1.0 knows only `sign-ecdsa/1`, which no room runs.
+    check_demo(folder, device=TODAY if before.version == "0.1.0" else before)
     say(f"ok  {time.monotonic() - began:6.1f} s  {check_demo.__doc__}")
 
 

@@ -1,4 +1,4 @@
-"""A running wallet signer returns to a room that the user joins late, and refuses the old ECDSA."""
+"""A running wallet signer returns to a room that the user joins late."""
 
 import time
 from dataclasses import replace
@@ -8,9 +8,6 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from config.secret_files import load_or_create_secret
-from mpc.signing import SIGN_ECDSA_1
-from signers.rooms import signing
-from signers.rooms.errors import CeremonyFailed
 from signers.wallets.device import DeviceParams
 from signers.wallets.wallet_shares import MAX_LONG_WAITS
 from tests.live.wallets.wallet_stack import Phone
@@ -37,26 +34,6 @@ def test_a_room_stays_joinable_after_the_signer_has_left_and_the_token_has_expir
     assert f"room_empty room={rooms[0]}" not in read_logs(coordinator)
     for each in (room, *rooms):
         assert phone.device.join(each, DeviceParams("late")).signature
-
-
-@pytest.mark.security
-def test_only_version_1_of_the_rules_allows_the_old_ecdsa(coordinator, monkeypatch, request):
-    phone, sign = Phone(coordinator), signing.sign
-    wallet_id = phone.create("EVM")
-    monkeypatch.setattr(
-        signing,
-        "sign",
-        lambda keys, key, room, _, items, **options: sign(keys, key, room, SIGN_ECDSA_1, items),
-    )
-    with pytest.raises(CeremonyFailed):
-        phone.sign(wallet_id)
-    coordinator.wait_for(lambda: "code=old_protocol" in read_logs(coordinator), "the refusal")
-
-    rules = coordinator.folder / "wallets" / "wallets.toml"
-    text = rules.read_text()
-    request.addfinalizer(lambda: rules.write_text(text))
-    rules.write_text(text.replace("version = 2", "version = 1"))
-    assert phone.sign(wallet_id).signature
 
 
 def read_logs(coordinator):

@@ -216,19 +216,17 @@ def test_an_import_of_an_invalid_private_key_fails_and_creates_no_key(
     assert key_states(group, keys) == {"new"}
 
 
-def test_parties_on_ecdsa_versions_1_and_2_can_sign_together(tmp_path: Path, relay: HttpRelay) -> None:
-    """Software 0.1 begins the first version of the protocol at once, and knows no other."""
-    group, item = holders(tmp_path, 3), SigningItem(bytes(range(32)))
-    keys, room = key_gen(group, relay), open_room(relay, 3, 10)
+@pytest.mark.security
+def test_a_party_cannot_make_a_room_sign_with_the_weaker_ecdsa(tmp_path: Path, relay: HttpRelay) -> None:
+    group, item = holders(tmp_path, 2), SigningItem(bytes(range(32)))
+    keys, room = key_gen(group, relay), open_room(relay, 2, 2)
 
     def act(holder: Holder, key: RoomKey) -> object:
         return holder.ceremonies.sign(
             key, room(), SIGN_ECDSA_1 if holder is group[0] else SIGN_ECDSA, (item,)
         )
 
-    first, second, third = run_concurrently(group, keys, act)
-    assert first == second == third
-    assert len(first) == 1
+    assert error_codes(run_concurrently(group, keys, act)) == ["timed_out"] * 2
 
 
 def test_r31_a_party_that_fails_an_ecdsa_check_is_banned_until_a_refresh(
