@@ -14,7 +14,7 @@ from django.db.models import Count, F
 
 from tss.nodes import backup_status
 from vaults.errors import wrong_state
-from vaults.models import Holder, RootKey, Vault
+from vaults.models import Holder, HolderStatus, RootKey, Vault
 from vaults.selectors import groups_in_use
 from wire.software_version import parse_version
 
@@ -28,7 +28,7 @@ class KeyRisk:
     @property
     def sentence(self) -> str:
         if not self.names:
-            return "No group has enough holders whose owner is enabled. Replace the other holders."
+            return "Too many holders are being replaced, or have a disabled owner. Replace these holders."
         names = ", ".join(self.names)
         return f"One lost disk would cost the key, because these holders have no saved backup: {names}."
 
@@ -38,8 +38,10 @@ def judge(holders: Iterable[Any]) -> KeyRisk | None:
     spare: dict[UUID, int] = {}
     unsaved: defaultdict[UUID, dict[str, str]] = defaultdict(dict)
     for holder in holders:
-        spare[holder.group_id] = spare.get(holder.group_id, -holder.group.threshold) + holder.is_counted
-        if holder.is_counted and not holder.backed_up_at:
+        # A holder who is being replaced has usually lost the node, so only a saved backup of it counts.
+        counts = holder.is_counted and (holder.status == HolderStatus.VALID or bool(holder.backed_up_at))
+        spare[holder.group_id] = spare.get(holder.group_id, -holder.group.threshold) + counts
+        if counts and not holder.backed_up_at:
             unsaved[holder.group_id][holder.node_id] = holder.name
     if any(count > 0 for count in spare.values()):
         return None
@@ -54,6 +56,7 @@ def judge(holders: Iterable[Any]) -> KeyRisk | None:
 def find_risks(vaults: Any) -> dict[UUID, KeyRisk]:
     """Return the risks by vault id, in one query. `vaults` is a list or a query set."""
     counted = Holder.objects.filter(Holder.IS_COUNTED, group__in=groups_in_use().filter(vault__in=vaults))
+    counted = counted.filter(status=HolderStatus.VALID)
     # Most vaults have a group with a spare share, and their rows are not loaded.
     roomy = counted.values("group").annotate(count=Count("pk")).filter(count__gt=F("group__threshold"))
     rows = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)

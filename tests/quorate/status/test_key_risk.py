@@ -30,7 +30,7 @@ from tss.models import ShareBackup, ShareSet
 from tss.nodes import backup_status, key_risk
 from vaults import representation, services, upgrades
 from vaults.errors import ServiceError
-from vaults.models import Node, ReleaseUpgrade, RootKey, Vault
+from vaults.models import Holder, HolderStatus, Node, ReleaseUpgrade, RootKey, Vault
 from vaults.scopes import ALL_SCOPES, WALLET_SCOPES
 from wire.address_list import AddressQuery
 
@@ -191,6 +191,7 @@ def test_the_rule_agrees_with_losing_each_disk_in_every_small_layout():
                 group=SimpleNamespace(threshold=threshold),
                 node_id=node,
                 name=node,
+                status="Valid",
                 is_counted=node not in gone,
                 backed_up_at=node in saved and (number, node) != (1, "b"),
             )
@@ -265,6 +266,17 @@ def test_neither_disabled_holders_nor_their_backups_count(keyed):
     assert withheld().endswith("backup: Holder C.")
     disable(keyed, keyed.signers[1])
     assert health().label == "Cannot sign now"
-    assert withheld().endswith("Replace the other holders.")
+    assert withheld().endswith("Replace these holders.")
     RootKey.objects.update(is_unused=False)
     assert (health().label, alerts()) == ("Key at risk", 1)
+
+
+@pytest.mark.security
+def test_a_holder_who_is_being_replaced_counts_only_with_a_saved_backup(db):
+    lost, *others = SimulatedCoordinator.with_key().signers
+    Holder.objects.filter(node=lost.node_id).update(
+        status=HolderStatus.CHANGED, replacement=others[0].node_id
+    )
+    assert withheld().endswith("no saved backup: Holder B, Holder C.")
+    save(lost)
+    assert not withheld()
