@@ -7,7 +7,6 @@ from typing import Any
 from uuid import UUID
 
 from foundation.app_settings import app_settings
-from vaults import upgrades
 from vaults.descriptor_input import extract_descriptors
 from vaults.errors import invalid, wrong_state
 from vaults.models import PolicyAttachment, Vault
@@ -46,7 +45,6 @@ def initial_policy(vault_id: str) -> VaultPolicy:
         request_lifetime=app_settings.REQUEST_LIFETIME_MS,
         required_approvals=app_settings.REQUIRED_APPROVALS,
         erase_grace=app_settings.ERASE_GRACE_MS,
-        erase_after_backup=upgrades.is_finished(OPTIONS_SINCE),
     )
 
 

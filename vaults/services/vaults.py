@@ -2,6 +2,7 @@
 
 import uuid
 from collections.abc import Mapping
+from dataclasses import replace
 
 from django.db import IntegrityError, connection, transaction
 from django.db.models import F
@@ -67,6 +68,8 @@ def create_vault(
         )
     vault_id = uuid.uuid4()
     policy = policies.initial_policy(str(vault_id))
+    if not upgrades.is_finished(policies.OPTIONS_SINCE):
+        policy = replace(policy, erase_after_backup=False)  # Processes of 0.5.0 could not read the vault.
     with transaction.atomic():
         try:
             with transaction.atomic():

@@ -9,6 +9,7 @@ import pytest
 
 from mpc.signing import SIGN_ED25519, SigningItem
 from signers.backups import backup_restore, file_format
+from signers.backups.saved_copy import SavedCopy
 from signers.errors import NodeError
 from signers.rooms.ceremonies import RoomCeremonies
 from signers.rooms.key_store import RoomKeyStore
@@ -65,6 +66,7 @@ def test_a_restored_node_signs_for_its_users_under_the_same_key_id(
     for holder, path in zip(group, files, strict=True):
         backup_restore.create_backup(holder.node, path, PASSWORD)
     backup_restore.run_restore_test(group[0].node, file_format.read(files[0]), PASSWORD)
+    SavedCopy(group[0].node.store).confirm("in the safe")
     told = backup_records.load_backup_status(group[0].node.store)
     assert (told["backup"]["sets"], told["drill"]["sets"]) == ([], [])
 

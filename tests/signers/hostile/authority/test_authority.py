@@ -182,13 +182,13 @@ def test_each_way_of_delivery_reaches_a_node(scene: Scene, way: str) -> None:
     assert scene.observe("g").policy == scene.view.policy
 
 
-@pytest.mark.parametrize("fix", ["pause", "signed backups"])
+@pytest.mark.parametrize("fix", ["pause", "signed backups", "saved shares"])
 def test_the_oracle_notices_an_erasure_that_should_have_waited(scene: Scene, monkeypatch, fix: str) -> None:
     if fix == "pause":
         steps.pause(scene, "a", True)
-    else:
-        steps.wait_for_backups(scene, Conduct(told="abcd"))
-    steps.refresh(scene, MAIN, "now", Conduct(told="a"))
+    steps.refresh(scene, MAIN, "now", Conduct(told="a" if fix != "pause" else "ab"))
+    for name in "ab" if fix == "pause" else ():
+        scene.save_shares(name)
     steps.claim_backups(scene, "a")
     FIXES[fix].take_out(monkeypatch)
     with pytest.raises(Violation, match="erased"):
