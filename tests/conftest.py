@@ -223,6 +223,12 @@ def during_upgrade(db: None) -> None:
 
 
 @pytest.fixture
+def beside_0_6_0(during_upgrade: None) -> None:
+    """Leave the database as `migrate` does while processes of 0.6.0 may still run."""
+    apps.get_model("vaults", "ReleaseUpgrade").objects.create(version="0.7.0")
+
+
+@pytest.fixture
 def beside_0_4_0(during_upgrade: None) -> None:
     """Leave the database as `migrate` does while processes of 0.4.0 may still run."""
     apps.get_model("vaults", "ReleaseUpgrade").objects.create(version="0.5.0")

@@ -62,7 +62,7 @@ def test_a_full_queue_does_not_stop_the_periodic_tasks_of_another(monkeypatch):
 
 
 @pytest.mark.django_db(transaction=True)
-@pytest.mark.usefixtures("during_upgrade")
+@pytest.mark.usefixtures("beside_0_6_0")
 def test_beat_sends_the_tasks_that_only_older_workers_need_until_the_upgrade_is_finished(monkeypatch):
     monkeypatch.setattr(HeartbeatScheduler, "apply_async", lambda _, entry: entry.task)
     scheduler = symbol_by_name(app.conf.beat_scheduler)(app, lazy=True)

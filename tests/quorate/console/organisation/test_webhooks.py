@@ -108,7 +108,7 @@ def test_a_test_event_goes_only_to_the_endpoint_of_the_page(tenant):
     assert "Nothing was changed" in words(submit_form(operator, "webhook", first.pk, act="x"), 400)
 
 
-def test_a_group_is_saved_as_its_types_during_an_upgrade(tenant, during_upgrade):
+def test_a_group_is_saved_as_its_types_during_an_upgrade(tenant, beside_0_6_0):
     form = {"url": URL, "subscribed_events": ["mpc_vaults.*"]}
     submit_form(member(tenant, "operator"), "new_webhook", tenant.organisation.pk, **form)
     assert WebhookEndpoint.objects.get().subscribed_events == subscriptions.expand(["mpc_vaults.*"])

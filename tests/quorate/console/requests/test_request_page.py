@@ -28,6 +28,7 @@ from tss.services import cancel_request
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Node
+from vaults.services import set_first_policy
 from wire.holders.fingerprint import grouped_code
 
 
@@ -90,6 +91,8 @@ def test_the_receipt_link_of_a_passkey_vote_is_shown_only_to_the_voter(
 def test_passkey_voting_is_offered_only_to_the_owner_of_a_holder_with_a_passkey(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
+    # A first policy without this option has an alarm, for which the voter must type the vault's name.
+    set_first_policy(actor=SYSTEM, vault=coordinator.vault, changes={"erase_after_backup": True})
     # A card that lists none gives nothing to vote with.
     assert "data-vote" not in read_page(ann, "request", coordinator.request(coordinator.new_group()).id)
     coordinator.signers[0].new_card("both", Authenticator())

@@ -33,7 +33,7 @@ def refresh(keyed):
 
 
 def test_the_page_names_the_awaited_backups_whatever_the_policy_says(keyed, olga):
-    assert "They wait until the new shares are saved" in words(page(olga, "vault_policy", keyed.vault.pk))
+    assert "They wait until enough holders" in words(page(olga, "vault_policy", keyed.vault.pk))
     assert "Old key shares" not in overview(olga, keyed)
     refresh(keyed)
     assert "Backups are awaited from: Holder A, Holder B, Holder C." in overview(olga, keyed)
