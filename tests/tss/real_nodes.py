@@ -43,7 +43,9 @@ from signers.coordinator.transport import (
     SYNC_PATH,
     TransportError,
 )
+from signers.store.backup_records import BACKUP, record_backup_event
 from signers.store.identity import NodeIdentity
+from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
@@ -286,6 +288,13 @@ class CoordinatorWithRealNodes:
         for node in self.nodes.values():
             node.sync_once(0)
         return request
+
+    def save_shares(self, *names: str) -> None:
+        """Let these holders save their shares without the cost of a file, and say so to the coordinator."""
+        for node in map(self.nodes.__getitem__, names):
+            held = (parse_certificate(x.certificate).hash().hex() for x in node.store.shares.active())
+            record_backup_event(node.store, BACKUP, held, now_ms())
+            node.sync_once(0)
 
     def logs(self) -> dict[str, list[str]]:
         return {

@@ -1,6 +1,7 @@
 """The rows of one watched address, for tests that call a decision directly and need no key and no chain."""
 
 import uuid
+from dataclasses import replace
 
 from django.utils import timezone
 
@@ -47,7 +48,8 @@ class Rows:
     def __init__(self):
         self.token, self.organisation = COIN, Organisation.objects.create(name="Exchange")
         vault_id, now = uuid.uuid4(), timezone.now()
-        policy = initial_policy(str(vault_id)).encode().decode()
+        # Without the option, tests can roll this vault back to 0.5.0.
+        policy = replace(initial_policy(str(vault_id)), erase_after_backup=False).encode().decode()
         self.vault = Vault.objects.create(id=vault_id, organisation=self.organisation, policy=policy)
         self.address = WatchedAddress.objects.create(vault=self.vault, index=100, address=f"0x{'11' * 20}")
         ChainCursor.objects.bulk_create(

@@ -4,6 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from signers.checks.share_sets import retired_shares
 from tests.signers.world import ASK_POLICY, now_ms
 from tests.tss.history.sides import has_conflict, lost_changes, tip_of, upload
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group
@@ -153,6 +154,7 @@ def test_a_refresh_names_the_holder_whose_share_it_repairs(coordinator, monkeypa
         monkeypatch.setattr("tss.sync.reported_epochs._record_reported_epoch", lambda *arguments: None)
     (share,) = carol.store.shares.active()
     carol.store.shares.retire([share], 1)
+    retired_shares.release(carol.store, share.vault_id, retired_shares.list_retired(carol.store))
     sync_all(coordinator)
     if not is_reported:
         assert coordinator.run(coordinator.ask("Refresh", main)).state in ("Failed", "Unsatisfiable")

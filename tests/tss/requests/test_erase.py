@@ -146,6 +146,8 @@ def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_gr
         assert {each.summary().role for each in snapshot.shares()} == {"recovery"}
     assert "0 of 2 nodes have erased" in explain_request(request)["summary"]
 
+    coordinator.save_shares("Alice", "Bob")
+
     # A restart in the grace period neither shortens it nor forgets it.
     dora.store.close()
     dora = coordinator.open("Dora")
@@ -188,6 +190,8 @@ def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coord
     request = run_without(coordinator, ["Erin"], "Erase", signing)
     run_without(coordinator, ["Erin"], "PolicyChange", policy={"erase_grace": 0})
     run_without(coordinator, ["Erin"], "Refresh", current_main_group(coordinator))
+    coordinator.save_shares("Alice", "Bob")
+    coordinator.nodes["Dora"].sync_once(0)
     advance_node_clocks(monkeypatch, 20 * DAY)
     coordinator.nodes["Erin"].sync_once(0)
     assert shares(coordinator, "Erin", signing) == WAITING

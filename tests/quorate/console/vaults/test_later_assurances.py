@@ -148,6 +148,10 @@ def test_a_node_reports_a_ban_before_any_payment_fails(team):
     assert "Rotation needed. One node has banned another" in team.read()
     # Alice and Carol can still sign.
     team.replace("Bob")
+    assert "these holders have no saved backup: Alice, Carol." in team.read()
+    for name in ("Alice", "Carol"):
+        team.save_kit(name)
+    team.sync()
     assert "Holder being replaced." in team.read()
 
 

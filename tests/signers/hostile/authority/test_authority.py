@@ -82,7 +82,7 @@ def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_gro
 
 @pytest.mark.story
 @pytest.mark.unproved
-def test_the_refresh_that_ends_a_quarantine_may_erase_the_earlier_shares(vaults) -> None:
+def test_the_refresh_that_ends_a_quarantine_erases_nothing_before_a_backup(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
         steps.replace_holder(scene, 1, True, "now", Conduct())
         steps.switch(scene, "now", Conduct())
@@ -91,7 +91,7 @@ def test_the_refresh_that_ends_a_quarantine_may_erase_the_earlier_shares(vaults)
         scene.check_all()
         check_replacement(scene)
         assert scene.counts["Refreshes for a quarantined node, completed"] == 1
-        assert scene.view.main_shares.hash not in scene.observe("h").held
+        assert scene.view.main_shares.hash in scene.observe("h").held
 
 
 @pytest.mark.story
