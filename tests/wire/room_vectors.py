@@ -30,7 +30,7 @@ def room_vectors():
 
     def channel(party, envelopes=()):
         response = RoomResponse(2, roster, tuple(envelopes))
-        connection = SimpleNamespace(party=party, send_and_wait=lambda _, __, accept, *rest: accept(response))
+        connection = SimpleNamespace(party=party, send_and_wait=lambda *x, **_: x[2](response))
         return RoomChannel(connection, roster, context.session_id(), context.protocol)
 
     def outcome(envelopes):
