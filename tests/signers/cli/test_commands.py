@@ -75,9 +75,6 @@ def test_info_shows_id_fingerprint_and_qr_without_a_password(folder: Path) -> No
     card = HolderCard.from_json(json.loads(run_ok(folder, "info", "--json")))
     assert card.node_id in result.output
     assert grouped_code(identity_hash(card.signing_key, card.encryption_key)) in result.output
-    assert "words        " not in result.output
-    words = run_ok(folder, "info").split("words        ")[1].splitlines()[0].split()
-    assert len(words) == 12
     assert "█" in result.output
 
 

@@ -32,17 +32,17 @@ def test_r6_a_joining_node_can_pin_the_anchor_that_a_holder_exports(
     holder, joining = as_key_file(world_with_outsider, "a"), as_key_file(world_with_outsider, "d")
     exported = run(holder, "anchor", "export", VAULT)
     assert exported.exit_code == 0
-    words = exported.stderr.split("words        ")[1].splitlines()[0]
+    code = exported.stderr.split("anchor fingerprint  ")[1].splitlines()[0]
     file = tmp_path / "vault.anchor"
     file.write_text(exported.stdout)
     pinned = run_ok(joining, "anchor", "pin", str(file), "--checked-how", "by telephone")
-    assert words in pinned
+    assert code in pinned
     listed = run_ok(joining, "anchor", "list")
     for root in world_with_outsider.nodes["a"].keys()[0].root_keys:
         assert root.public_key in listed
         assert root.chain_code in listed
     assert "by telephone" in listed
-    assert words in run_ok(holder, "anchor", "list")
+    assert code in run_ok(holder, "anchor", "list")
     again = run(joining, "anchor", "pin", str(file), "--checked-how", "x")
     assert "anchor_known" in again.output
 
