@@ -32,7 +32,7 @@ def test_r6_a_joining_node_can_pin_the_anchor_that_a_holder_exports(
     holder, joining = as_key_file(world_with_outsider, "a"), as_key_file(world_with_outsider, "d")
     exported = run(holder, "anchor", "export", VAULT)
     assert exported.exit_code == 0
-    code = exported.stderr.split("anchor fingerprint  ")[1].splitlines()[0]
+    code = exported.stderr.split("fingerprint")[-1].strip().splitlines()[0]
     file = tmp_path / "vault.anchor"
     file.write_text(exported.stdout)
     pinned = run_ok(joining, "anchor", "pin", str(file), "--checked-how", "by telephone")
