@@ -37,7 +37,7 @@ class Stack:
     """The processes of one installation. Call `start()` first and `stop()` last.
 
     * `proxied` puts a recording proxy in front of each node.
-    * `service_database` runs the service signer on this database, with the command of 0.1.0.
+    * `service_database` runs the service signer on this database, with `quorate service-signer`.
     * `own_postgres` starts a separate Postgres server, which a test may kill.
     * `in_postgres` names the holders whose node stores are in that server.
     * `clocks` gives fake clocks to processes, by name.
@@ -162,11 +162,9 @@ class Stack:
                 "SERVICE_SIGNER_DATABASE_URL": node.database,
                 "SERVICE_SIGNER_STATE": str(node.folder),
                 "SERVICE_SIGNER_KEY_FILE": str(node.key_file),
-                "REDIS_URL": self.redis_url,
             }
-            worker = python_command("-m", "celery", "-A", "config", "worker", "--queues", "service_signer")
             self.processes.start(
-                f"node-{name}", (*worker, "--concurrency", "1", "--loglevel", "INFO"), environment
+                f"node-{name}", python_command("-m", "quorate", "service-signer"), environment
             )
             return
         self.processes.start(f"node-{name}", node.command("run", "--coordinator", self._coordinator(name)))

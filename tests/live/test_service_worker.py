@@ -1,4 +1,4 @@
-"""The service signer with its own database and key, started by the Celery command of 0.1.0.
+"""The service signer with its own database and key, started by `quorate service-signer`.
 
 Here the coordinator reaches Postgres through PgBouncer, from its first migration to the finished key.
 """
@@ -9,7 +9,6 @@ from pathlib import Path
 
 import psycopg
 import pytest
-import redis
 import urllib3
 
 from tests.live.stack import Stack, with_path
@@ -26,15 +25,13 @@ def pooler() -> Iterator[PgBouncer]:
         yield server
 
 
-def test_the_service_signer_in_celery_mode_stores_its_share_in_its_own_database(
-    tmp_path: Path, pooler: PgBouncer
-) -> None:
+def test_the_service_signer_stores_its_share_in_its_own_database(tmp_path: Path, pooler: PgBouncer) -> None:
     server = os.environ["DATABASE_URL"]
     database = f"service_{os.getpid()}"
     url = with_path(server, database)
     with psycopg.connect(server, autocommit=True) as connection:
         connection.execute(f'CREATE DATABASE "{database}"')
-    stack = Stack(tmp_path, pooler=pooler, service_database=url, SERVICE_SIGNER="celery")
+    stack = Stack(tmp_path, pooler=pooler, service_database=url)
     try:
         stack.start()
         vault_id = stack.vault("with the service")
@@ -52,8 +49,6 @@ def test_the_service_signer_in_celery_mode_stores_its_share_in_its_own_database(
             assert own.execute("SELECT count(*) FROM share_sets").fetchone() == (1,)
         tables = {row[0] for row in stack.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")}
         assert "share_sets" not in tables
-        with redis.Redis.from_url(stack.redis_url) as broker:
-            assert not broker.exists("service_signer")
     finally:
         stack.stop()
         with psycopg.connect(server, autocommit=True) as connection:
