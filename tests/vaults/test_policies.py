@@ -48,6 +48,7 @@ def test_a_new_vault_has_the_default_policy(tenant: Tenant, policy_path: str) ->
         required_approvals=2,
         erase_grace=DAY_MS,
         shared_nodes=True,
+        erase_after_backup=True,
     )
 
 
