@@ -11,6 +11,7 @@ from django.urls import get_resolver
 
 from foundation.audit.sequencer import current_rows
 from product import VERSION
+from tests.tss.simulation import skip_backup_default
 from tests.vaults.api.callers import exhaust_limit
 from tests.vaults.api.endpoints import UNKNOWN, ids_of, patterns
 from tests.vaults.api.tokens import Reader, send_bearer
@@ -187,7 +188,8 @@ def test_an_unusable_token_is_not_created(tenant, other_tenant):
 
     refuse("from 1 to 365", days=0)
     refuse("from 1 to 365", days=366)
-    refuse("must belong", vaults=[Vault.objects.get(pk=other_tenant.vault())])
+    refuse("must belong", vaults=[foreign := Vault.objects.get(pk=other_tenant.vault())])
+    skip_backup_default(foreign)
     upgrades.reopen(ACTOR, "0.5.0")
     refuse("upgrade finish")
     services.set_enabled(actor=ACTOR, user=member.user, enabled=False)
