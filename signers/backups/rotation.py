@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
-from itertools import pairwise, zip_longest
+from itertools import count, pairwise, zip_longest
 from pathlib import Path
 
 from signers.backups import backup_restore, file_format, tables
@@ -106,9 +106,11 @@ _SUFFIX = ".quorate"
 
 
 def new_backup_path(node: SignerNode, folder: Path) -> Path:
-    """Return the path for a backup that is made now, with a name that the rotation recognises."""
-    now = datetime.fromtimestamp(clock() / 1000, UTC)
-    return folder / f"{_file_prefix(node)}{now:%Y%m%dT%H%M%SZ}{_SUFFIX}"
+    """Return an unused path for a backup that is made now, with a name that the rotation recognises."""
+    # The name has whole seconds, so a second backup within one second takes the next name.
+    times = (datetime.fromtimestamp(second, UTC) for second in count(clock() // 1000))
+    paths = (folder / f"{_file_prefix(node)}{time:%Y%m%dT%H%M%SZ}{_SUFFIX}" for time in times)
+    return next(path for path in paths if not path.exists())
 
 
 def _file_prefix(node: SignerNode) -> str:

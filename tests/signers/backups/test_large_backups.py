@@ -194,11 +194,9 @@ def test_a_write_during_a_snapshot_succeeds_and_is_not_in_the_snapshot(signer, m
 
 
 @pytest.mark.core
-def test_a_new_wallet_or_a_damaged_last_part_triggers_a_new_backup(signer, tmp_path, monkeypatch):
-    folder, node, names = tmp_path / "backups", unlock_node(signer), iter(range(9))
+def test_a_new_wallet_or_a_damaged_last_part_triggers_a_new_backup(signer, tmp_path):
+    folder, node = tmp_path / "backups", unlock_node(signer)
     folder.mkdir()
-    prefix = node.identity.node_id[:13]
-    monkeypatch.setattr(rotation, "new_backup_path", lambda *_: folder / f"{prefix}-{next(names)}.quorate")
     with closing(node.store):
         assert [rotation.rotate_backups(node, folder, UNLOCK, 7).created for _ in range(2)] == [True, False]
         add_wallets(signer, [7])

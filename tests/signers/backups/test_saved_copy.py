@@ -80,6 +80,15 @@ def test_one_statement_covers_all_automatic_backups_of_one_folder(keyed, backup,
     assert reported(keyed) == active(keyed)
 
 
+def test_two_automatic_backups_within_one_second_are_both_kept(keyed, folder, monkeypatch):
+    now = rotation.clock()
+    monkeypatch.setattr(rotation, "clock", lambda: now)
+    first = rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7)
+    keyed.run(keyed.ask.refresh())
+    second = rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7)
+    assert sorted(folder.iterdir()) == [first.newest, second.newest]
+
+
 def test_a_setting_makes_the_statement_for_a_container(keyed, backup, folder, monkeypatch):
     monkeypatch.setenv("QUORATE_NODE_BACKUP_PLACE", "")
     backup("keep", folder)
