@@ -264,8 +264,6 @@ def _explain_node_only(request: CheckedRequest, known: NodeSnapshot, warnings: S
         return "your node has a warning about the request"
     if any(isinstance(effect, OwnerChangeEffect) for effect in effects):
         return "the request changes who controls a Safe"
-    # Better decoding must not widen what an older rules file lets a passkey or a code approve.
-    effects += known.rules.view(known.rule_input).effects
     if not all(map(is_fully_decoded, effects)) or (intent.sign and intent.sign.blind_signing_reasons):
         return "the request cannot be decoded completely"
     # Such an effect only resembles a known operation, because its contract could be any.

@@ -28,19 +28,6 @@ from signers.workflow.node import create_node
 from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
 
-# What the automatic and passkey rules of a file below each version do not approve.
-_NEW_IN_VERSION = {
-    3: (
-        "automatic and passkey rules approve only what they did in release 0.2.0. Unlike in 0.3.0, a person"
-        " must approve payments with a memo, operations such as staking and deposits, user operations, call"
-        " data suffixes, batches of Safe 1.5.0 and the other forms that 0.3.0 first decoded."
-    ),
-    4: (
-        "automatic and passkey rules do not approve the forms and coins that release 0.4.0 first decodes."
-        " They also accept API clients that sign neither the group nor what a fee bump replaces."
-    ),
-}
-
 
 @click.command()
 @kind_option
@@ -123,13 +110,6 @@ def policy(context: CliContext) -> None:
             " cannot be decoded (blind signing). Use version = 7, in which rules can have `requesters`, `to`,"
             " `most`, `per_day`, `fee` and `hours`."
         )
-    if any(rule.pays_unattended for rule in local_policy.rules) or SIGN in local_policy.passkey_alone:
-        for version, what in _NEW_IN_VERSION.items():
-            if local_policy.version < version:
-                click.echo(
-                    f"NOTE: With version = {local_policy.version}, {what} To change that, review the rules"
-                    f" and write version = {version}."
-                )
     for warning in list_file_warnings(local_policy):
         click.echo(f"NOTE: With these rules, {warning}.")
     if local_policy.demo:

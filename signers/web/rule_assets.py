@@ -42,8 +42,6 @@ def describe_networks(rule: SpendingLimits, book: AddressBook) -> list[str]:
     Raises NodeError if it can never pay one of its assets, or none of its recipients.
     """
     networks, symbols, fees = list_networks(book), rule.per_day or {}, rule.fee_limit or {}
-    if newer := symbols.keys() - networks:
-        raise NodeError("bad_rule", f"a limit in {min(newer)} needs version = 4 or higher in policy.toml")
     payable = {chain for coin in book.fee_symbols(symbols) if fees.get(coin) for chain in networks[coin]}
     for symbol in symbols:
         if payable.isdisjoint(networks[symbol]):

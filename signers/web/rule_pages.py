@@ -116,16 +116,10 @@ class RulePages:
             rule = policy.rules[position]
             if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
-            networks = rule_assets.describe_networks(rule, book.as_of(policy.version))
+            networks = rule_assets.describe_networks(rule, book)
             names = describe_names(self._store, anchor.vault_id, rule, book)
             warnings = list(list_rule_warnings(rule, [book]))
             warnings += (each.rstrip(".") for each in list_overlap_warnings(self._store, policy, rule))
-            if (
-                policy.version < BOUNDED_VERSION
-                and not form.get("any_requester")
-                and {"BTC", "test BTC"} & {*(rule.per_day or ())}
-            ):
-                warnings.append("this rule approves no Bitcoin transfer: write version = 6 in policy.toml")
             warnings += sorted({*list_file_warnings(policy)} - {*list_file_warnings(file.policy)})
             if any(
                 each is not rule and each.pays_unattended and _signs_in(each, *rule.vaults)

@@ -57,10 +57,10 @@ from pathlib import Path
 from typing import Annotated, Any, Self
 
 from chains.amounts import Amounts
-from chains.decoders.effects import LATEST_VERSION, VERSION_OF_0_4, UnknownEffect
+from chains.decoders.effects import UnknownEffect
 from mpc.signing import SIGN_ECDSA_1
-from signers.checks.rules.rule_input import LEGACY_VERSION, RuleInput
-from signers.checks.rules.rule_refusals import explain_call_or_login, explain_older_version, explain_refusal
+from signers.checks.rules.rule_input import RuleInput
+from signers.checks.rules.rule_refusals import explain_call_or_login, explain_refusal
 from signers.checks.rules.signing_conditions import SigningConditions
 from signers.checks.rules.spending_limits import ANYBODY, SpendingLimits
 from signers.checks.rules.toml_file import (
@@ -420,12 +420,8 @@ class LocalPolicy(TomlTable):
         return reasons
 
     def view(self, request: RuleInput) -> RuleInput:
-        """Return the facts as this file counts them. Below version 6, that is how release 0.5.0 counted."""
-        if self.is_strict:
-            return replace(request, is_strict=True)
-        request = request.with_named_amounts()
-        is_older = self.version < LATEST_VERSION and request.intent.sign is not None
-        return request.as_of(VERSION_OF_0_4) if is_older else request
+        """Return the facts as this file counts them."""
+        return replace(request, is_strict=True) if self.is_strict else request.with_named_amounts()
 
     def rule_for(self, request: RuleInput) -> LocalRule:
         """Return the first rule that matches the request.
@@ -445,8 +441,6 @@ class LocalPolicy(TomlTable):
             raise explain_refusal(candidates, request)
         if rule is None:
             raise _explain_not_automatic(applicable, request) if applicable else _explain_not_covered(intent)
-        for version in range(max(self.version, LEGACY_VERSION), VERSION_OF_0_4) if intent.sign else ():
-            rule = self._restrict_to_version(rule, applicable, request, version)
         rule.check_threshold(intent)
         return rule
 
@@ -472,37 +466,6 @@ class LocalPolicy(TomlTable):
         candidates = [rule for rule in rules if self._decodes_enough(rule, request)]
         # An automatic rule that must not decide asks the holder, unless a later rule matches.
         return candidates + [replace(rule, action=ASK) for rule in candidates if rule.needs_holder(request)]
-
-    def _restrict_to_version(
-        self, rule: LocalRule, applicable: Sequence[LocalRule], request: RuleInput, version: int
-    ) -> LocalRule:
-        """Return `rule`, at least as strict as the rule that matches with the decoding of an older `version`.
-
-        Better decoding can make a rule match, and can also let a request fall past a stricter rule. Taking
-        the stricter of both results keeps an upgrade from approving more. Raises RefusalError.
-        """
-        older = request.as_of(version)
-        # Release 0.2.0 rejects `calls`, so the holder wrote these for a later release's decoding.
-        called = request.with_calls(rule.calls)
-        if version == LEGACY_VERSION and called.operations and called.has_only_allowed_calls:
-            return rule
-        allowed = [each for each in applicable if each.bare_digests or not older.is_forbidden]
-        candidates = self._list_candidates(allowed, older)
-        former = next((each for each in candidates if each.limits_allow(older)), None)
-        if former is None:
-            # That release refused the request, so only a person may approve it now.
-            manual = (each for each in self._list_candidates(applicable, request) if not each.pays_unattended)
-            former = next((each for each in manual if each.limits_allow(request)), None)
-            if former is None:
-                raise explain_older_version(candidates, older, self.version)
-            if SIGN in self.passkey_alone:
-                former = replace(former, action=ON_NODE)
-        return replace(
-            rule,
-            action=max(rule.action, former.action, key=BY_STRICTNESS.index),
-            delay=max(rule.delay, former.delay),
-            minimum_threshold=max(rule.minimum_threshold, former.minimum_threshold),
-        )
 
     def _decodes_enough(self, rule: LocalRule, request: RuleInput) -> bool:
         """Return whether the request is decoded well enough for this rule to decide it (R34).

@@ -74,8 +74,6 @@ def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
         yield f"the coordinator can spend all of `per_day` on the fees of sweeps or gap fillers: {remedy}"
     if any(rule.refreshes_per_day for rule in bounded):
         yield f"the coordinator can run any number of Refreshes, which outdate your backups: {remedy}"
-    if any(rule.pays_unattended and "BTC" in (rule.most or rule.per_day or ()) for rule in bounded):
-        yield f"no limit counts bitcoin that is sent to the vault's receiving addresses 0 to 999: {remedy}"
 
 
 def _list_warnings_since_version_7(policy: LocalPolicy) -> Iterator[str]:

@@ -6,7 +6,6 @@ from functools import cached_property
 
 from chains.amounts import Amounts
 from chains.decoders.effects import (
-    LATEST_VERSION,
     NETWORK,
     UNLIMITED,
     AllowanceEffect,
@@ -16,8 +15,6 @@ from chains.decoders.effects import (
     OperationEffect,
     OwnerChangeEffect,
     PaymentEffect,
-    UnknownEffect,
-    as_of_version,
 )
 from chains.decoders.evm_contracts import native_coin
 from chains.decoders.memos import is_memo
@@ -27,7 +24,7 @@ from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.rules.call_rules import apply_rule_calls
 from signers.store.tables.spending import SignedPayment
 from wire.intents.intent import Intent
-from wire.intents.payloads import DecodedPayload, DecodedUserOperation
+from wire.intents.payloads import DecodedPayload
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
 from wire.policy.allowed_calls import ALLOWED_CALL, AllowedCall, read_call
 from wire.policy.fee_limits import maximum_fee
@@ -37,17 +34,12 @@ from wire.signing.conflict_keys import message_key, payload_conflict_keys
 from wire.signing.own_addresses import OwnMove, list_own_moves
 from wire.summaries.effects import is_fee, is_fully_decoded
 
-# The version of policy.toml in release 0.2.0, whose decoding is `legacy_effects`.
-LEGACY_VERSION = 2
 # The fees of sweeps and gap fillers are their overhead. The spending log has these a second time, as an asset
 # with this chain, whose contract is the real chain. No address book names it, so `per_day` does not count it.
 _OVERHEAD = "overhead"
 _INCOMPLETE_REQUESTER = VerifiedRequester(
     problem="version 4 of policy.toml needs the API client to sign `target_group_id`, and `replaces_hash` in"
     " a fee bump; add these fields, or upgrade the Python client"
-)
-_BITCOIN_REQUESTER = VerifiedRequester(
-    problem="`requesters` covers Bitcoin transfers only with version = 6 or higher at the top of policy.toml"
 )
 _NO_AMOUNT_REQUESTER = VerifiedRequester(
     problem="`requesters` covers a Bitcoin transfer of everything and a consolidation only with version = 7"
@@ -66,7 +58,7 @@ class RuleInput:
     `requester` is the API client whose signature this node has verified, and `nonces` is what this node has
     signed for the request's nonces. `is_service_signer` means that the coordinator's operator runs this node.
     `calls` is the allowlist of the rule that is being matched, by which contract calls count as operations.
-    `version` is set by `as_of`. `daily_gas` is the result of `sweeps.load_daily_gas`. With `fees_only`,
+    `daily_gas` is the result of `sweeps.load_daily_gas`. With `fees_only`,
     nothing but the fees counts. `is_strict` means that policy.toml has version 7 or higher.
     """
 
@@ -80,16 +72,9 @@ class RuleInput:
     is_service_signer: bool = False
     calls: tuple[AllowedCall, ...] = ()
     spent: Sequence[SignedPayment] | None = None
-    version: int = LATEST_VERSION
     daily_gas: Sequence[Sequence[SignedPayment]] = ()
     fees_only: bool = False
     is_strict: bool = False
-
-    def as_of(self, version: int) -> "RuleInput":
-        """Return the facts as the release that introduced this version of policy.toml decoded them."""
-        is_unknown = self.requester.is_bitcoin_transfer and version < LATEST_VERSION
-        requester = _BITCOIN_REQUESTER if is_unknown else self.requester
-        return replace(self, version=version, book=self.book.as_of(version), requester=requester)
 
     def with_named_amounts(self) -> "RuleInput":
         """Return the facts without a requester that left the amount of a Bitcoin transfer unsigned."""
@@ -139,24 +124,7 @@ class RuleInput:
         return (effect for decoded in self.intent.decoded_payloads for effect in self._decode(decoded))
 
     def _decode(self, payload: DecodedPayload) -> Sequence[Effect]:
-        """Return the effects of one payload as of `version`."""
-        if self.fees_only:
-            return list(filter(is_fee, payload.effects))
-        if self.version == LATEST_VERSION:
-            return payload.effects
-        if self.version > LEGACY_VERSION:
-            effects = [as_of_version(effect, self.version) for effect in payload.former_effects]
-            if self.intent.sign and self.intent.sign.is_large:
-                effects.append(UnknownEffect("a PSBT that is too large for older releases"))
-            return effects
-        if isinstance(payload, DecodedUserOperation):
-            return [UnknownEffect("a user operation")]
-        return payload.legacy_effects
-
-    @property
-    def is_forbidden(self) -> bool:
-        """Return whether the request could give an account away, so that a rule needs `bare_digests`."""
-        return any(isinstance(effect, UnknownEffect) and effect.forbidden for effect in self.effects)
+        return list(filter(is_fee, payload.effects)) if self.fees_only else payload.effects
 
     @property
     def has_only_allowed_calls(self) -> bool:
@@ -191,8 +159,7 @@ class RuleInput:
         Return None if the request does anything other than pay assets that the address book names.
         """
         only_pays = all(
-            isinstance(effect, PaymentEffect | OperationEffect | DetailEffect)
-            or (is_memo(effect) and self.version > LEGACY_VERSION)
+            isinstance(effect, PaymentEffect | OperationEffect | DetailEffect) or is_memo(effect)
             for effect in self.effects
         )
         total = total_spent(self.effects, self.book) if only_pays else None
@@ -253,8 +220,6 @@ class RuleInput:
     @property
     def unknown_safes(self) -> tuple[str, ...]:
         """Return the paying Safes that the address book does not list: any contract can pose as a Safe."""
-        if self.version == LEGACY_VERSION:
-            return ()
         safes = (
             (effect.asset.chain if isinstance(effect, PaymentEffect) else effect.chain, safe)
             for effect in self.effects

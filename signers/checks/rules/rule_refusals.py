@@ -144,17 +144,6 @@ def _explain_wait(rule: SpendingLimits, request: RuleInput) -> RefusalError:
     )
 
 
-def explain_older_version(rules: Sequence[SpendingLimits], older: RuleInput, version: int) -> RefusalError:
-    """Return the RefusalError for a request that `rules` would allow in a file of a newer `version`."""
-    if rules and (refusal := explain_refusal(rules, older)).code == NOT_NOW:
-        return refusal
-    return _no_rule(
-        f"this request, because it has a memo, an operation, a form or a coin that rules of version {version}"
-        f" do not know: review the rules and write version = {older.version + 1} or higher, or add a rule"
-        ' with action = "ask"'
-    )
-
-
 def _name_recipients(request: RuleInput) -> str:
     names = [_describe_recipient(request.book, *destination) for destination in request.recipients]
     return _join_names([*names, *request.contract_names]) or "this vault"

@@ -21,7 +21,7 @@ from chains.decoders.effects import (
 )
 from signers.checks.payments.requesters import api_keys_codec
 from signers.checks.rules.call_rules import RuleCall, explain_login_refusal, parse_logins
-from signers.checks.rules.rule_input import LEGACY_VERSION, RuleInput, add_up
+from signers.checks.rules.rule_input import RuleInput, add_up
 from signers.checks.rules.toml_file import TomlTable, table_list, text_list
 from signers.store.tables.spending import DAY_MS, SignedPayment
 from wire.codec.fields import FieldReader, WireError
@@ -306,8 +306,6 @@ class SpendingLimits(TomlTable):
 
     def allows_all_fees(self, request: RuleInput) -> bool:
         """Return whether every transaction of the request is within the fee limit."""
-        if request.version == LEGACY_VERSION and self.fee is None:
-            return True  # Release 0.2.0 had no default limits.
         return all(map(self.allows_fee, request.fees))
 
     def overhead_limit(self, request: RuleInput) -> Amounts | None:

@@ -71,28 +71,26 @@ def test_r35_a_payment_that_was_approved_without_its_id_must_have_spent_the_anch
     assert [transfers.verdict(transfers.offer(*coins)) for coins in ((1, 0), (0, 1))] == ["ask", "auto"]
 
 
-def test_r35_only_version_6_accepts_the_requester_and_cobos_body_needs_its_opt_in(transfers):
+def test_r35_cobos_body_needs_its_opt_in(transfers):
     with_cobo = RULES.replace("per_day", "cobo_api = true\nper_day")
-    (transfers.world.state("a") / "policy.toml").write_text(with_cobo.replace("version = 6", "version = 5"))
     (transfers.world.state("c") / "policy.toml").write_text(with_cobo)
     native, cobo = transfers.offer(0), transfers.offer(1)
     cobo.signed_request = forwarded(CLIENT.call("/transactions/transfer", COBO_BODY, now_ms()))
-    assert [transfers.verdict(native, name) for name in "abc"] == ["ask", "auto", "auto"]
-    assert [transfers.verdict(cobo, name) for name in "abc"] == ["ask", "ask", "auto"]
+    assert [transfers.verdict(native, name) for name in "bc"] == ["auto", "auto"]
+    assert [transfers.verdict(cobo, name) for name in "bc"] == ["ask", "auto"]
 
 
 @pytest.mark.paired
-def test_r35_coins_for_a_receiving_address_use_up_the_daily_limit_only_from_version_6_on(keyed):
+def test_r35_coins_for_a_receiving_address_use_up_the_daily_limit(keyed):
     anybody = RULES.replace(CLIENT.key, "*")
     transfers = BitcoinTransfers(keyed, anybody)
-    (keyed.state("a") / "policy.toml").write_text(anybody.replace("version = 6", "version = 5"))
     deposit = transfers.offer(0, payments=(Coin(2_000_000, place="0/29"),))
     text = description_after_sync(keyed, deposit)
     assert "Pay 0.02 BTC" in text
     assert "This vault, receiving address 29" in text
     assert transfers.sign_by("ab", deposit)
     following = transfers.offer(1)
-    assert [transfers.verdict(following, name) for name in "ab"] == ["auto", "ask"]
+    assert [transfers.verdict(following, name) for name in "abc"] == ["ask", "ask", "auto"]
 
 
 STRICT = "allow_disjoint_quorums = true\n" + RULES.replace("version = 6", "version = 7")

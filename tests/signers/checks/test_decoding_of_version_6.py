@@ -1,4 +1,4 @@
-"""What release 0.6.0 decodes differently on Bitcoin, Solana and Tron. Older rules files count as before."""
+"""What release 0.6.0 decodes differently on Bitcoin, Solana and Tron."""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -13,16 +13,12 @@ from chains.decoders.tron import TronTransaction
 from chains.solana_token_account import TOKEN_2022_PROGRAM, TOKEN_PROGRAM
 from mpc.base58 import b58encode
 from signers.checks.payments.repetition_rules import list_veto_keys
-from signers.checks.rules.rule_advice import list_file_warnings
 from tests.chains.library_transactions import library_batch
 from tests.chains.psbt_builders import PAYEE, Coin
-from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.checks.bitcoin_transfers import psbt_batch, root_key, transfer_psbt
-from tests.signers.checks.local_rules import ASK, rules, verdict
-from tests.signers.holder_actions import write_policies
-from tests.signers.node_records import description_after_sync, stored_record
+from tests.signers.checks.local_rules import ASK, verdict
+from tests.signers.node_records import description_after_sync
 from tests.signers.sign_requests import sign
-from tests.signers.world import ASK_POLICY
 from tests.wire.builders import EXPECTED, NOW, intent, policy
 from verifier import quorate_read as reader
 from verifier import quorate_verify
@@ -129,8 +125,7 @@ CASES = {
 @pytest.mark.security
 def test_r35_rules_tiers_and_the_verifier_count_as_their_release_does(name):
     batch, before, now = CASES[name]
-    for version, fits in ((3, before), (4, before), (5, before), (6, now)):
-        assert verdict(batch, {"most": MOST}, ASK, book=BOOK, version=version) == ("auto" if fits else "ask")
+    assert verdict(batch, {"most": MOST}, ASK, book=BOOK) == ("auto" if now else "ask")
     asked = intent("Sign", sign=batch)
     for software, for_node, for_verifier in (("0.5.0", before and now, before), ("0.6.0", now, now)):
         assert source_approvals_needed("Sign", 2, 3, TIERS, asked.decoded_payloads, software) == 3 - for_node
@@ -139,13 +134,6 @@ def test_r35_rules_tiers_and_the_verifier_count_as_their_release_does(name):
         )
         assert vote.needed == 3 - for_verifier
     check_verifier_agrees(asked)
-
-
-@pytest.mark.core
-def test_an_older_file_with_a_bitcoin_limit_is_told_what_it_does_not_count():
-    for version, coin, is_told in ((5, "BTC", True), (5, "ETH", False), (6, "BTC", False)):
-        file = rules({"requesters": ["*"], "per_day": {coin: "1"}}, version=version)
-        assert any("receiving addresses" in each for each in list_file_warnings(file)) == is_told
 
 
 @pytest.mark.core
@@ -198,25 +186,10 @@ def test_a_cancellation_does_not_pay_the_customer_of_a_psbt_without_change():
     assert output.script == spend.spent[0].script
 
 
-@pytest.mark.security
-def test_a_passkey_alone_approves_a_newly_decoded_form_only_from_version_6_on(keyed):
-    node, own = keyed.nodes["a"], root_key(keyed, "ed25519").child_key((0,), "")
-    node.add_passkey(Authenticator().credential("key"))
-    node.set_method("passkey")
-    for version, action in ((5, "node"), (6, "passkey")):
-        write_policies(keyed, ASK_POLICY.replace("1", f'{version}\npasskey_alone = ["Sign"]'))
-        request = keyed.ask.sign(solana(*nonce_account(own, payer=own), signers=(own,)))
-        keyed.sync("a")
-        assert node.check(stored_record(keyed, request)).verdict.action == action
-
-
 @pytest.mark.core
-def test_a_regtest_recipient_matches_from_version_6_on():
+def test_a_regtest_recipient_matches():
     batch = psbt_batch(ROOT, transfer_psbt(ROOT, account="m/84/1/0"))
-    assert [verdict(batch, {"to": ["Shop"]}, ASK, book=BOOK, version=each) for each in (5, 6)] == [
-        "ask",
-        "auto",
-    ]
+    assert verdict(batch, {"to": ["Shop"]}, ASK, book=BOOK) == "auto"
     assert "Recipient: Shop" in rows(batch)
     check_verifier_agrees(intent("Sign", sign=batch))
 
@@ -232,7 +205,7 @@ def test_two_coins_from_the_largest_standard_transactions_fit_into_a_psbt():
         )
 
     batch = Intent.parse(intent("Sign", sign=resolve(0, 1)).encode()).sign
-    assert [verdict(batch, {"most": MOST}, ASK, version=each) for each in (5, 6)] == ["ask", "auto"]
+    assert verdict(batch, {"most": MOST}, ASK) == "auto"
     quorate_verify.sign_shape(batch.to_json(), "sign")
     with pytest.raises(WireError, match="spend fewer coins"):
         resolve(0, 1, 2)

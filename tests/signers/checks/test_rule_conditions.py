@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
-from chains.decoders.effects import LATEST_VERSION, NETWORK, UNLIMITED, Asset, PaymentEffect
+from chains.decoders.effects import NETWORK, UNLIMITED, Asset, PaymentEffect
 from chains.decoders.evm_contracts import native_coin
 from signers.checks.payments.gap_fillers import NonceHistory
 from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.rules.local_policy import LocalRule, load_policy, parse_policy
 from signers.checks.rules.rule_input import RuleInput
-from signers.checks.rules.rule_refusals import explain_older_version, explain_refusal
+from signers.checks.rules.rule_refusals import explain_refusal
 from signers.checks.rules.toml_file import MAX_FILE_BYTES, text_list
 from signers.errors import NodeError, RefusalError
 from signers.store.tables.spending import SignedPayment
@@ -205,14 +205,6 @@ def test_a_refusal_suggests_fill_gaps_only_if_no_rule_accepts_the_filler_s_reque
     assert outcome(facts(FILLER), DAYTIME).startswith("not_now")
 
 
-@pytest.mark.core
-def test_a_refusal_by_an_older_decoding_is_temporary_only_if_a_rule_will_match() -> None:
-    asked = facts(PAY)
-    codes = [explain_older_version(each, asked, 2) for each in ([], [rule(SMALL)], [rule(DAYTIME)])]
-    assert ["rules of version 2" in each.message for each in codes] == [True, True, False]
-    assert codes[2].code == "not_now"
-
-
 @pytest.mark.parametrize(
     ("asked", "entries", "expected"),
     [
@@ -319,13 +311,6 @@ def test_a_coin_without_a_default_fee_is_bound_by_another_limit_until_the_rule_s
     assert rule(coin).allows_fee({"COIN": 1})
     assert not rule(coin).allows_fee(None)
     assert not rule(coin, {"fee": {}}).allows_fee({"COIN": 1})
-
-
-def test_release_0_2_0_limited_only_the_fees_that_a_rule_named() -> None:
-    costly = facts(transaction_with_fee(ETH))
-    assert rule(MOST).allows_all_fees(costly.as_of(2))
-    assert not rule(MOST).allows_all_fees(costly)
-    assert not rule(MOST, {"fee": {}}).allows_all_fees(costly.as_of(2))
 
 
 @pytest.mark.core
@@ -603,20 +588,12 @@ def test_a_rule_for_calls_pays_no_fee_from_an_unlisted_account() -> None:
         assert calls.allows_effects(asked) == allowed
 
 
-def test_r35_only_listed_calls_are_exempt_from_the_decoding_of_version_2() -> None:
-    allowance = facts(call(USDC_TEXT, "approve(address,uint256)", POOL, 1, suffix=b"\7"))
-    assert outcome(allowance, {}, version=3) == "auto"
-    assert "rules of version 2" in outcome(allowance, {}, version=2)
-    assert "rules of version 2" in outcome(facts(WRAP), {"to": ["WETH"]}, ASK | SMALL, version=2)
-
-
 @pytest.mark.core
-def test_r35_a_listed_call_pays_its_fee_in_a_new_coin_from_version_4_on() -> None:
+def test_r35_a_listed_call_pays_its_fee_in_the_coin_of_its_network() -> None:
     book = AddressBook(contracts=(NamedContract("Pool", "chain 59144", POOL),))
     asked = facts(call(POOL, "claim()", chain=59144), book=book)
     entries = {"calls": [{"contract": "Pool", "function": "claim()"}]}
     assert outcome(asked, entries) == "auto"
-    assert "rules of version 3" in outcome(asked, entries, version=3)
 
 
 @pytest.mark.parametrize(
@@ -649,12 +626,6 @@ def test_only_the_keys_of_a_rule_for_cobos_api_share_their_external_ids() -> Non
 def test_the_demo_trusts_external_ids_in_any_group() -> None:
     strict = rules(ASK, version=7)
     assert [each.allows_disjoint_quorums for each in (strict, replace(strict, demo=True))] == [False, True]
-
-
-@pytest.mark.parametrize(("version", "is_kept"), [(LATEST_VERSION, True), (LATEST_VERSION - 1, False)])
-def test_only_the_latest_decoding_knows_the_requester_of_a_bitcoin_transfer(version, is_kept) -> None:
-    requester = replace(VERIFIED, is_bitcoin_transfer=True)
-    assert (facts(PAY, requester=requester).as_of(version).requester == requester) == is_kept
 
 
 def test_a_request_from_cobos_api_keeps_its_requester_without_a_signed_group() -> None:

@@ -12,7 +12,7 @@ WEEK_MS = 7 * DAY_MS
 PEOPLE, SERVICE = "abcde", "s"
 MAIN, SIGNING, RECOVERY = "main", "signing", "recovery"
 PAYROLL, STRANGER = "payroll", "stranger"
-# The chain ids of Ethereum, of a network whose ETH counts from version 4 on, and of a test network.
+# The chain ids of Ethereum, of a network whose ETH counts too, and of a test network.
 ETHEREUM, LINEA, SEPOLIA = 1, 59144, 11155111
 # The indexes of two of the vault's addresses, the gas that the client signs for each sweep, and the limits of
 # the rule for sweeps.
@@ -54,7 +54,7 @@ class RulesFile:
     sweeps_by: str = ""
 
     def counts_as_eth(self, chain_id: int) -> bool:
-        return chain_id == ETHEREUM or (chain_id == LINEA and self.version >= 4)
+        return chain_id in (ETHEREUM, LINEA)
 
 
 @dataclass(eq=False)

@@ -20,7 +20,6 @@ from signers.store.tables.unique_names import TakenNames
 from signers.workflow.history.policy_sync import PolicySync
 from signers.workflow.holders.pairing import PairingRun
 from tests.signers.hostile.search import Fix
-from wire.policy.address_book import AddressBook
 from wire.signing import signed_request
 from wire.signing.bitcoin_request import BitcoinTransferRequest
 from wire.signing.sweep_request import SweepRequest
@@ -73,9 +72,6 @@ FIXES = {
         is_unproved=True,
     ),
     "fee limit": Fix([(SpendingLimits, "allows_fee", _returns(True))], "fee", "pending changes"),
-    "new coins in older rules": Fix(
-        [(AddressBook, "as_of", lambda book, version: book)], "other_coin", "networks"
-    ),
     "test coins": Fix(
         [(EvmNetwork, "symbol", property(lambda network: network.coin))], "other_coin", "networks"
     ),

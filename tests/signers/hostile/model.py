@@ -159,7 +159,7 @@ class Node:
 
     def _why_no_spend(self, spend: Spend, now: int | None) -> str:
         broken = {
-            "bitcoin_version": self.rules.version < (7 if spend.names_no_amount else 6),
+            "bitcoin_version": self.rules.version < 7 and spend.names_no_amount,
             "bitcoin_terms": bool(spend.forgery),
             "replayed_requester": not self.has_requester(spend),
         }

@@ -139,7 +139,6 @@ def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
         ("terms", forged),
         ("anchor", [honest, moved]),
         ("cancellations", [honest, aimed]),
-        ("opt-in", [honest], 5),
     ):
         with monkeypatch.context() as broken:
             (fix := FIXES[f"Bitcoin's {name}"]).take_out(broken)

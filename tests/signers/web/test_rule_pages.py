@@ -275,8 +275,6 @@ def test_the_form_offers_the_approved_assets_and_saves_only_a_rule_that_can_pay(
     request = keyed.ask.sign(evm_batch(transaction(PAYEE, value=1, chain=11155111)))
     keyed.sync("a")
     assert own_decision(keyed, request) == "approve"
-    file.write_text("version = 3\n")
-    assert "testETH needs version = 4" in review(holder, **limit)
 
 
 def test_changing_a_large_rule_changes_nothing_else(holder, file, monkeypatch):
@@ -347,13 +345,6 @@ def test_a_new_rule_cannot_undo_a_restriction_that_an_editor_added_to_the_pages_
     assert save(holder, review(holder)) == 303
     file.write_text(file.read_text().replace("action =", "delay = 60\naction ="))
     assert "which a new rule would undo" in review(holder, most_0="3")
-
-
-def test_a_bitcoin_limit_for_a_requester_says_that_it_needs_version_6(holder, file):
-    for version, symbol in ((5, "BTC"), (5, "test BTC"), (6, "test BTC")):
-        file.write_text(f"version = {version}\n")
-        page = review(holder, asset_0=symbol, any_requester="", requesters="ab" * 32)
-        assert (f"4 {symbol} in 24" in page, "no Bitcoin transfer" in page) == (True, version == 5)
 
 
 def test_a_fee_limit_in_an_unknown_coin_gets_a_warning():
