@@ -88,8 +88,9 @@ class AppSettings:
     REMIND_BEFORE_S: int = 4 * 3600
     # The command that runs a node, as shown to holders. In the demo it is this machine's own command.
     SIGNER_COMMAND: str = product.command("signer")
-    # Nodes with an older software version cannot take part in new requests.
-    MIN_SOFTWARE: str = "0.1.0"
+    # Nodes with an older software version cannot take part in new requests. A value below the default
+    # demands nothing more, because the coordinator does not work with such nodes.
+    MIN_SOFTWARE: str = product.PREVIOUS_VERSION
     # How waiting requests are woken: "memory" works within one process, and "redis" works across processes.
     WAKEUPS: Literal["memory", "redis"] = "memory"
     # A connection is closed if Postgres does not reply for this long. It must exceed `statement_timeout`.

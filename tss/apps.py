@@ -8,8 +8,6 @@ class TssConfig(AppConfig):
 
     def ready(self) -> None:
         from tss.nodes.key_risk import forget_unused
-        from tss.rollback import check_rollback
         from vaults.signals import upgrade_reopening
 
-        upgrade_reopening.connect(check_rollback)
         upgrade_reopening.connect(forget_unused)

@@ -8,6 +8,7 @@ from typing import Any
 
 from django.test import AsyncClient
 
+from product import VERSION
 from tests.tss.simulation import SimulatedSigner
 from wire.codec.canonical_json import canonical_bytes
 from wire.node_api.node_request_signature import sign_request
@@ -36,7 +37,7 @@ def sync_body(**changes: Any) -> bytes:
     lists: dict[str, Any] = {name: [] for name in names}
     return canonical_bytes(
         {
-            "software": "0.1.0",
+            "software": VERSION,
             "wait_ms": 0,
             "sessions": {},
             "epochs": {},

@@ -2,6 +2,7 @@
 
 import pytest
 
+from product import PREVIOUS_VERSION, VERSION
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, parse_certificates
 from tests.signers.world import now_ms
 from tests.tss.push_network import text_batch
@@ -11,7 +12,7 @@ from tests.tss.request_helpers import intent
 from tests.tss.simulation import SYSTEM
 from tests.verifier.documents import check
 from tss import freezes, proofs
-from tss.models import Freeze, ShareSet, TssRequest
+from tss.models import ShareSet, TssRequest
 from tss.reports import verification_documents
 from tss.services import freeze_vault
 from vaults import policies
@@ -53,7 +54,7 @@ def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     )
     request = coordinator.ask("PolicyChange", policy={})
     later = freeze(coordinator, "Bob")
-    assert (intent(request).min_software, intent(request).lifts) == ("0.4.0", (first.reference(),))
+    assert (intent(request).min_software, intent(request).lifts) == (PREVIOUS_VERSION, (first.reference(),))
     assert coordinator.run(request).state == "Succeeded"
     assert freezes.list_active_freezes(coordinator.vault.pk) == [later]
     _, fault = check(
@@ -63,30 +64,6 @@ def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     coordinator.succeed("PolicyChange", policy={})
     assert frozen_nodes(coordinator) == []
     coordinator.succeed("Sign", batch=text_batch("Invoice 17"))
-    # An older node could not verify the vault's history.
-    assert intent(coordinator.ask("Refresh", Group.objects.get())).min_software == "0.4.0"
-
-
-@pytest.mark.usefixtures("unproved")
-def test_during_an_upgrade_a_policy_change_lifts_freezes_without_listing_them(coordinator, beside_0_3_0):
-    freeze(coordinator, "Alice")
-    request = coordinator.ask("PolicyChange", policy={})
-    assert (intent(request).names_freezes, intent(request).lifts) == (False, ())
-    assert coordinator.run(request).state == "Succeeded"
-    assert Freeze.objects.get().lifted_at is not None
-
-
-@pytest.mark.usefixtures("unproved")
-def test_with_an_older_node_the_change_lifts_freezes_by_their_age(
-    coordinator: CoordinatorWithRealNodes,
-) -> None:
-    freeze(coordinator, "Alice")
-    Node.objects.filter(name="Carol").update(software="0.3.0")
-    request = coordinator.ask("PolicyChange", policy={})
-    assert (intent(request).names_freezes, intent(request).lifts) == (False, ())
-    assert coordinator.run(request).state == "Succeeded"
-    assert Freeze.objects.get().lifted_at is not None
-    assert intent(coordinator.ask("Refresh", Group.objects.get())).min_software == "0.1.0"
 
 
 @pytest.mark.usefixtures("either_history")
@@ -97,7 +74,7 @@ def test_a_freeze_that_the_coordinator_never_got_can_be_lifted(
     with pytest.raises(ServiceError, match="is the same as the current vault policy"):
         coordinator.ask("PolicyChange", policy={})
     coordinator.succeed("Sign", batch=text_batch("Invoice 17"))
-    settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.4.0"}
+    settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": VERSION}
     coordinator.succeed("PolicyChange", policy={})
     assert frozen_nodes(coordinator) == []
     with pytest.raises(ServiceError, match="is the same as the current vault policy"):

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from foundation.audit import throttle
+from product import VERSION
 from tests.fixture_cache import cached_setup
 from tests.vaults.client import Client
 from tests.wire.builders import card
@@ -26,7 +27,7 @@ def enrol(name: str, organisation: Organisation | None) -> Node:
     service = organisation is None
     code = services.create_enrolment_code(actor=ACTOR, organisation=organisation, name=name, service=service)
     kind = "service" if service else "api"
-    return services.enrol_node(code=code, holder_card=card(name, kind=kind).to_json(), software="0.1.0")
+    return services.enrol_node(code=code, holder_card=card(name, kind=kind).to_json(), software=VERSION)
 
 
 @dataclass

@@ -2,24 +2,13 @@
 
 from django.db.models import Q
 
-from mpc.signing import KEY_PROOF
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
-from tss.builders.node_versions import (
-    FEATURE_VERSIONS,
-    PROVED_HISTORY,
-    UNANIMOUS_ERASE,
-    find_history_feature,
-    list_outdated_holders,
-    pick_newest,
-    supports,
-)
 from tss.builders.source_holders import get_expected_keys, select_all_voters
 from tss.documents import parse_manifest
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
 from tss.requests.erase_safety import find_erase_risk
 from tss.requests.stalled import find_unfinished_dealing
-from vaults import upgrades
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupType
 from wire.intents.intent import HistoryLink
@@ -52,7 +41,6 @@ def build_erase(context: CreationContext) -> Draft:
     main_set = context.require_active_set(main, context.names.source)
     approvals = _count_extra_approvals(context, main_set, group) if context.tip else 0
     source = select_all_voters(main_set, context, approvals)
-    feature = pick_newest(PROVED_HISTORY, find_history_feature(context.history)) if context.tip else KEY_PROOF
     return Draft(
         target=group,
         manifest=erased_set.manifest,
@@ -62,12 +50,7 @@ def build_erase(context: CreationContext) -> Draft:
         approvals=approvals,
         expected=get_expected_keys(erased_set),
         retires=(erased_set.retired(),),
-        # An older node cannot read the request. It receives the Erase once it is upgraded.
-        told={
-            holder.node_id: holder.name
-            for holder in erased_set.holders
-            if supports(holder.node, UNANIMOUS_ERASE if approvals else feature)
-        },
+        told={holder.node_id: holder.name for holder in erased_set.holders},
         remaining_recovery=_find_remaining_recovery(group) if erased_set.manifest.role == "recovery" else b"",
     )
 
@@ -83,7 +66,7 @@ def _count_extra_approvals(context: CreationContext, main: ActiveShareSet, group
             f"The group cannot be erased yet: {remaining}. First complete it, or any PolicyChange.",
             context.names.target,
         )
-    if obstacle := _find_unanimity_obstacle(context, main, group):
+    if obstacle := _find_unanimity_obstacle(main):
         raise wrong_state(
             f"The group cannot be erased yet: {risk}. Run a Refresh or a Reshare of the Main group first. "
             f"Until then, every Main holder must approve an Erase, {obstacle}.",
@@ -92,15 +75,10 @@ def _count_extra_approvals(context: CreationContext, main: ActiveShareSet, group
     return unanimous.approvals
 
 
-def _find_unanimity_obstacle(context: CreationContext, main: ActiveShareSet, group: Group) -> str:
+def _find_unanimity_obstacle(main: ActiveShareSet) -> str:
     for holder in main.holders:
         if not holder.can_approve:
             return f"but the node of {holder.name} is being replaced"
-    version = FEATURE_VERSIONS[UNANIMOUS_ERASE]
-    if not upgrades.is_finished(version):
-        return "which is possible once the operator has run `quorate manage upgrade finish`"
-    if old := list_outdated_holders(context.vault, UNANIMOUS_ERASE, without=group):
-        return f"which needs version {version} on the nodes of these holders: {', '.join(old)}"
     return ""
 
 

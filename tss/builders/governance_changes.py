@@ -8,7 +8,6 @@ from dataclasses import replace
 from tss import freezes
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
-from tss.builders.node_versions import check_all_can_read
 from tss.builders.quorum_safety import check_enough_approvers
 from tss.builders.rosters import get_holder_info
 from tss.builders.source_holders import get_expected_keys, select_all_voters
@@ -85,9 +84,6 @@ def build_policy_change(context: CreationContext) -> Draft:
         check_can_be_changed(policy)
     except WireError as error:
         raise invalid(error.field, error.message) from None
-    past = None if context.params.prove_history else context.unproved
-    by_name = not lifts_unknown_freeze and (past is None or past.can_name_freezes())
-    check_all_can_read(context.vault, policy)
     # Nothing may keep a conflict from being settled under the numbers that the policy already has.
     if not (changes_no_rule and context.state.history_conflict):
         _check_numbers(context, policy, active_set.manifest.participants)
@@ -102,7 +98,7 @@ def build_policy_change(context: CreationContext) -> Draft:
         expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
-        lifts=tuple(freeze.reference() for freeze in lifted) if by_name else None,
+        lifts=None if lifts_unknown_freeze else tuple(freeze.reference() for freeze in lifted),
     )
 
 

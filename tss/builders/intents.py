@@ -1,34 +1,21 @@
-"""The intent of a new request, which follows from its draft and from the versions of its voters' nodes."""
+"""The intent of a new request, which follows from its draft."""
 
 import secrets
-from dataclasses import replace
 
 from tss.abilities import SERVICE_ACCOUNT
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.history_link import build_history_link
-from tss.builders.node_versions import (
-    FEATURE_VERSIONS,
-    GAS_MARK,
-    NAMED_FREEZES,
-    POLICY_OPTIONS,
-    PROVED_HISTORY,
-    UNANIMOUS_ERASE,
-    RequestVoters,
-    find_history_feature,
-    find_newest_feature,
-    pick_newest,
-)
+from tss.builders.node_versions import RequestVoters, find_min_software
 from tss.builders.quorum_safety import count_operators_needed
-from tss.builders.source_holders import find_required_decoding
 from tss.documents import parse_policy
 from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_main_since
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
 from wire.ceremonies.ceremony_context import allowed_protocols
 from wire.intents.intent import (
     CURVES,
+    POLICY_CHANGE,
     SIGN,
     Intent,
     IntentRequester,
@@ -40,41 +27,29 @@ from wire.policy.vault_policy import VaultPolicy
 # `rpc_key` is a key in a URL (`quorate.rpc.rpc_keys`). An intent limits the length of the requester's id.
 _SERVICE_ACTOR_KINDS = ("system", "rpc_key")
 _MAX_REQUESTER = 64
+# Only a PolicyChange that demands such an old version lifts the freezes that it does not name, which the
+# coordinator may not know (`Intent.names_freezes`).
+_LIFTS_BY_AGE = "0.1.0"
 
 
 def build_intent(
     context: CreationContext, draft: Draft, request_id: str, now: int
 ) -> tuple[Intent, RequestVoters]:
     """Return the intent and its voters. `now` is in Unix milliseconds. Raises ServiceError 2025 or 2029."""
-    intent, source = _fill_intent(context, draft, request_id, now), draft.source
+    intent = _fill_intent(context, draft, request_id, now)
     _check_can_wait_for_backups(intent, draft, context.policy)
-    decoding = find_required_decoding(source.active_set, context, intent.decoded_payloads) if source else ""
-    if counted_as := decoding or (NAMED_FREEZES if draft.lifts is not None else ""):
-        # The number of required approvals depends on `min_software`.
-        intent = replace(intent, min_software=FEATURE_VERSIONS[counted_as])
     voters = _collect_voters(intent, context, draft)
-    # Without the mark, older nodes can still sign top-ups as ordinary payments.
-    if context.params.gas_for and voters.all_support(GAS_MARK):
-        intent = replace(intent, gas_for=context.params.gas_for)
-    feature = pick_newest(
-        decoding,
-        _find_document_feature(draft, context.policy),
-        GAS_MARK if intent.gas_for else "",
-        NAMED_FREEZES if _shows_named_freezes(intent, draft, context) else "",
-        UNANIMOUS_ERASE if draft.approvals else "",
-        # A node that joins the vault must be able to read all its entries.
-        find_history_feature(context.history) if intent.makes_shares and context.tip else "",
-    )
-    return _choose_versions(intent, draft, voters, feature), voters
+    voters.require_version(find_min_software())
+    return intent, voters
 
 
 def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: int) -> Intent:
-    """Return the intent as far as it does not depend on the voters' nodes."""
     # The clock may have been set back since the last change of the Main group.
     not_before = (
         max(now, load_main_since(context.vault.pk) + 1) if context.type in MAIN_CHANGING_TYPES else now
     )
     source, protocols = draft.source, allowed_protocols(context.type, draft.batch)
+    lifts_by_age = context.type == POLICY_CHANGE and draft.lifts is None
     return Intent(
         organisation_id=str(context.vault.organisation_id),
         vault_id=str(context.vault.id),
@@ -93,7 +68,7 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
         overlap_accepted=context.params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
         protocol=protocols[0],
-        min_software=FEATURE_VERSIONS[protocols[0]],
+        min_software=_LIFTS_BY_AGE if lifts_by_age else find_min_software(),
         policy_hash=context.policy.hash(),
         requester=_build_requester(context.params.actor),
         not_before=not_before,
@@ -104,6 +79,9 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
         export=context.params.recipient,
         importer=context.params.brought.importer if context.params.brought else None,
         history=build_history_link(context, draft),
+        gas_for=context.params.gas_for,
+        # A holder's clock may be ahead, and no request can name a freeze before its time.
+        lifts=tuple(freeze for freeze in draft.lifts or () if freeze.time <= not_before),
     )
 
 
@@ -111,34 +89,6 @@ def _check_can_wait_for_backups(intent: Intent, draft: Draft, current: VaultPoli
     policy = parse_policy(draft.new_policy) if draft.new_policy else current
     if policy.erase_after_backup and intent.history is None and intent.type != SIGN:
         raise wrong_state("`erase_after_backup` needs a proved history. Switch the vault to one first.")
-
-
-def _find_document_feature(draft: Draft, policy: VaultPolicy) -> str:
-    """Return the newest feature of the request's batch, rosters and policies."""
-    rosters = (draft.manifest, draft.source.active_set.manifest if draft.source else None)
-    policies = (policy, parse_policy(draft.new_policy) if draft.new_policy else None)
-    return find_newest_feature(draft.batch, rosters, policies)
-
-
-def _shows_named_freezes(intent: Intent, draft: Draft, context: CreationContext) -> bool:
-    """Return whether voters must read named freezes. A joining node verifies all earlier policy changes."""
-    past = context.unproved if intent.makes_shares else None
-    return draft.lifts is not None or (past is not None and past.has_named_freezes())
-
-
-def _choose_versions(intent: Intent, draft: Draft, voters: RequestVoters, feature: str) -> Intent:
-    """Set the protocol, `min_software`, and the lifted freezes, whose meaning depends on that version."""
-    newest = pick_newest(feature, PROVED_HISTORY) if intent.history else feature
-    protocol, min_software = voters.choose_protocol(allowed_protocols(intent.type, draft.batch), newest)
-    upgrades.require_finished(FEATURE_VERSIONS[newest], "This request")
-    # A holder's clock may be ahead, and no request can name a freeze before its time.
-    lifts = tuple(freeze for freeze in draft.lifts or () if freeze.time <= intent.not_before)
-    intent = replace(intent, protocol=protocol, min_software=min_software, lifts=lifts)
-    if draft.lifts is None and intent.names_freezes:
-        # Neither the operator's `MIN_SOFTWARE` nor a proved history may change which freezes the request
-        # lifts. An older node cannot read `history` or these options, whatever this field says.
-        intent = replace(intent, min_software=FEATURE_VERSIONS["" if feature in POLICY_OPTIONS else feature])
-    return intent
 
 
 def _collect_voters(intent: Intent, context: CreationContext, draft: Draft) -> RequestVoters:

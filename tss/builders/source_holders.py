@@ -6,7 +6,6 @@ from dataclasses import replace
 from tss.abilities import Proposal, cap_approvals
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, SourceHolders
-from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
 from tss.documents import parse_certificate
 from tss.requests.replaced_nodes import REPLACING_TYPES
 from tss.vault_snapshot import GOVERNING_TYPES
@@ -80,16 +79,6 @@ def choose_source_holders(
     return replace(source, eligible=online) if is_enough else source
 
 
-def find_required_decoding(
-    active_set: ActiveShareSet, context: CreationContext, payloads: Sequence[DecodedPayload]
-) -> str:
-    """Return the decoder feature that this group's nodes need for a Sign request, or "" if none."""
-    if not payloads or not context.policy.spending:
-        return ""
-    nodes = (holder.node for holder in active_set.holders)
-    return find_decoding_feature(context.policy, payloads, active_set.manifest.threshold, nodes)
-
-
 def _exclude_replaced(source: SourceHolders) -> SourceHolders:
     valid = [holder for holder in source.eligible if holder.can_approve]
     return SourceHolders(source.active_set, valid)
@@ -122,9 +111,8 @@ def _build_proposal(
     payloads: Sequence[DecodedPayload] = (),
 ) -> Proposal:
     roster = active_set.manifest
-    software = FEATURE_VERSIONS[find_required_decoding(active_set, context, payloads)]
     needed = source_approvals_needed(
-        context.params.counted_type, roster.threshold, roster.participants, context.policy, payloads, software
+        context.params.counted_type, roster.threshold, roster.participants, context.policy, payloads
     )
     needed = cap_approvals(needed, context.type, roster, active_set.holders, is_proved=bool(context.tip))
     needed = max(needed, count_approvals_to_settle(active_set, context))

@@ -12,15 +12,12 @@ from django.db.models import Exists, OuterRef, QuerySet, Subquery
 from django.utils import timezone
 
 from foundation.audit import throttle
-from mpc.signing import KEY_PROOF
 from tss import history, proofs
-from tss.builders.node_versions import supports
 from tss.documents import parse_intent
 from tss.models import Erasure, NodeEpoch, SetStatement, ShareSet
 from vaults.models import Node, Vault
 from wire.ceremonies.share_set_statement import ERASED
 from wire.node_api.node_api_limits import MAX_EPOCHS
-from wire.software_version import parse_version
 
 # Each Erase comes with the vault's whole chain of certificates.
 _MAX_PER_RESPONSE = 2
@@ -48,7 +45,7 @@ def list_erasures_for_node(
     erasures: list[dict[str, Any]] = []
     for group_id, erasure_id in dict(current).items():
         may_hold = str(group_id) in epochs or partial or len(epochs) >= MAX_EPOCHS
-        if not (may_hold and supports(node, KEY_PROOF)) or len(erasures) == _MAX_PER_RESPONSE:
+        if not may_hold or len(erasures) == _MAX_PER_RESPONSE:
             continue
         if not throttle.should_record((node.pk, "erasure", erasure_id)):
             continue
@@ -56,7 +53,7 @@ def list_erasures_for_node(
         sets = ShareSet.objects.filter(group=group_id, ceremony__members__node=node)
         erased = SetStatement.objects.filter(node=node, state=ERASED, ceremony__share_set__group=group_id)
         if sets.exists() and (str(group_id) in epochs or erased.count() < sets.count()):
-            erasures += _serialize_readable(node, Erasure.objects.filter(pk=erasure_id))
+            erasures += _serialize_erasures(Erasure.objects.filter(pk=erasure_id))
     return erasures
 
 
@@ -67,16 +64,11 @@ def list_vault_erasures(node: Node, vault: Vault) -> list[dict[str, Any]]:
     """
     groups = ShareSet.objects.filter(group__vault=vault, ceremony__members__node=node).values("group")
     current = Erasure.objects.filter(group__in=groups, valid_until__gt=timezone.now())
-    return _serialize_readable(node, current)
+    return _serialize_erasures(current)
 
 
-def _serialize_readable(node: Node, erasures: QuerySet[Erasure]) -> list[dict[str, Any]]:
-    """Serialize the Erase requests that the node can read. It receives the others once it is upgraded."""
-    return [
-        _serialize_erasure(each)
-        for each in erasures.select_related("request").order_by("pk")
-        if parse_version(node.software) >= parse_version(parse_intent(each.request.intent).min_software)
-    ]
+def _serialize_erasures(erasures: QuerySet[Erasure]) -> list[dict[str, Any]]:
+    return [_serialize_erasure(each) for each in erasures.select_related("request").order_by("pk")]
 
 
 def _serialize_erasure(erasure: Erasure) -> dict[str, Any]:

@@ -15,7 +15,6 @@ from foundation.audit import log_context, throttle
 from foundation.audit import services as audit
 from foundation.db import CompiledQuery
 from tss import services
-from tss.builders.node_versions import can_parse_card
 from tss.ceremonies import evidence, mailbox, share_statements
 from tss.ceremonies.early_round import MAX_EARLY_LENGTH
 from tss.errors import ITEM_ERRORS, ItemRefused
@@ -179,8 +178,7 @@ def handle_peers(request: NodeRequest) -> dict[str, Json]:
     """
     node = authenticate_empty(request)
     peers = selectors.peers(node=node).exclude(pk__in=list_replaced_nodes(node.organisation_id))
-    rows = [row for row in peers[:MAX_PEERS] if can_parse_card(node, row.holder_card)]
-    return {"peers": [{"name": row.name, "holder_card": row.holder_card} for row in rows]}
+    return {"peers": [{"name": row.name, "holder_card": row.holder_card} for row in peers[:MAX_PEERS]]}
 
 
 def handle_sync(request: NodeRequest) -> SyncResult:

@@ -11,7 +11,6 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef
 
 from tss import history, proofs
-from tss.builders.node_versions import ERASE_AFTER_BACKUP, supports
 from tss.documents import parse_intent, parse_manifest
 from tss.models import PolicyStatement, RequestType, ShareSet
 from tss.nodes import entries, erase_delivery, saved_shares
@@ -75,7 +74,7 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         response["erasures"] = erasures
     if reads_history(node):
         response |= entries.list_page(vault, history_page)
-    if supports(node, ERASE_AFTER_BACKUP) and (relayed := saved_shares.list_statements(vault)):
+    if relayed := saved_shares.list_statements(vault):
         response["saved"] = relayed
     return response
 

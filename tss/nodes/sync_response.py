@@ -12,7 +12,6 @@ from typing import Any
 from foundation.audit import throttle
 from mpc.dealing_messages import ROUND_PREPARED
 from tss import freezes, proofs
-from tss.builders.node_versions import can_parse_card
 from tss.models import (
     OPEN_STATES,
     Approval,
@@ -292,10 +291,7 @@ def _add_share_updates(node: Node, cursor: SyncCursor, rows: Sequence[Any], resp
 def _add_freezes(node: Node, times: Mapping[int, datetime], response: SyncResponse) -> None:
     """Add the active freezes when there is a new one, and occasionally otherwise. Nodes ignore repeats."""
     if times and throttle.should_record((node.pk, "freezes"), (node.software, frozenset(times.items()))):
-        # A card that the node cannot parse would make it discard the whole response.
-        response.freezes = [
-            each for each in freezes.serialize_freezes(times) if can_parse_card(node, each["freeze"]["card"])
-        ]
+        response.freezes = freezes.serialize_freezes(times)
         response.urgent |= bool(response.freezes)
 
 

@@ -13,7 +13,6 @@ from quorate.bitcoin.transfers.funding import CoinSelector, Funding, Insufficien
 from quorate.payments import external_ids, lifecycle
 from quorate.payments.restore.held import release_repeated
 from quorate.payments.restore.state import require_not_restored
-from tss.builders.node_versions import BITCOIN_TRANSFERS, BITCOIN_WITHOUT_AMOUNT, require_upgraded_holders
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
@@ -109,7 +108,6 @@ class BitcoinOrder:
         check_text(terms.description, field="description", max_length=_MAX_DESCRIPTION)
         if terms.kind:
             upgrades.require_finished(accounts.COIN_CONTROL_SINCE, "A Bitcoin transfer without an amount")
-        require_upgraded_holders(self.vault, BITCOIN_WITHOUT_AMOUNT if terms.kind else BITCOIN_TRANSFERS)
         if terms.output_ids:
             output_ids.check_usable(self.vault, terms.output_ids)
         transfer = BitcoinTransfer(

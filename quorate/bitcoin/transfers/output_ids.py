@@ -7,7 +7,6 @@ from django.db.models import Q
 from quorate.bitcoin.models import BitcoinTransfer, OutputId
 from quorate.payments import external_ids
 from quorate.payments.models import BaseTransfer
-from tss.builders.node_versions import BITCOIN_OUTPUT_IDS, require_upgraded_holders
 from vaults import upgrades
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Vault
@@ -27,7 +26,6 @@ def match_ids(ids: Sequence[str]) -> Q:
 def check_usable(vault: Vault, ids: Sequence[str]) -> None:
     """Raise ServiceError 2006 or 2029 unless a new transfer can have these ids for its outputs."""
     upgrades.require_finished("0.7.0", "An external id for an output")
-    require_upgraded_holders(vault, BITCOIN_OUTPUT_IDS)
     if sum(map(len, ids)) > MAX_TOTAL_LENGTH:
         raise invalid("outputs", f"must have external ids of at most {MAX_TOTAL_LENGTH:,} characters in all")
 

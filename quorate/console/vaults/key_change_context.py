@@ -10,14 +10,13 @@ from dataclasses import dataclass, field
 from django.db.models import Prefetch
 from django.urls import reverse
 
-from foundation.app_settings import app_settings
 from mpc.session import MAX_PAIRED
 from quorate.console.actions import ActionLink
 from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
 from tss import freezes
 from tss.abilities import Proposal, list_submitters, may_request
-from tss.builders.node_versions import FEATURE_VERSIONS, find_newest_feature
+from tss.builders.node_versions import find_min_software, supports
 from tss.documents import parse_intent, parse_policy
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, RequestType, State, TssRequest
 from tss.reports.labels import label_for
@@ -27,7 +26,6 @@ from vaults.models import Group, GroupType, Holder, Member, Node, Role, Vault
 from vaults.representation import is_online
 from vaults.selectors import groups_in_use, signing_groups
 from wire.policy.vault_policy import VaultPolicy
-from wire.software_version import parse_version
 from wire.votes.freeze import FROZEN_TYPES
 
 
@@ -187,15 +185,13 @@ class KeyChangeContext:
                         f"is in the {label_for(each.type)}, and the policy of the vault {self.vault.name} "
                         "allows a node in one group only"
                     )
-        return explain_old_software(node, self.policy)
+        return explain_old_software(node)
 
 
-def explain_old_software(node: Node, policy: VaultPolicy | None = None) -> str:
-    """Return why the node's software is too old for a vault with this policy, or "" if it is new enough."""
-    feature = find_newest_feature(None, (), (policy,))
-    minimum = max(app_settings.MIN_SOFTWARE, FEATURE_VERSIONS[feature], key=parse_version)
-    is_old = parse_version(node.software) < parse_version(minimum)
-    return f"must first be upgraded to version {minimum} or newer" if is_old else ""
+def explain_old_software(node: Node) -> str:
+    """Return why the node's software is too old for a new request, or "" if it is new enough."""
+    minimum = find_min_software()
+    return "" if supports(node, minimum) else f"must first be upgraded to version {minimum} or newer"
 
 
 def replace_links(nodes: Iterable[Node]) -> tuple[ActionLink, ...]:

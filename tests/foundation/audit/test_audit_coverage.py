@@ -12,6 +12,7 @@ from config.middleware.response_signing import public_key
 from foundation.audit import services as audit
 from foundation.audit import throttle
 from foundation.audit.sequencer import current_rows
+from product import VERSION
 from quorate.webhooks import services as webhooks
 from tests.tss.node_api_client import SYNC, post_as_node, sync, sync_body
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
@@ -143,7 +144,7 @@ def call_member_services(book: ServiceRecorder) -> None:
     book.do(services.set_response_key, actor=ACTOR, api_key=generated.api_key, response_key=public_key())
     code = book.do(services.create_enrolment_code, actor=ACTOR, organisation=organisation, name="node")
     signer = SimulatedSigner("node")
-    node = book.do(services.enrol_node, code=code, holder_card=signer.card.to_json(), software="0.1.0")
+    node = book.do(services.enrol_node, code=code, holder_card=signer.card.to_json(), software=VERSION)
     signer.version = 2
     book.do(services.publish_card, node=node, card=signer.card)
     book.do(services.assign_node_owner, actor=ACTOR, node=node, owner=member)

@@ -9,6 +9,7 @@ import pytest
 from django.utils import timezone
 
 from foundation.audit import throttle
+from product import VERSION
 from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
@@ -42,7 +43,7 @@ def node(coordinator: SimulatedCoordinator, tmp_path: Path) -> Iterator[SignerNo
     store.set_setting("coordinator", "http://127.0.0.1:1")
     store.set_setting("organisation_id", str(coordinator.organisation.id))
     code = vaults.create_enrolment_code(actor=SYSTEM, organisation=coordinator.organisation, name="Real")
-    vaults.enrol_node(code=code, holder_card=store.card().to_json(), software="0.1.0")
+    vaults.enrol_node(code=code, holder_card=store.card().to_json(), software=VERSION)
     for each in coordinator.signers:
         keys = each.card.signing_key, each.card.encryption_key
         made.store.pins.add(

@@ -58,7 +58,6 @@ def test_a_passkey_with_the_longest_id_logs_in_and_votes(coordinator):
     person.device = Authenticator(id=secrets.token_bytes(1023))
     assert person.register(person.device)[0] == person.log_in()[0] == 200
     holder.new_card("passkey", person.device, "blue key")
-    Node.objects.update(software="0.3.0")
     request = coordinator.request()
     assert vote_options(person, request, credential_id=person.device.id.hex())[0] == 200
     assert vote(person, request)[0] == 200

@@ -9,16 +9,14 @@ from django.db import connection, transaction
 
 from foundation.audit.sequencer import current_rows
 from quorate.bitcoin import freezes
-from quorate.bitcoin.models import FrozenCoin
 from quorate.bitcoin.transfers import signing
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, consolidation, outside_address
 from tests.tss.simulation import SYSTEM
 from tests.vaults.api.tokens import Reader
 from tss.builders import RequestParams
 from tss.services import create_request
-from vaults import upgrades
 from vaults.errors import ServiceError
-from vaults.models import ApiKey, Node
+from vaults.models import ApiKey
 from wire.intents.sign_batch import PSBT, SignBatch, SignPayload
 
 pytestmark = pytest.mark.paired
@@ -198,31 +196,3 @@ def test_another_spend_of_the_anchor_completes_no_order_without_an_amount(bitcoi
         bitcoin.spend_elsewhere([transfer.anchor], [(PAYEE, 0.1), (outside_address(2), 0.8)])
         bitcoin.mine()
         assert bitcoin.state(transfer) == "Replaced"
-
-
-@pytest.mark.security
-def test_older_nodes_and_coordinators_never_get_a_freeze_or_an_order_without_an_amount(bitcoin):
-    def obstacle():
-        with pytest.raises(ServiceError) as caught:
-            upgrades.reopen(SYSTEM, "0.6.0")
-        return caught.value.message
-
-    frozen, *_ = bitcoin.fund("1", "1", "1", "1")
-    orders = consolidation(), {"amount": "all"}
-    for order in orders:
-        transfer = bitcoin.create(**order)
-        assert f"transfer {transfer.pk} is open" in obstacle()
-        bitcoin.change(transfer, "cancel")
-    bitcoin.freeze(frozen)
-    assert f"coin {frozen} of the vault" in obstacle()
-    Node.objects.update(software="0.6.0")
-    for order in orders:
-        assert message(bitcoin.post(**order)).startswith(
-            "software_too_old: This request needs node version 0.7.0"
-        )
-    bitcoin.create()
-    bitcoin.spend_elsewhere([frozen], [(PAYEE, 0.9)])
-    upgrades.reopen(SYSTEM, "0.6.0")
-    for reply in (bitcoin.freeze(frozen), *(bitcoin.post(**each) for each in orders)):
-        assert "upgrade finish" in message(reply)
-    assert FrozenCoin.objects.count() == 1

@@ -14,11 +14,7 @@ from quorate.payments import external_ids
 from tests.quorate.bitcoin.conftest import NETWORK, PAYEE, RULES, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
-from tests.tss.simulation import SYSTEM
 from tss.notes import seal_note
-from vaults import upgrades
-from vaults.errors import ServiceError
-from vaults.models import Node
 from wire.node_api.node_api_limits import MAX_NOTE
 from wire.signing.bitcoin_request import BitcoinTransferRequest
 
@@ -106,25 +102,6 @@ def test_ids_must_be_distinct_and_fit_into_the_note_for_a_restore(bitcoin):
     ids = ["".join(draw(alphabet, k=MAX_TOTAL_LENGTH // 200)) for _ in range(200)]
     assert bitcoin.post(**batch(*ids[1:], f"{ids[0]}x")).error == (400, 2006, "outputs")
     assert len(seal_note(bitcoin.create(**batch(*ids)).attempts.get().request)) <= MAX_NOTE
-
-
-@pytest.mark.security
-def test_ids_need_new_nodes_and_a_finished_upgrade_and_rule_out_a_rollback(bitcoin):
-    bitcoin.fund("1", "1")
-    upgrades.reopen(SYSTEM, "0.6.0")
-    assert "upgrade finish" in bitcoin.post(**batch("a")).json["error_message"]
-    upgrades.finish(SYSTEM)
-    node = Node.objects.filter(holders__group__vault=bitcoin.vault).first()
-    Node.objects.filter(pk=node.pk).update(software="0.6.0")
-    assert (
-        "software_too_old: This request needs node version 0.7.0"
-        in bitcoin.post(**batch("a")).json["error_message"]
-    )
-    assert bitcoin.post(**batch(None)).status == 201
-    Node.objects.filter(pk=node.pk).update(software=node.software)
-    bitcoin.change(bitcoin.create(**batch("a")), "cancel")
-    with pytest.raises(ServiceError, match="could pay the external ids"):
-        upgrades.reopen(SYSTEM, "0.6.0")
 
 
 @pytest.fixture

@@ -25,7 +25,7 @@ from tss.models import TssRequest
 from tss.services import replace_request
 from vaults import upgrades
 from vaults.errors import ServiceError
-from vaults.models import ApiKey, Node, Vault
+from vaults.models import ApiKey, Vault
 from wire.signing.signed_request import verify
 
 pytestmark = pytest.mark.paired
@@ -228,14 +228,6 @@ def test_fee_bumps_keep_the_mark_as_gas_and_each_transfers_own_account(customers
     assert [(each.position, each.transfer.account.address) for each in adopted] == [
         *enumerate(customers.addresses)
     ]
-
-
-def test_an_old_node_gets_top_ups_as_ordinary_payments(customers, pipeline):
-    Node.objects.filter(pk=pipeline.coordinator.signers[0].node_id).update(software="0.4.0")
-    customers.post()
-    advance()
-    assert "gas_for" not in sign_requests().get().intent
-    assert parse_intent(sign_requests().get().intent).min_software < "0.5.0"
 
 
 @pytest.mark.parametrize("change", ["revoked_at", "expires_at", "token"])

@@ -13,6 +13,7 @@ from chains.wallet_chains import get_wallet_chain
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
 from mpc.session import KEYGEN, RESHARE, Dealer, Participant, SessionContext, Sign
+from product import VERSION
 from quorate.waas import embedded_issuer
 from quorate.waas.models import Ceremony, Environment, ShareSet
 from quorate.waas.services import environments
@@ -57,7 +58,7 @@ class WalletTestEnvironment:
         organisation = vaults.create_organisation(actor=ACTOR, name="Wallets")
         signer = SimulatedSigner("wallet signer")
         code = vaults.create_enrolment_code(actor=ACTOR, organisation=organisation, name=signer.name)
-        node = vaults.enrol_node(code=code, holder_card=signer.card.to_json(), software="0.1.0")
+        node = vaults.enrol_node(code=code, holder_card=signer.card.to_json(), software=VERSION)
         environment = environments.create_environment(
             actor=ACTOR, organisation=organisation, name="Shop", signer=node, custodial=custodial
         )
@@ -112,7 +113,7 @@ class WalletTestEnvironment:
 
     def sync(self, **fields: Any) -> dict[str, Any]:
         empty: dict[str, Any] = {"running": [], "activated": [], "reports": []}
-        content = canonical_bytes({"software": "0.1.0", "wait_ms": 0} | empty | fields)
+        content = canonical_bytes({"software": VERSION, "wait_ms": 0} | empty | fields)
         status, answer = asyncio.run(post_as_node(self.signer, SIGNER_PATH, content))
         assert status == 200, answer
         return answer

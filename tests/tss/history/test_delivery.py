@@ -7,7 +7,6 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from foundation.audit import throttle
 from tests.tss.history.sides import BATCH, allow, change_policy, report_version, tip_of
 from tests.tss.request_helpers import apply_change, intent, replace_holder, sync_response_for
 from tests.tss.simulation import drive_ceremony
@@ -188,19 +187,11 @@ def test_a_response_is_bounded_but_never_empty(keyed, monkeypatch):
 
 
 @pytest.mark.core
-def test_an_older_node_gets_a_proved_erase_once_it_is_upgraded(keyed, recovery_group):
+def test_a_node_that_missed_a_proved_erase_gets_it_with_its_proofs(keyed, recovery_group):
     change_policy(keyed, **allow("Erase"))
-    old, new = keyed.others
-    report_version("0.4.0", old)
+    old, _ = keyed.others
     request = erase(keyed, recovery_group)
-    assert not request.voters.filter(node=old.node_id).exists()
     cursor = SyncCursor(frozenset(), {}, {str(recovery_group.id): 1})
-    assert [len(sync_response.build_sync_response(each.row, cursor).erasures) for each in (old, new)] == [
-        0,
-        1,
-    ]
-    report_version("0.5.0", old)
-    throttle.reset()
     [shown] = sync_response.build_sync_response(old.row, cursor).erasures
     assert shown["documents"] == proofs.build_historic_documents(TssRequest.objects.get(pk=request.pk))
     assert digests_of(shown["documents"]["decrees"])[-1] == tip_of(keyed)

@@ -53,16 +53,6 @@ def test_a_replaced_node_does_not_count_and_can_be_retired_once_it_has_left(keye
     assert lost.row.retired_at
 
 
-@pytest.mark.security
-def test_a_wallet_signer_counts_only_as_a_holder_and_cannot_be_retired(coordinator, dora):
-    create_environment(actor=SYSTEM, organisation=coordinator.organisation, name="App", signer=dora.row)
-    assert intent(coordinator.request()).history is not None
-    with pytest.raises(ServiceError, match="embedded wallets"):
-        retire_node(actor=SYSTEM, node=dora.row)
-    group = coordinator.new_group(signers=[dora, *coordinator.signers])
-    assert intent(coordinator.request(group)).history is None
-
-
 @pytest.mark.core
 def test_a_retired_node_does_not_count_and_joins_nothing(coordinator, dora):
     with pytest.raises(ServiceError, match="Only an administrator"):

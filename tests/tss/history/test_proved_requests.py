@@ -4,7 +4,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from tests.tss.history.sides import (
@@ -36,7 +35,6 @@ from tss import freezes, history, services
 from tss.models import Approval, HistoryEntry, TssRequest
 from tss.requests import stalled
 from tss.services.scheduled_refresh import request_due_refreshes
-from vaults import upgrades
 from vaults.models import Group, Node, Organisation, Vault
 from wire.history import proofs
 from wire.intents.intent import HistoryLink
@@ -44,7 +42,7 @@ from wire.intents.intent import HistoryLink
 
 def test_a_first_key_is_the_root_of_a_proved_history(coordinator):
     request = coordinator.succeeded()
-    assert (intent(request).history, intent(request).min_software) == (HistoryLink(), "0.5.0")
+    assert intent(request).history == HistoryLink()
     assert [each.digest for each in stored_entries()] == [tip_of(coordinator)] == [request.digest]
 
 
@@ -84,7 +82,7 @@ def test_only_governance_entries_move_the_tip_and_a_sign_has_no_link(keyed):
     [side] = history.load_state(keyed.vault.pk).sides
     assert side.sets[str(keyed.group.id)].certificate_hash == active_set_hash(keyed.group)
     sign = intent(keyed.request(type="Sign", batch=BATCH))
-    assert (sign.history, sign.min_software) == (None, "0.1.0")
+    assert sign.history is None
 
 
 def test_an_erase_and_an_export_leave_entries(keyed, signing_group):
@@ -102,21 +100,7 @@ def test_an_older_node_cannot_join_a_proved_vault(keyed):
     group = keyed.new_group(type="SigningGroup", signers=[dora, erin])
     error = request_error(keyed, group=group, **from_main(keyed))
     assert error.code == 2029
-    assert "0.5.0 or newer. Upgrade the nodes of these holders: Dora (0.4.0). Older nodes" in error.message
-
-
-@pytest.mark.core
-def test_a_proved_vault_rules_out_a_rollback(keyed):
-    with pytest.raises(CommandError, match=f"vault {keyed.vault.id} has a proved history"):
-        call_command("upgrade", "reopen", "--back-to", "0.4.0")
-    assert upgrades.is_finished("0.5.0")
-
-
-def test_no_vault_becomes_proved_once_a_rollback_is_prepared(coordinator):
-    request = coordinator.approved()
-    upgrades.reopen(SYSTEM, "0.4.0")
-    coordinator.start_job(request)
-    assert "rollback" in reload_request(request).state_reason
+    assert "or newer. Upgrade the nodes of these holders: Dora (0.4.0)." in error.message
 
 
 def test_a_freeze_that_only_nodes_know_can_be_lifted_in_a_proved_vault(keyed, monkeypatch):

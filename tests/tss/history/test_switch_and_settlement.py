@@ -30,13 +30,13 @@ from tests.tss.request_helpers import (
     intent,
     request_error,
 )
-from tests.tss.simulation import SYSTEM, reload_request
+from tests.tss.simulation import reload_request
 from tests.tss.voting.refused_decisions import decision_refusal
 from tss import proofs, services
 from tss.documents import parse_certificate, parse_intent
 from tss.freezes import select_freezing_nodes
 from tss.models import Approval
-from vaults import representation, upgrades
+from vaults import representation
 from vaults.errors import ServiceError
 from vaults.models import Node, Vault
 from vaults.services import HolderChoice, replace_holder
@@ -68,7 +68,7 @@ def test_the_switch_names_every_live_set_and_needs_no_recovery_node(
     shown = proofs.build_documents(request)["certificates"]
     assert {parse_certificate(proofs.from_base64(each)).hash() for each in shown} == live
     [entry] = stored_entries()
-    assert (set(entry.named), entry.intent.min_software, tip_of(keyed)) == (live, "0.5.0", request.digest)
+    assert (set(entry.named), tip_of(keyed)) == (live, request.digest)
     assert shown_history()["proved"]
     assert reload_request(waiting).state == "Unsatisfiable"
     assert intent(keyed.succeeded(type="Refresh")).history == HistoryLink(bytes.fromhex(request.digest))
@@ -101,11 +101,6 @@ def test_a_waiting_group_of_an_older_release_keeps_a_new_vault_unproved(coordina
 def test_a_waiting_group_of_an_older_release_cannot_join_a_proved_vault(keyed):
     error = request_error(keyed, group=group_of_older_release(keyed), **from_main(keyed))
     assert "create it again" in error.message
-
-
-def test_the_switch_waits_for_the_end_of_the_upgrade(keyed, unproved):
-    upgrades.reopen(SYSTEM, "0.4.0")
-    assert "upgrade finish" in request_error(keyed, **SWITCH).message
 
 
 @pytest.mark.core

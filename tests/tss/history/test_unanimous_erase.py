@@ -11,17 +11,14 @@ from tests.tss.restore.helpers import (
     change_policy,
     deal_group,
     only,
-    reshare,
     run_with_consent,
     succeed_with_consent,
     sync,
 )
 from tests.tss.simulation import SYSTEM
 from tss.documents import parse_intent
-from tss.nodes.erase_delivery import list_vault_erasures
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.services import cancel_request
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Group, Node
@@ -58,17 +55,12 @@ def keepers(site):
     return [name for name in NAMES if site.nodes[name].store.shares.epoch_of(str(former_main().pk))]
 
 
-def test_after_a_promotion_every_main_holder_approves_and_old_nodes_are_left_out(site):
-    Node.objects.filter(name="Carol").update(software="0.5.0")
+def test_after_a_promotion_every_main_holder_approves(site):
     Node.objects.filter(name="Dave").update(owner=(member := create_member(site, "dave", "admin")))
     request = site.ask("Erase", former_main(), actor=Actor.of_member(member))
-    assert (approvals_of(request), parse_intent(request.intent).min_software) == (3, "0.6.0")
-    assert not request.voters.filter(node__name="Carol").exists()
+    assert approvals_of(request) == 3
     with only(site, *MAIN):
         run_with_consent(site, request)
-    assert list_vault_erasures(Node.objects.get(name="Carol"), site.vault) == []
-    with pytest.raises(ServiceError, match=r"Carol \(0.5.0\). Older nodes cannot read an Erase"):
-        reshare(site, *NAMES)
     sync(site)
     assert keepers(site) == []
 
@@ -91,10 +83,6 @@ def test_a_refresh_is_demanded_if_a_unanimous_vote_is_impossible(site):
             site.ask("Erase", former_main())
         assert caught.value.code == 2029
 
-    Node.objects.filter(name="Dave").update(software="0.5.0")
-    assert_refused(r"Dave \(0.5.0\)")
-    upgrades.reopen(SYSTEM, "0.5.0")
-    assert_refused("upgrade finish")
     current_main_group(site).holders.filter(name="Dave").update(replaced_elsewhere=True)
     assert_refused("Dave is being replaced")
 

@@ -34,9 +34,8 @@ from tests.wire.contract_builders import (
 from tss.services import cancel_request, resubmit_request
 from vaults import policies
 from vaults.errors import ServiceError
-from vaults.models import Node, PolicyAttachment, Vault
+from vaults.models import PolicyAttachment, Vault
 from vaults.services import create_vault
-from wire.intents.intent import Intent
 from wire.policy import address_book
 from wire.policy.contract_descriptors import ContractDescriptors
 from wire.summaries.facts import NO_PROOF
@@ -62,9 +61,7 @@ def ask_alice(coordinator):
 @pytest.mark.usefixtures("unproved")
 def test_a_node_fetches_a_descriptor_once_and_a_plain_transfer_touches_none(coordinator, monkeypatch):
     first, *others = many_contracts(3)
-    Node.objects.update(software="0.3.0")
-    added = coordinator.succeed("PolicyChange", policy=change(first))
-    assert Intent.parse(added.intent.encode()).min_software == "0.3.0"
+    coordinator.succeed("PolicyChange", policy=change(first))
     kept = policies.current_policy(Vault.objects.get()).to_full_json()["book"]["contracts"]
     coordinator.succeed("PolicyChange", policy={"book": {"contracts": kept + others}})
     alice = coordinator.nodes["Alice"]
@@ -194,7 +191,7 @@ def test_a_summary_previews_ten_descriptors_and_links_to_the_others(coordinator)
 
 
 @pytest.mark.core
-def test_the_coordinator_refuses_bad_descriptors_and_old_nodes(coordinator):
+def test_the_coordinator_refuses_bad_descriptors(coordinator):
     other = create_vault(
         actor=SYSTEM, organisation=coordinator.organisation, name="Other", type="Org-Controlled"
     )
@@ -214,9 +211,6 @@ def test_the_coordinator_refuses_bad_descriptors_and_old_nodes(coordinator):
     for fields, problem in faults:
         with pytest.raises(ServiceError, match=rf"policy\.book\.contracts\[0\].*{problem}"):
             coordinator.ask("PolicyChange", policy=change(ROUTER | fields))
-    Node.objects.filter(pk=coordinator.nodes["Bob"].identity.node_id).update(software="0.2.0")
-    with pytest.raises(ServiceError, match=r"software_too_old.*Bob \(0\.2\.0\)"):
-        coordinator.ask("PolicyChange", policy=change(ROUTER))
     assert not coordinator.vault.policy_attachments.exists()
 
 

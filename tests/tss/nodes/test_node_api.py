@@ -14,8 +14,8 @@ from config.asgi import application
 from config.celery import app
 from foundation.audit.sequencer import current_rows
 from foundation.runtime import long_poll, pubsub
+from product import VERSION
 from signers.store.identity import NodeIdentity
-from tests.quorate.accounts.authenticator import Authenticator
 from tests.tss.node_api_client import (
     ENROL,
     PEERS,
@@ -42,7 +42,6 @@ from tss.nodes import sync_response
 from vaults import services as vaults
 from vaults.models import Node
 from wire.codec.canonical_json import canonical_bytes
-from wire.holders.passkey_credential import RS256
 from wire.node_api.node_request_signature import sign_request
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
@@ -293,7 +292,7 @@ def test_enrolment_is_idempotent_and_its_code_works_for_only_one_node(
 ) -> None:
     dora = SimulatedSigner("Dora")
     code = vaults.create_enrolment_code(actor=SYSTEM, organisation=coordinator.organisation, name="Dora")
-    content = canonical_bytes({"code": code, "holder_card": dora.card.to_json(), "software": "0.1.0"})
+    content = canonical_bytes({"code": code, "holder_card": dora.card.to_json(), "software": VERSION})
     expected = {"organisation_id": str(coordinator.organisation.id), "name": "Dora"}
     for _ in range(2):
         assert asyncio.run(post_as_node(dora, ENROL, content)) == (200, expected)
@@ -302,7 +301,7 @@ def test_enrolment_is_idempotent_and_its_code_works_for_only_one_node(
     eve = SimulatedSigner("Eve")
     assert asyncio.run(post_as_node(eve, ENROL, content))[0] == 401
     assert asyncio.run(post_as_node(eve, ENROL, content, node_id=dora.node_id))[0] == 401
-    stolen = canonical_bytes({"code": code, "holder_card": eve.card.to_json(), "software": "0.1.0"})
+    stolen = canonical_bytes({"code": code, "holder_card": eve.card.to_json(), "software": VERSION})
     for _ in range(3):
         assert asyncio.run(post_as_node(eve, ENROL, stolen))[0] == 403
     denied = current_rows().get(act="node.enrolment_denied")
@@ -330,11 +329,6 @@ def test_r5_peer_list_has_only_nodes_of_the_same_organisation_and_service_signer
     assert shown(alice) == {**expected, "service": card}
     assert set(shown(stranger)) == {"service"}
     assert set(shown(service)) == {"Stranger", *(each.name for each in coordinator.signers)}
-    # A card that the asker's software could not read would spoil the whole list.
-    others[0].new_card("passkey", Authenticator(RS256))
-    for software, read in (("0.1.0", False), ("0.2.0", True)):
-        Node.objects.filter(pk=alice.node_id).update(software=software)
-        assert (others[0].name in shown(alice)) == read
     assert asyncio.run(post_as_node(SimulatedSigner("Nobody"), PEERS, canonical_bytes({})))[0] == 401
     assert asyncio.run(post_as_node(alice, PEERS, canonical_bytes({"all": True})))[1]["field"] == "all"
 
@@ -348,8 +342,8 @@ def test_last_seen_time_is_recorded_but_not_rewritten_on_every_sync(
     assert first is not None
     sync(alice)
     assert alice.row.last_seen_at == first
-    sync(alice, software="0.2.0")
-    assert alice.row.software == "0.2.0"
+    sync(alice, software="9.0.0")
+    assert alice.row.software == "9.0.0"
 
 
 async def _poll_while(signer: SimulatedSigner, act: Any, **changes: Any) -> tuple[dict[str, Any], float]:

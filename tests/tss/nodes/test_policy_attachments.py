@@ -36,8 +36,7 @@ from tss.reports.verification_documents import build_intent_documents, build_rec
 from tss.services import cancel_request, resubmit_request
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
-from vaults.errors import ServiceError
-from vaults.models import Node, PolicyAttachment, Vault
+from vaults.models import PolicyAttachment, Vault
 from vaults.services import create_vault
 from verifier.quorate_verify import verify
 from wire.intents.intent import Intent
@@ -82,7 +81,6 @@ def test_a_node_fetches_the_address_book_once_and_a_receipt_includes_it(coordina
 
     assert [node.transport.fetched for node in coordinator.nodes.values()] == [[LARGE.hash]] * 3
     assert (len(request.policy) < 1000, request.approvals_needed) == (True, 3)
-    assert Intent.parse(request.intent.encode()).min_software == "0.3.0"
     assert "株式会社サンプル" in request_status.full_description(
         alice.store, alice.store.requests.get(request.digest)
     )
@@ -274,20 +272,8 @@ def test_approving_a_key_gen_does_not_protect_its_address_book_from_deletion(coo
     assert not attachments.has(LARGE.hash)
 
 
-@pytest.mark.usefixtures("unproved")
-def test_a_large_address_book_needs_upgraded_nodes_and_a_small_one_stays_inline(coordinator):
-    coordinator.join("Dave")
-    dave = coordinator.nodes["Dave"]
-    dave.pin_anchor(
-        coordinator.nodes["Alice"].anchor(str(coordinator.vault.id)), checked_how="test", pinned_by="Dave"
-    )
-    group = coordinator.group("Dave", "Alice", type="SigningGroup")
-    coordinator.succeed("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(coordinator).id))
-    Node.objects.filter(pk=dave.identity.node_id).update(software="0.2.0")
-    with pytest.raises(ServiceError, match=r"software_too_old.*0\.3\.0.*Dave \(0\.2\.0\)"):
-        coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
+def test_a_small_address_book_stays_inline(coordinator):
     request = coordinator.ask("PolicyChange", policy={"book": BOOK.to_json()})
-    assert Intent.parse(request.intent.encode()).min_software == "0.2.0"
     assert json.loads(request.new_policy)["book"] == BOOK.to_json()
     assert not PolicyAttachment.objects.exists()
 
@@ -334,7 +320,7 @@ def test_r35_a_required_memo_is_enforced_by_nodes_and_shown_in_the_receipt(coord
         coordinator.open(name)
     batch = library_transactions.library_batch("solana: deposit")
     request = coordinator.succeed("Sign", current_main_group(coordinator), batch=batch)
-    assert (Intent.parse(request.intent.encode()).min_software, request.approvals_needed) == ("0.3.0", 2)
+    assert request.approvals_needed == 2
     receipt = build_receipt(TssRequest.objects.get(pk=request.pk))
     report, fault = verify(json.dumps(receipt), anchor_of(TssRequest.objects.get(type="KeyGen")))
     assert fault is None

@@ -24,7 +24,7 @@ from tss.reports.pending_erasures import list_pending_erasures
 from tss.sync import notify_nodes
 from vaults import services
 from vaults.errors import ServiceError
-from vaults.models import Group, Node
+from vaults.models import Group
 from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.policy.policy_statement import SignedPolicyStatement
 
@@ -170,7 +170,7 @@ def test_a_former_holder_erases_after_a_recovery(coordinator, is_restored):
     assert epochs(site, "Alice") == set()
 
 
-def test_only_valid_statements_are_relayed_and_only_to_nodes_that_can_read_them(waiting):
+def test_only_valid_statements_are_relayed(waiting):
     save(waiting, "Bob")
     [good], sign = exchange(waiting, "Alice"), waiting.nodes["Bob"].identity.sign
     changes = ({"state": "erased"}, {"vault_id": "other"}, {"epoch": 3}, {"node_id": "other"})
@@ -179,8 +179,6 @@ def test_only_valid_statements_are_relayed_and_only_to_nodes_that_can_read_them(
         with pytest.raises(ServiceError, match=r"saved\["):
             exchange(waiting, "Bob", *bad)
     assert exchange(waiting, "Bob", replace(good, session_id=bytes(32)).signed_by(sign), good) == (good,)
-    Node.objects.filter(name="Alice").update(software="0.5.0")
-    assert exchange(waiting, "Alice") == ()
 
 
 def test_a_node_with_many_shares_does_not_crowd_out_another(waiting, monkeypatch):

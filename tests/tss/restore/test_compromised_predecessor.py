@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
+from product import VERSION
 from signers.coordinator.responses import EndedCeremony
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.request_helpers import create_member
@@ -157,7 +158,7 @@ def test_a_service_signer_that_the_dump_lacks_is_offered_to_others_only_once_it_
     card = replace(card, signature=signer.sign(card.signed_bytes()))
     assert vaults.restore_node(organisation=organisation, card=card).kind == NodeKind.API
     code = vaults.create_enrolment_code(actor=SYSTEM, organisation=None, name="Service", service=True)
-    node = vaults.enrol_node(code=code, holder_card=card.to_json(), software="0.5.0")
+    node = vaults.enrol_node(code=code, holder_card=card.to_json(), software=VERSION)
     assert (node.kind, node.organisation, node.name) == (NodeKind.SERVICE, None, "Service")
 
 

@@ -15,7 +15,6 @@ from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import explanation_of, replace_holder
 from tests.tss.sign_requests import sign_params
 from tss.models import TssRequest
-from vaults.models import Node
 
 NO_CODE = "you must decide on your node, because your node has a warning about the request"
 FINGERPRINT = " ".join(["ab12"] * 16)
@@ -67,7 +66,6 @@ def test_a_node_that_provably_cheated_is_still_blamed_by_name(coordinator, ann):
 
 @pytest.mark.parametrize("code", ["unpinned_node", "no_anchor"])
 def test_not_paired_yet_ends_with_the_pairing(coordinator, ann, code):
-    Node.objects.update(software="0.6.0")
     request, (first, second, third) = coordinator.request(), coordinator.signers
     refuse(first, request, code, unpinned(second))
     for trusted, is_paired in (([third.node_id], False), ([second.node_id, str(request.vault_id)], True)):

@@ -111,12 +111,6 @@ def test_r14_only_a_vote_lets_the_requester_pay_while_a_laptop_is_closed(three):
     assert "requester_votes" not in resubmit_request(actor=SYSTEM, request=cancelled).new_policy
 
 
-def test_r14_the_option_needs_new_nodes(three):
-    Node.objects.filter(name="Carol").update(software="0.5.0")
-    with pytest.raises(ServiceError, match=r"counts the requester's approval needs version 0\.6\.0"):
-        three.ask("PolicyChange", policy={"requester_votes": True})
-
-
 @pytest.mark.security
 def test_r14_the_requesters_node_asks_for_no_approval_and_does_not_repeat_one(three):
     (three.real.folder / "Alice/policy.toml").write_text(ASK_POLICY)
