@@ -291,7 +291,7 @@ class Vault:
     def generate_key(
         self, group_id: str, *, history: str = "", description: str = "", idempotency_key: str = ""
     ) -> "Request":
-        """Request the vault's first key from a new Main group. `history` may be "proved" or "unproved"."""
+        """Request the vault's first key from a new Main group. `history` may only be "proved"."""
         body = key_gen_request(group_id, history, description)
         return self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 

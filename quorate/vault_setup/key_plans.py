@@ -14,7 +14,6 @@ from django.db import transaction
 from quorate.dashboard.models import KeyPlan
 from quorate.status.node_setup import current_report
 from tss.builders import RequestParams
-from tss.builders.first_history import PROVED
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.selectors import list_replaced_nodes
 from tss.services import create_request
@@ -23,12 +22,10 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupType, Member, Node, Role, Vault
-from vaults.representation import reads_history
 from vaults.scopes import VOTING_ROLES
 from vaults.selectors import retired_nodes
 from vaults.services.group_changes import retire_group
 from vaults.services.vaults import check_threshold
-from wire.intents.intent import PROVED_HISTORY_SINCE
 
 logger = logging.getLogger(__name__)
 
@@ -128,15 +125,12 @@ def _advance(vault: Vault) -> None:
         return
     group = _ensure_group(plan, actor, nodes)
     if all(has_pinned_all(node, nodes) for node in nodes):
-        # New nodes refuse an unproved key, so an old node outside the plan must not decide this.
-        can_prove = upgrades.is_finished(PROVED_HISTORY_SINCE) and all(map(reads_history, nodes))
         create_request(
             RequestParams(
                 actor=actor,
                 vault=vault,
                 type=RequestType.KEY_GEN,
                 target_group_id=str(group.pk),
-                history=PROVED if can_prove else "",
             )
         )
         plan.delete()

@@ -58,10 +58,17 @@ def check_software(intent: Intent) -> None:
         )
 
 
+def check_is_proved(intent: Intent) -> None:
+    """Refuse a first key without a proved history, whatever the node's rules say (R40)."""
+    if intent.source is None and intent.history is None:
+        raise RefusalError("unproved_request", "a new key needs a proved history: upgrade the coordinator")
+
+
 def check_protocol(intent: Intent) -> None:
     """Refuse a request whose protocol this node does not run for its type, or whose list of curves is
     invalid.
     """
+    check_is_proved(intent)
     if intent.protocol not in allowed_protocols(intent.type, intent.sign):
         raise RefusalError(
             "unknown_protocol",

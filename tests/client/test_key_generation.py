@@ -1,14 +1,14 @@
-"""The Python client passes on the caller's choice of history."""
+"""The Python client requests a first key."""
 
 from tests.tss.request_helpers import intent
 from tests.tss.simulation import SYSTEM
 from vaults.services import create_vault
 
 
-def test_a_key_is_proved_unless_the_caller_asks_otherwise(world):
+def test_a_key_is_proved(world):
     coordinator = world.coordinator
     row = create_vault(actor=SYSTEM, organisation=coordinator.organisation, name="New", type="Org-Controlled")
     vault = world.client().vault(str(row.pk))
-    for history in ("", "proved", "unproved"):
+    for history in ("", "proved"):
         request = vault.generate_key(str(coordinator.new_group(vault=row).pk), history=history)
-        assert (intent(world.row(request)).history is None) == (history == "unproved")
+        assert intent(world.row(request)).history is not None

@@ -1,6 +1,7 @@
 """Fixtures that provide real nodes and close them after each test."""
 
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -14,6 +15,7 @@ from signers.checks.share_sets.erasure_rules import list_reasons_to_keep
 from signers.store.store import NodeStore
 from tests import fixture_cache
 from tests.services.databases import temporary_database
+from tests.signers.earlier_release import unsealed_nodes
 from tests.signers.vault_history import Member, VaultHistory, build_three_group_vault
 from tests.signers.world import World
 
@@ -28,7 +30,7 @@ def both_kinds() -> None:
 @pytest.fixture(autouse=True)
 def _close_unproved_package(request: pytest.FixtureRequest) -> Iterator[None]:
     """Fail each test without the marker `unproved` that enters `signers/checks/unproved/`."""
-    with pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch, nullcontext() if fixture_cache.PROVED else unsealed_nodes():
         if request.node.get_closest_marker("unproved") is None:
             # `pytest.fail` raises no `Exception`, so the node cannot turn it into a refusal.
             patch.setattr(

@@ -6,6 +6,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
+from unittest.mock import patch
 
 from django.db import connection
 from nacl.public import PrivateKey
@@ -20,6 +21,7 @@ from mpc.pairs import Pairs, PendingPairs
 from mpc.signing import EXPORT
 from product import VERSION
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.earlier_release import unsealed_nodes
 from tss import services
 from tss.builders import RequestParams
 from tss.ceremonies import driver, mailbox, share_statements
@@ -40,7 +42,7 @@ from tss.services.first_policy import complete_first_policy
 from tss.voting import node_decisions, passkey_votes
 from vaults import services as vaults
 from vaults.actors import Actor
-from vaults.models import ApiKey, Group, Member, Node, Organisation, ReleaseUpgrade, Vault
+from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
 from vaults.policies import current_policy
 from vaults.services import HolderChoice
 from wire.ceremonies.abort import Abort
@@ -56,10 +58,13 @@ SYSTEM = Actor.system("test")
 
 @contextmanager
 def unproved_first_keys():
-    """Let a KeyGen or an Import start a vault whose history is not proved, as during the upgrade to 0.5.0."""
-    ReleaseUpgrade.objects.update_or_create(version="0.5.0", defaults={"finished_at": None})
-    yield
-    ReleaseUpgrade.objects.filter(version="0.5.0").delete()
+    """Let a KeyGen or an Import start a vault whose history is not proved, as 0.7.0 could."""
+    with (
+        unsealed_nodes(),
+        patch("tss.builders.intents.build_history_link", return_value=None),
+        patch("tss.requests.preconditions._find_unproved_problem", return_value=""),
+    ):
+        yield
 
 
 def skip_backup_default(vault):
@@ -69,9 +74,9 @@ def skip_backup_default(vault):
     vault.save(update_fields=["policy", "backup_choice"])
 
 
-def _complete_first_policy(context, group):
+def _complete_first_policy(context):
     if context.vault.backup_choice != _WITHOUT_OPTION:
-        complete_first_policy(context, group)
+        complete_first_policy(context)
 
 
 # The product no longer creates such vaults, but the tests of stored vaults and of old nodes need them.

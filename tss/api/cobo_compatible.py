@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 from tss import responses, selectors, services
 from tss.api.schemas import NEW_COMPATIBLE_REQUEST
-from tss.builders.first_history import explain_unproved, list_old_nodes
 from tss.builders.params import COMPATIBLE, RequestParams
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.review_flags import describe_consequences
@@ -76,22 +75,14 @@ class CompatibleRequestCancelView(ApiView):
 
 
 def build_creation_notes(created: TssRequest, known: Sequence[str] = ()) -> responses.CreationNotes:
-    """Return an open request's warnings, after the `known` ones, and whether a first key is proved."""
+    """Return an open request's warnings, after the `known` ones, and the history of a first key."""
     if created.state not in OPEN_STATES or created.type == SIGN:
         return {}
     warnings = [*known, *describe_consequences(created)]
     notes: responses.CreationNotes = {"warnings": warnings} if warnings else {}
     if created.type not in KEY_CREATION_TYPES:
         return notes
-    warning = explain_unproved(created)
-    old = list_old_nodes(created.vault.organisation, created.vault) if warning else []
-    history: VaultHistory = {
-        "proved": not warning,
-        "conflict": False,
-        "nodes_to_upgrade": [
-            {"tss_node_id": node.pk, "name": node.name, "software": node.software} for node in old
-        ],
-    }
+    history: VaultHistory = {"proved": True, "conflict": False, "nodes_to_upgrade": []}
     return {**notes, "history": history}
 
 

@@ -10,7 +10,6 @@ from msgspec.json import schema as schema_of
 from tss.api.filters import DIRECTIONS, MAX_TEXT, MIN_TEXT, SORT_BY, TIME_FILTERS
 from tss.api.key_import import KeyImportBody
 from tss.api.record_schemas import derive_schema
-from tss.builders.first_history import HISTORY_KINDS
 from tss.models import COMPATIBLE_TYPES, RequestType, State
 from tss.responses import STATUSES, ExternalId
 from vaults.api.body import RequestBody
@@ -108,7 +107,7 @@ _BATCH = derive_schema(BatchInput, items=_NOT_EMPTY, payloads=None, path=_PATH, 
 _PAYLOADS = derive_schema(PayloadListInput, payloads=_NOT_EMPTY, path=_PATH, data=_DATA)
 _RECIPIENT = strict_object({"node_id": NODE_ID, **derive_schema(ExportRecipient)["properties"]})
 _IMPORTED_KEYS = derive_schema(KeyImportBody, node_id=NODE_ID, keys=_NOT_EMPTY)
-_OPTIONS = {"description": _DESCRIPTION, "accept_overlap": BOOLEAN, "history": choice(*HISTORY_KINDS)}
+_OPTIONS = {"description": _DESCRIPTION, "accept_overlap": BOOLEAN, "history": choice("proved")}
 _NATIVE_OPTIONS = {
     "target_group_id": UUID,
     "source_group_id": UUID,

@@ -3,7 +3,6 @@
 from tss.abilities import may_request
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
-from tss.builders.first_history import HISTORY_KINDS
 from tss.builders.params import RequestParams
 from tss.freezes import is_stopped_by_freeze
 from tss.models import (
@@ -35,8 +34,8 @@ def check_fields(params: RequestParams) -> None:
         raise invalid("prove_history", f"is not allowed in a request of type {params.type}")
     if params.history and params.type not in KEY_CREATION_TYPES:
         raise invalid("history", f"is not allowed in a request of type {params.type}")
-    if params.history not in ("", *HISTORY_KINDS):
-        raise invalid("history", f"must be {' or '.join(HISTORY_KINDS)}")
+    if params.history not in ("", "proved"):
+        raise invalid("history", "must be proved, because every new key is proved")
 
 
 def check_vault_allows(context: CreationContext) -> None:

@@ -7,12 +7,12 @@ from django.utils import timezone
 from tss import history_sides
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
-from tss.builders.first_history import is_unbound, starts_proved
 from tss.builders.source_holders import count_approvals_to_settle
 from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
 from vaults.errors import wrong_state
 from vaults.representation import to_milliseconds
 from wire.history.state import VaultState
+from wire.holders.manifest import is_bound_group_id
 from wire.intents.intent import PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
 from wire.policy.vault_policy import VaultPolicy
 
@@ -23,12 +23,12 @@ def build_history_link(context: CreationContext, draft: Draft) -> HistoryLink | 
         _check_every_side_allows(context.conflict, context.policy, draft)
         return None
     if draft.source is None:
-        return HistoryLink() if starts_proved(draft.target, context.params.history) else None
+        return HistoryLink()
     if context.params.prove_history and context.unproved:
         return context.unproved.build_switch()
     if not context.tip:
         return None
-    if is_unbound(draft.target):
+    if draft.held is None and not is_bound_group_id(str(context.vault.pk), str(draft.target.pk)):  # R36
         raise wrong_state(
             f"The group was created before version {PROVED_HISTORY_SINCE}, so it cannot join a proved "
             "history. Delete the group and create it again.",

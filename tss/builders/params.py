@@ -61,7 +61,7 @@ class RequestParams:
     * `holders`, `threshold`: the new roster of a Reshare.
     * `policy`: the rules that a PolicyChange changes.
     * `prove_history`: whether a PolicyChange also switches the vault to a proved history.
-    * `history`: "proved" or "unproved" for a KeyGen or an Import; "" lets the coordinator choose.
+    * `history`: "" or "proved" for a KeyGen or an Import. Both mean the same.
     * `original_main`: what a RoleChange does with the old Main group.
     * `batch`: the messages of a Sign. It has no items if payloads determine them, and no scheme if the
       payloads are PSBTs.

@@ -209,11 +209,6 @@ _ROWS: dict[str, Advice] = {
         Retry.NO,
         "have the oldest nodes upgraded if they must sign. Otherwise a new request leaves them out",
     ),
-    "unproved_key": Advice(
-        Who.OPERATOR,
-        Retry.NO,
-        "finish the upgrade of the coordinator and of all nodes, so that the key gets a proved history",
-    ),
     # The vault
     FROZEN: Advice(
         Who.GROUP,

@@ -5,9 +5,6 @@ the coordinator can undo it. A user who doubts it must cancel the request or hav
 """
 
 from tss.approval_cache import get_approvals
-from tss.builders.first_history import (
-    explain_unproved,
-)
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Decision, TssRequest
 from tss.reports.lockouts import find_new_lockouts
@@ -29,7 +26,7 @@ def list_review_flags(request: TssRequest) -> list[Notice]:
 def list_consequences(request: TssRequest) -> list[Notice]:
     """Return the warnings about what the request would leave behind."""
     try:
-        found = {"unproved_key": explain_unproved(request), **find_new_lockouts(request)}
+        found = find_new_lockouts(request)
         found.update(("no_ecdsa", text) for text in warn_of_large_group(parse_intent(request.intent)))
     except (CanonicalError, WireError):
         return []

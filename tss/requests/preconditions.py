@@ -180,6 +180,8 @@ def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultSnaps
 
 
 def _find_unproved_problem(request: TssRequest, intent: Intent) -> str:
+    if intent.source is None:
+        return "every new key needs a proved history, so create the request again"
     past = open_unproved_past(request.vault, intent)
     return past.find_problem(intent) if past else ""
 

@@ -47,7 +47,7 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
         context = lock_and_load_context(wish)
         draft = build_draft(context)
         if context.type in KEY_CREATION_TYPES:
-            complete_first_policy(context, draft.target)
+            complete_first_policy(context)
         for _ in range(_ID_TRIES):
             now = datetime.now(UTC)
             request, voters = build_rows(context, draft, _generate_id(now), now)

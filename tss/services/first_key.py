@@ -9,7 +9,6 @@ from django.db import transaction
 from django.utils import timezone
 
 from tss.builders import RequestParams
-from tss.builders.first_history import PROVED, UNPROVED
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.requests.preconditions import is_past_commit_point
@@ -34,14 +33,12 @@ def request_first_key(
     vault_name: str,
     nodes: Sequence[Node],
     threshold: int,
-    history: str = "",
     requester_votes: bool = False,
 ) -> TssRequest:
     """Return the KeyGen request for a `threshold`-of-`nodes` key in the named vault, creating it if needed.
 
     An open or successful request is returned unchanged, and a failed request is retried if that can help.
     Raises ServiceError like the API does, and 2029 if the vault already has a key with other holders.
-    `history` is as in `RequestParams`, and an existing request must match it.
     `requester_votes` turns on that option of the vault policy.
     """
     # The input is validated before anything is created.
@@ -54,23 +51,17 @@ def request_first_key(
     if requester_votes and not current_policy(group.vault).requester_votes:
         set_first_policy(actor=actor, vault=group.vault, changes={"requester_votes": True})
     request = _newest_key_gen(group)
-    if request is not None and request.state in (*OPEN_STATES, State.SUCCEEDED, State.FAILED):
-        kind = PROVED if parse_intent(request.intent).history or group.vault.history_tip else UNPROVED
-        if history in ("", kind):
-            return retry_request(actor=actor, request=request) if request.state == State.FAILED else request
-        if request.state != State.FAILED:
-            raise wrong_state(
-                f"The key of request {request.id} is {kind}. Cancel that request if it is still open, or use "
-                "another vault.",
-                "history",
-            )
+    if request is not None and request.state in (*OPEN_STATES, State.SUCCEEDED):
+        return request
+    # An earlier release may have left a failed request for an unproved key, which cannot run again.
+    if request is not None and request.state == State.FAILED and parse_intent(request.intent).history:
+        return retry_request(actor=actor, request=request)
     return create_request(
         RequestParams(
             actor=actor,
             vault=group.vault,
             type=RequestType.KEY_GEN,
             target_group_id=str(group.id),
-            history=history,
         )
     )
 

@@ -5,25 +5,20 @@ from dataclasses import replace
 from django.db.models import Q
 
 from tss.builders.context import CreationContext
-from tss.builders.first_history import starts_proved
 from tss.models import CeremonyState, State, TssRequest
 from tss.requests.expiry import recheck_requests
 from vaults.errors import wrong_state
-from vaults.models import Group
 from vaults.services.vaults import store_first_policy
 
 
-def complete_first_policy(context: CreationContext, group: Group) -> None:
-    """Give the locked vault's policy the option exactly if its key is proved. Raises ServiceError 2029.
-
-    An earlier release may have created the vault without it, and nodes refuse it for an unproved key.
-    """
-    vault, is_proved = context.vault, starts_proved(group, context.params.history)
-    if context.policy.erase_after_backup == is_proved:
+def complete_first_policy(context: CreationContext) -> None:
+    """Give the locked vault's policy the option if it lacks it. Raises ServiceError 2029."""
+    vault = context.vault
+    if context.policy.erase_after_backup:
         return
     # Other failed requests do not count, because their retry checks the policy again.
     may_complete = Q(state=State.RUNNING) | Q(ceremonies__state=CeremonyState.STALLED)
     if earlier := TssRequest.objects.filter(may_complete, vault=vault).first():
         raise wrong_state(f"Request {earlier.id} may still create the vault's key. Wait until it has ended.")
-    store_first_policy(context.params.actor, vault, replace(context.policy, erase_after_backup=is_proved))
+    store_first_policy(context.params.actor, vault, replace(context.policy, erase_after_backup=True))
     recheck_requests(vault)

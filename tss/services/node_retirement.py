@@ -1,4 +1,4 @@
-"""Retirement of an unused node, which can then join no group and keeps no new vault unproved.
+"""Retirement of an unused node, which can then join no group.
 
 The node can still connect, because it may have old shares to erase, or requests that a restore needs.
 """

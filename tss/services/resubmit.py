@@ -6,9 +6,6 @@ from typing import Any
 from django.utils import timezone
 
 from tss.builders import RequestParams
-from tss.builders.first_history import (
-    PROVED,
-)
 from tss.builders.params import ImportedKeys
 from tss.documents import parse_intent, parse_manifest
 from tss.models import RequestType, State, TssRequest
@@ -125,8 +122,6 @@ def _rebuild_params(actor: Actor, request: TssRequest) -> RequestParams:
         threshold=manifest.threshold if is_reshare else None,
         policy=_diff_policy(request) if request.new_policy else None,
         prove_history=bool(intent.history and intent.history.sets),
-        # A repetition never weakens a first key, and proves it if that has become the default.
-        history=PROVED if intent.history and intent.source is None else "",
         original_main=intent.original_main,
         batch=intent.sign,
         recipient=intent.export,

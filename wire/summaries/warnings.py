@@ -30,12 +30,6 @@ def is_unproved_key(intent: Intent) -> bool:
 
 def loss_warnings(documents: ParsedDocuments) -> list[str]:
     """Return the warnings about a request that may lose funds."""
-    if is_unproved_key(documents.intent):
-        return [
-            "UNPROVED KEY. This vault will have no proved history, so a compromised coordinator and former"
-            " holders could take it over and steal its funds. Approve only if the vault needs a node or a"
-            " coordinator older than 0.5.0."
-        ]
     effects = [effect for payload in documents.intent.decoded_payloads for effect in payload.effects]
     return effect_warnings(effects, documents.book) if effects else []
 

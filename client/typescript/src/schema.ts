@@ -1336,7 +1336,7 @@ export type NewRequest = {
   source_node_ids?: Array<string> | null;
   description?: string | null;
   accept_overlap?: boolean | null;
-  history?: "proved" | "unproved" | null;
+  history?: "proved" | null;
   holders?: Array<{
     tss_node_id: string;
     name?: string | null;
@@ -1440,7 +1440,7 @@ export type NewTSSRequest = {
   } | null;
   description?: string | null;
   accept_overlap?: boolean | null;
-  history?: "proved" | "unproved" | null;
+  history?: "proved" | null;
 };
 
 export type NewTransfer = {

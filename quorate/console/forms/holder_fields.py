@@ -8,16 +8,11 @@ from urllib.parse import urlencode
 
 from django import forms
 from django.urls import reverse
-from django.utils.html import escape
 
 from quorate.console.actions import ActionLink
 from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
-from tss.builders.first_history import PROVED, UNPROVED, UNPROVED_RISK, list_obstacles, list_old_nodes
-from tss.builders.node_versions import REQUESTER_VOTES
-from vaults import upgrades
 from vaults.models import Group, Node, NodeKind, Organisation, Role, Vault
-from vaults.policies import OPTIONS_SINCE
 from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
 from vaults.selectors import usable_nodes
@@ -145,37 +140,17 @@ class HoldersForm(forms.Form):
 
 
 class RequesterVotesField(forms.BooleanField):
-    """The policy option `requester_votes`. For a new vault, it is ticked unless that shuts out a node."""
+    """The policy option `requester_votes`. For a new vault, it is ticked."""
 
     def __init__(self, organisation: Organisation | None = None) -> None:
         super().__init__(
             label="Count a holder's approval of their own request",
             help_text="Another person must always approve too. Without this option, a holder who requests a "
             "payment from a 2-of-3 vault needs both others. Once the vault has a key, only a vote changes "
-            f"it. Nodes older than {OPTIONS_SINCE} can never hold shares of a vault that has had it.",
+            "it.",
             required=False,
-            initial=organisation is not None
-            and upgrades.is_finished(OPTIONS_SINCE)
-            and not list_old_nodes(organisation, None, REQUESTER_VOTES),
+            initial=organisation is not None,
         )
-
-
-class FirstKeyForm(HoldersForm):
-    """The base form for a vault's first key, which names what keeps its history from being proved."""
-
-    history = forms.ChoiceField(
-        label="Vault history",
-        choices=((PROVED, "Proved (recommended)"), (UNPROVED, "Unproved, so that older nodes can take part")),
-        initial=PROVED,
-        required=False,
-        widget=forms.RadioSelect,
-    )
-
-    def __init__(self, data: Any, offer: NodeOffer, vault: Vault | None) -> None:
-        super().__init__(data, offer)
-        obstacles = list_obstacles(offer.ctx.organisation, vault)
-        # Django does not escape help texts, and this one has the names of nodes.
-        self.fields["history"].help_text = escape(" ".join((*obstacles, UNPROVED_RISK)))
 
 
 def create_chosen_group(ctx: MemberContext, vault: Vault, type: str, values: dict[str, Any]) -> Group:

@@ -117,8 +117,7 @@ def retire(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     return ctx.render_form(
         form,
         title=title,
-        lead="A retired node leaves the list of nodes and cannot join a group. Its version no longer keeps "
-        "new vaults unproved, and no request waits for it.",
+        lead="A retired node leaves the list of nodes and cannot join a group. No request waits for it.",
         caution="This cannot be undone, and it does not erase any old key shares that the node still has.",
         button="Retire the node",
         back=back,

@@ -8,7 +8,7 @@ from django.urls import reverse
 
 from foundation.app_settings import app_settings
 from quorate.console.forms.base import form_view
-from quorate.console.forms.holder_fields import FirstKeyForm, create_chosen_group, offer_nodes
+from quorate.console.forms.holder_fields import HoldersForm, create_chosen_group, offer_nodes
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
 from quorate.console.vaults.key_change_context import load_key_change_context
 from quorate.console.vaults.vault_forms import require_vault_member
@@ -68,10 +68,10 @@ def export_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-class ImportKeyForm(NodeOutputForm, FirstKeyForm):
+class ImportKeyForm(NodeOutputForm, HoldersForm):
     """The form for importing a key, with the holders and threshold of the new Main group."""
 
-    field_order: tuple[str, ...] = ("printed", "key_share_holders", "threshold", "history", "description")
+    field_order: tuple[str, ...] = ("printed", "key_share_holders", "threshold", "description")
 
 
 @form_view
@@ -88,15 +88,12 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
             RequestType.IMPORT,
             target_group_id=str(group.id),
             brought=imported_keys,
-            history=values["history"],
             description=values["description"],
         )
 
     return preview_or_submit(
         ctx,
-        ImportKeyForm(
-            ctx.post_data, offer_nodes(ctx, load_key_change_context(ctx, vault).explain_exclusion), vault
-        ),
+        ImportKeyForm(ctx.post_data, offer_nodes(ctx, load_key_change_context(ctx, vault).explain_exclusion)),
         create,
         title=f"Import a private key into {vault.name}",
         lead="Anyone who has the private key today can still use it after the import. One holder loads the "

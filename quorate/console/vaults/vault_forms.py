@@ -12,7 +12,7 @@ from quorate.console.forms.base import MemberContext, as_form_errors, form_view,
 from quorate.console.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
 from quorate.console.forms.holder_fields import (
     NOT_OFFERED,
-    FirstKeyForm,
+    HoldersForm,
     NodeOffer,
     OverlapCheckedForm,
     RequesterVotesField,
@@ -96,14 +96,14 @@ class GroupField(forms.ChoiceField):
         )
 
 
-class NewVaultForm(FirstKeyForm):
+class NewVaultForm(HoldersForm):
     """The form for a new vault, together with the holders of its key."""
 
     name = forms.CharField(label="Name", max_length=30)
     field_order: tuple[str, ...] = ("name", "key_share_holders", "threshold")
 
     def __init__(self, data: Any, offer: NodeOffer, organisation: Organisation) -> None:
-        super().__init__(data, offer, None)
+        super().__init__(data, offer)
         self._organisation = organisation
         self.fields["requester_votes"] = RequesterVotesField(organisation)
 
@@ -170,7 +170,7 @@ def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id)
     state = load_key_change_context(ctx, vault)
     offer = offer_nodes(ctx, state.explain_exclusion)
-    form = FirstKeyForm(ctx.post_data, offer, vault)
+    form = HoldersForm(ctx.post_data, offer)
     return run_flow(
         ctx,
         form,
@@ -197,7 +197,7 @@ def _find_existing_key(state: KeyChangeContext) -> Obstacle | None:
 
 
 def _keygen_request_factory(
-    ctx: MemberContext, form: FirstKeyForm, vault_name: str = ""
+    ctx: MemberContext, form: HoldersForm, vault_name: str = ""
 ) -> Callable[[dict[str, Any]], TssRequest]:
     """Return a function that creates the KeyGen request, and the vault if new, from the cleaned data."""
 
@@ -208,7 +208,6 @@ def _keygen_request_factory(
             vault_name=vault_name or values["name"],
             nodes=[form.nodes[node_id] for node_id in values["key_share_holders"]],
             threshold=values["threshold"],
-            history=values["history"],
             requester_votes=values.get("requester_votes", False),
         )
 

@@ -7,9 +7,10 @@ import pytest
 from signers.backups import tables
 from signers.coordinator.responses import HistoryDocuments
 from signers.workflow.ceremonies import ceremony_runner
+from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, forge_change, invent_set, replace_holder
-from tests.signers.holder_actions import change_policy, freeze
+from tests.signers.holder_actions import change_policy, freeze, write_policies
 from tests.signers.node_records import code_after_sync, logged_codes, stored_record
 from tests.signers.proved_vaults import (
     INVENTED,
@@ -28,7 +29,7 @@ from tests.signers.proved_vaults import (
     world,
 )
 from tests.signers.sign_requests import TEXT
-from tests.signers.world import DAY, GROUP, VAULT
+from tests.signers.world import DAY, DEMO_POLICY, GROUP, VAULT
 from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, LiftedFreeze, RetiredSets
 
@@ -272,3 +273,13 @@ def test_r16_an_erase_needs_the_entry_of_its_target(world):
 def test_a_backup_has_the_entries_and_the_status(world):
     rows = [table for table, _ in tables.read_rows(world.store("s").database)]
     assert (rows.count("history"), rows.count("history_status")) == (3, 1)
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("option", ["", "allow_unproved_keys = true"])
+def test_r40_no_rule_allows_an_unproved_first_key(make_world, option):
+    world = make_world(*"ab")
+    write_policies(world, option + DEMO_POLICY)
+    request = world.open_request(policy=vault_policy(erase_after_backup=False), history=None)
+    assert code_after_sync(world, request) == "unproved_request"
+    assert code_after_sync(world, world.open_request()) == ""

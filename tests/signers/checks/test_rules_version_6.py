@@ -1,20 +1,13 @@
-"""Version 6 of policy.toml refuses unproved keys and risky rosters, and bounds Refreshes (R11, R38)."""
+"""Version 6 of policy.toml refuses risky rosters, and bounds Refreshes (R11, R38)."""
 
 import pytest
 
 from product import ROOT
-from signers.checks.rules.rule_input import RuleInput
-from signers.errors import RefusalError
-from signers.workflow.notifications.approval_notification import build_notification
-from signers.workflow.requests.request_status import load_shown_request
-from tests.signers.builders import vault_policy
-from tests.signers.checks.local_rules import rules
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import write_policies
-from tests.signers.node_records import code_after_sync, renderings, stored_record
+from tests.signers.node_records import code_after_sync, stored_record
 from tests.signers.proved_vaults import FRESH, SIGNING, SPARE, announce, ids, world
-from tests.signers.world import ASK_POLICY, DAY, DEMO_POLICY, now_ms
-from tests.wire.builders import intent
+from tests.signers.world import ASK_POLICY, DAY, now_ms
 from wire.intents.intent import HistoryLink
 
 __all__ = ["world"]
@@ -22,7 +15,6 @@ __all__ = ["world"]
 pytestmark = [pytest.mark.paired, pytest.mark.security]
 
 EXAMPLE = (ROOT / "signers/checks/policy.example.toml").read_text("utf-8")
-OPTED_IN = EXAMPLE.replace("# allow_unproved_keys = false", "allow_unproved_keys = true")
 ROTATION = '[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n'
 FILLERS = ROTATION.replace("Refresh", "Sign") + 'requesters = []\nper_day = { ETH = "1" }\nfill_gaps = true\n'
 
@@ -41,34 +33,6 @@ def outcomes_in_5_and_6(world, request, name="a"):
         write_policies(world, asking(version), name)
         found.append(outcome(world, request(), name))
     return found
-
-
-@pytest.mark.parametrize(
-    ("policy", "link", "expected"),
-    [
-        (EXAMPLE, HistoryLink(), "ask"),
-        (EXAMPLE, None, "unproved_key"),
-        (OPTED_IN, None, "ask"),
-        (asking(5), None, "ask"),
-        (DEMO_POLICY, None, "auto"),
-        (f"allow_unproved_keys = false{asking(5)}", None, "unproved_key"),
-    ],
-    ids=["proved", "default", "opted in", "older file", "older automatic rule", "opted out"],
-)
-def test_r38_the_coordinator_cannot_silently_keep_a_new_vault_unproved(make_world, policy, link, expected):
-    world = make_world(*"ab")
-    write_policies(world, policy)
-    request = world.open_request(policy=vault_policy(erase_after_backup=link is not None), history=link)
-    assert outcome(world, request) == expected
-    notice = build_notification(load_shown_request(world.store("a"), stored_record(world, request)))
-    assert {"UNPROVED KEY" in text for text in (*renderings(world, request), notice.text)} == {link is None}
-
-
-def test_r38_an_import_is_a_first_key_too():
-    policy = rules({"types": ["Import", "Reshare"], "action": "ask"}, version=6)
-    with pytest.raises(RefusalError, match="allow_unproved_keys"):
-        policy.rule_for(RuleInput(intent("Import", history=None)))
-    assert policy.rule_for(RuleInput(intent("Reshare", history=None))).action == "ask"
 
 
 def repair(world, names):
@@ -141,17 +105,16 @@ def test_r11_a_flood_of_refreshes_waits_for_people_until_the_next_day(make_world
     ("policy", "count"),
     [
         (f"version = 6\n{ROTATION}{FILLERS}", 0),
-        (OPTED_IN, 1),
-        (asking(5), 2),
-        (f"version = 5\n{ROTATION}", 3),
-        (f"version = 5\n{ROTATION}{FILLERS}", 4),
+        (asking(5), 1),
+        (f"version = 5\n{ROTATION}", 2),
+        (f"version = 5\n{ROTATION}{FILLERS}", 3),
     ],
-    ids=["version 6", "opted in", "asks", "rotates", "fills gaps"],
+    ids=["version 6", "asks", "rotates", "fills gaps"],
 )
 def test_the_node_tells_its_holder_what_an_older_file_allows(make_world, caplog, policy, count):
     world = make_world("a")
     write_policies(world, policy)
     world.sync("a", "a")
-    risks = ["may be unproved", "only warns", "any number of Refreshes", "all of `per_day`"]
+    risks = ["only warns", "any number of Refreshes", "all of `per_day`"]
     for text in (world.command("a", "policy").output, caplog.text):
         assert [risk for risk in risks for _ in range(text.count(risk))] == risks[:count]

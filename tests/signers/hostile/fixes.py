@@ -3,7 +3,7 @@
 from unittest.mock import patch
 
 from chains.evm_networks import EvmNetwork
-from signers.checks import decision_facts, request_warnings, verdict
+from signers.checks import decision_facts, intent_checks, request_warnings, verdict
 from signers.checks.governance import freeze_checks, pending_restrictions, policy_enforcement
 from signers.checks.payments import repetition_rules, sweeps
 from signers.checks.request_checks import RequestChecks
@@ -149,7 +149,11 @@ FIXES = {
     "returning nodes": Fix(
         [(verdict, "_check_returning_nodes", _returns(None))], "returning_nodes", "version 6"
     ),
-    "unproved first keys": Fix([(LocalPolicy, "makes_unproved_keys", True)], "unproved_key", "version 6"),
+    "unproved first keys": Fix(
+        [(intent_checks, "check_is_proved", lambda intent: None), (LocalPolicy, "makes_unproved_keys", True)],
+        "unproved_key",
+        "version 6",
+    ),
     "first policies": Fix(
         [(changes, "_list_first_policy_changes", _returns(()))], "unseen_policy", "version 7"
     ),

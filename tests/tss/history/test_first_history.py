@@ -1,4 +1,4 @@
-"""Whether a first key is proved: the default, the caller's choice, and the retirement of old nodes."""
+"""Every first key is proved, and unused nodes can be retired."""
 
 from io import StringIO
 
@@ -10,10 +10,10 @@ from product import VERSION
 from quorate.waas.services.environments import create_environment
 from tests.tss.history.sides import report_version
 from tests.tss.request_helpers import create_member, intent, replace_holder, request_error
-from tests.tss.simulation import SYSTEM, SimulatedSigner
+from tests.tss.simulation import SYSTEM, SimulatedSigner, reload_request, unproved_first_keys
 from tss import services
-from tss.builders.first_history import list_old_nodes
 from tss.models import TssRequest
+from tss.requests.expiry import recheck_requests
 from tss.services.node_retirement import retire_node
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -30,10 +30,9 @@ def dora(coordinator):
 
 
 @pytest.mark.security
-def test_a_replaced_node_does_not_count_and_can_be_retired_once_it_has_left(keyed):
+def test_a_replaced_node_can_be_retired_once_it_has_left(keyed):
     (alice, bob, lost), [spare] = keyed.signers, keyed.join("Spare")
     report_version("0.4.0", lost)
-    assert list_old_nodes(keyed.organisation, None) == [lost.row]
     replace_holder(keyed, lost, spare)
     for each in (lost, spare):
         with pytest.raises(ServiceError, match="in the vault Treasury"):
@@ -79,28 +78,30 @@ def test_a_joining_node_is_retired_only_after_its_request_and_gets_no_retry(keye
         services.retry_request(actor=SYSTEM, request=ceremony.request)
 
 
-def test_only_an_old_holder_prevents_a_proof_that_was_asked_for(coordinator, dora):
-    request = services.cancel_request(actor=SYSTEM, request=coordinator.request(history="proved"))
-    assert intent(services.resubmit_request(actor=SYSTEM, request=request)).history is not None
-    group = coordinator.new_group(signers=[dora, *coordinator.signers])
-    error = request_error(coordinator, group=group, history="proved")
-    assert (error.code, error.field, "older: Dora (0.4.0)." in error.message) == (2029, "history", True)
-
-
-def test_the_choice_is_honoured_or_refused(coordinator, beside_0_4_0):
-    assert "upgrade finish" in request_error(coordinator, history="proved").message
-    for params in ({"history": "yes"}, {"history": "proved", "type": "Refresh"}):
+@pytest.mark.security
+def test_an_old_node_leaves_no_key_unproved_and_no_caller_can_ask_for_that(coordinator, dora):
+    for params in ({"history": "unproved"}, {"history": "proved", "type": "Refresh"}):
         error = request_error(coordinator, **params)
         assert (error.code, error.field) == (2006, "history")
+    assert intent(coordinator.request()).history is not None
+
+
+@pytest.mark.released
+def test_an_open_request_for_an_unproved_key_ends_and_is_proved_when_it_is_resubmitted(coordinator):
+    with unproved_first_keys():
+        request = coordinator.request()
+    recheck_requests(coordinator.vault)
+    assert reload_request(request).state == "Unsatisfiable"
+    assert intent(services.resubmit_request(actor=SYSTEM, request=reload_request(request))).history
 
 
 @pytest.mark.core
-def test_the_command_warns_and_does_not_return_a_request_of_the_other_kind(coordinator):
+def test_the_command_accepts_only_a_proved_history(coordinator):
     command = ("create_key", "--vault=New", "--holders=Holder A,Holder B", "--threshold=2")
-    call_command(*command, "--history=unproved", stderr=(hints := StringIO()))
-    assert (intent(TssRequest.objects.get()).history, "version 6" in hints.getvalue()) == (None, True)
-    with pytest.raises(CommandError, match="is unproved"):
-        call_command(*command, "--history=proved")
+    with pytest.raises(CommandError, match="invalid choice"):
+        call_command(*command, "--history=unproved")
+    call_command(*command, "--history=proved", stderr=StringIO())
+    assert intent(TssRequest.objects.get()).history is not None
 
 
 @pytest.mark.parametrize(
@@ -110,21 +111,20 @@ def test_the_command_warns_and_does_not_return_a_request_of_the_other_kind(coord
         ("/wallets/mpc/vaults/{}/tss_requests", "target_key_share_holder_group_id"),
     ],
 )
-def test_the_response_names_the_old_node_until_it_is_retired(tenant, other_tenant, path, field):
+def test_both_apis_accept_only_a_proved_history(tenant, path, field):
     vault_id = tenant.vault()
 
     def create(**choice):
         body = {"type": "KeyGen", field: tenant.group(vault_id), **choice}
-        return tenant.client.post(path.format(vault_id), body).json
+        return tenant.client.post(path.format(vault_id), body)
 
     Node.objects.update(software=VERSION)
-    old = SimulatedSigner("Dora")
-    old.enrol(tenant.organisation)
-    report_version("0.4.0", old)
-    created, named = create(), {"tss_node_id": old.node_id, "name": "Dora", "software": "0.4.0"}
-    assert created["history"] == {"proved": False, "conflict": False, "nodes_to_upgrade": [named]}
-    assert "Dora (0.4.0)" in created["warnings"][0]
-    assert create(history="proved")["history"]["proved"]
+    assert create(history="unproved").error[1] == 2006
+    for created in (create(), create(history="proved")):
+        assert created.json["history"] == {"proved": True, "conflict": False, "nodes_to_upgrade": []}
+
+
+def test_only_its_own_organisation_retires_a_node(tenant, other_tenant):
+    (old := SimulatedSigner("Dora")).enrol(tenant.organisation)
     assert other_tenant.client.post(f"/nodes/{old.node_id}/retire", {}).error[1] == 2028
     assert tenant.client.post(f"/nodes/{old.node_id}/retire", {}).json["retired"]
-    assert create()["history"]["proved"]

@@ -28,14 +28,13 @@ from tests.tss.request_helpers import (
     replace_holder,
     request_error,
 )
-from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request, unproved_first_keys
+from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request
 from tests.tss.voting.refused_decisions import decision_refusal
-from tests.vaults.conftest import enrol
 from tss import freezes, history, services
 from tss.models import Approval, HistoryEntry, TssRequest
 from tss.requests import stalled
 from tss.services.scheduled_refresh import request_due_refreshes
-from vaults.models import Group, Node, Organisation, Vault
+from vaults.models import Group, Vault
 from wire.history import proofs
 from wire.intents.intent import HistoryLink
 
@@ -50,26 +49,6 @@ def test_an_imported_key_is_a_root_too(coordinator):
     overwrite_policy(coordinator, **allow("Import"))
     request = coordinator.succeeded(**import_params(coordinator.signers[0]))
     assert tip_of(coordinator) == request.digest
-
-
-def test_a_first_key_is_unproved_during_the_upgrade(coordinator):
-    with unproved_first_keys():
-        assert intent(coordinator.succeeded()).history is None
-    assert intent(coordinator.succeeded(type="Refresh")).history is None
-    assert (tip_of(coordinator), stored_entries()) == ("", [])
-
-
-def test_a_first_key_is_unproved_while_a_node_that_may_join_is_older(coordinator):
-    report_version("0.4.0", *coordinator.join("Dora"))
-    assert intent(coordinator.request()).history is None
-
-
-@pytest.mark.parametrize("is_enabled", [True, False])
-def test_an_older_service_signer_matters_only_if_it_may_join(coordinator, is_enabled):
-    enrol("service", None)
-    Node.objects.filter(kind="Cobo").update(software="0.4.0")
-    Organisation.objects.update(service_signer_enabled=is_enabled)
-    assert (intent(coordinator.request()).history is None) == is_enabled
 
 
 def test_only_governance_entries_move_the_tip_and_a_sign_has_no_link(keyed):

@@ -91,13 +91,6 @@ def group_of_older_release(coordinator):
         return coordinator.new_group(signers=coordinator.join("Gina", "Hugo"), type="SigningGroup")
 
 
-@pytest.mark.released
-def test_a_waiting_group_of_an_older_release_keeps_a_new_vault_unproved(coordinator):
-    group = group_of_older_release(coordinator)
-    assert intent(coordinator.succeeded()).history is None
-    assert coordinator.succeeded(group, **from_main(coordinator)).state == "Succeeded"
-
-
 def test_a_waiting_group_of_an_older_release_cannot_join_a_proved_vault(keyed):
     error = request_error(keyed, group=group_of_older_release(keyed), **from_main(keyed))
     assert "create it again" in error.message

@@ -7,11 +7,10 @@ import pytest
 from django.core.management import call_command
 
 from tests.tss.key_transfers import import_params
-from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request
+from tests.tss.simulation import SYSTEM, drive_ceremony, skip_backup_default
 from tests.vaults.client import Client
 from tss.documents import parse_policy
 from tss.models import Ceremony, TssRequest
-from tss.services import cancel_request
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import services as vaults
 from vaults.errors import ServiceError
@@ -100,26 +99,20 @@ def test_a_holder_whose_node_cannot_wait_for_backups_must_upgrade(new):
         new.request()
 
 
-def test_an_unproved_key_lacks_the_option_and_ends_the_requests_that_have_it(new):
-    earlier = new.request()
-    request = new.request(new.new_group(3), history="unproved")
-    assert not has_option(request)
-    assert reload_request(earlier).state == "Unsatisfiable"
-    cancel_request(actor=SYSTEM, request=request)
-    assert has_option(new.request())
-
-
 @pytest.mark.parametrize("state", ["open", "stalled"])
 def test_the_policy_stays_while_a_ceremony_may_create_the_key(new, state):
+    skip_backup_default(new.vault)
     ceremony = new.started()
+    Vault.objects.update(backup_choice="")
+    new.vault.refresh_from_db()
     if state == "stalled":
         new.play(ceremony, rounds=2)
         Ceremony.objects.update(deadline=ceremony.started_at)
         drive_ceremony(ceremony)
     assert Ceremony.objects.get().state == state
     with pytest.raises(ServiceError, match="may still create the vault's key"):
-        new.request(new.new_group(3), history="unproved")
-    assert has_option(ceremony.request)
+        new.request(new.new_group(3))
+    assert not has_option(ceremony.request)
 
 
 @pytest.mark.released

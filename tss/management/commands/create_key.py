@@ -9,9 +9,6 @@ from django.utils import timezone
 from foundation.app_settings import app_settings
 from foundation.runtime.commands import QuorateCommand
 from tss import services
-from tss.builders.first_history import (
-    HISTORY_KINDS,
-)
 from tss.models import OPEN_STATES, State, TssRequest
 from tss.reports.review_flags import describe_consequences
 from vaults.management.command_helpers import as_command_errors, print_json, resolve_organisation, shell_actor
@@ -43,11 +40,7 @@ class Command(QuorateCommand):
             default="",
             help="The id of the organisation. Optional if there is only one organisation.",
         )
-        parser.add_argument(
-            "--history",
-            choices=HISTORY_KINDS,
-            help="The kind of the vault's history. By default, it is proved unless a node is too old.",
-        )
+        parser.add_argument("--history", choices=["proved"], help="Optional: every new key is proved.")
         parser.add_argument(
             "--requester-votes",
             action="store_true",
@@ -64,7 +57,6 @@ class Command(QuorateCommand):
                 vault_name=options["vault"],
                 nodes=nodes,
                 threshold=options["threshold"],
-                history=options["history"] or "",
                 requester_votes=options["requester_votes"],
             )
         print_json(

@@ -22,7 +22,6 @@ from tests.services.smtp import find_link
 from tests.tss.racing import racers
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner
-from tss.documents import parse_intent
 from tss.models import TssRequest
 from tss.services import request_first_key
 from vaults import policies
@@ -290,14 +289,6 @@ def test_concurrent_workers_create_one_group_and_one_request():
         pair(signers)
         workers.race(*[key_plans.advance_plans] * 3)
     assert (groups().count(), TssRequest.objects.count()) == (1, 1)
-
-
-def test_an_old_node_outside_the_plan_does_not_keep_the_key_unproved(coordinator, ada):
-    assert Node.objects.update(software="0.4.0")
-    pair([join(link) for link in shown_links(submit(ada, coordinator))])
-    for _ in range(2):
-        tasks.advance_plans_and_index()
-    assert parse_intent(TssRequest.objects.get(type="KeyGen").intent).history is not None
 
 
 @pytest.mark.core

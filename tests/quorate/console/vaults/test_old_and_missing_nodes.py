@@ -1,25 +1,11 @@
-"""The console names the nodes that prevent a proved key or hold a change back, and retires unused nodes."""
+"""The console names the nodes that hold a change back, and retires unused nodes."""
 
 import pytest
 from django.urls import reverse
 
 from tests.quorate.console.browsing import page, words
 from tests.tss.history.sides import stall
-from tss.models import TssRequest
-from vaults.models import Node
 from vaults.services import HolderChoice
-
-
-def test_the_form_the_preview_and_the_request_name_an_old_node(coordinator, ada):
-    [old] = coordinator.join("Dora")
-    Node.objects.filter(pk=old.node_id).update(name="<i>Dora", software="0.4.0")
-    form, named = reverse("desk:new_vault", args=[coordinator.organisation.pk]), "&lt;i&gt;Dora (0.4.0)"
-    assert named in ada.get(form).text
-    values = {"name": "New", "threshold": 2, "key_share_holders": [x.node_id for x in coordinator.signers]}
-    assert "This key is unproved" not in ada.post(form, values | {"history": "proved"}).text
-    assert named in ada.post(form, values | {"history": "unproved"}).text
-    ada.post(form, values | {"history": "unproved", "act": "send"})
-    assert named in page(ada, "request", TssRequest.objects.get().pk).text
 
 
 @pytest.mark.core
@@ -44,12 +30,3 @@ def test_a_waiting_change_names_the_missing_holder_and_the_ways_out(keyed, ada):
     assert "is waiting for Holder C" in words(shown)
     assert "name its replacement" in words(shown)
     assert reverse("admin:request", args=[ceremony.request_id]) in shown.text
-
-
-def test_the_page_on_which_holders_approve_says_what_an_unproved_key_risks(coordinator, ada):
-    form = reverse("desk:new_vault", args=[coordinator.organisation.pk])
-    values = {"threshold": 2, "key_share_holders": [each.node_id for each in coordinator.signers]}
-    for kind in ("proved", "unproved"):
-        ada.post(form, values | {"name": kind, "history": kind, "act": "send"})
-        shown = page(ada, "request", TssRequest.objects.get(vault__name=kind).pk)
-        assert ("UNPROVED KEY" in shown.text) == (kind == "unproved")
