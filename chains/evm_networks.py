@@ -24,8 +24,7 @@ def evm_chain_id(chain: str) -> int | None:
 class EvmNetwork:
     """An EVM network. `coin` is what wallets call its native coin, which has `COIN_DECIMALS` decimals.
 
-    `since` is the first version of policy.toml whose limits count the coin. It is 0 for the networks of
-    release 0.3.0, whose coins no address book can rename.
+    `is_fixed` means that no address book can rename the coin. Stored policies depend on this value.
 
     `prefixes` name the network before an address (ERC-3770), and `aliases` are its other names at exchanges
     and in wallets. `wrapped_coin` is the contract that is known to exchange the coin one for one.
@@ -35,7 +34,7 @@ class EvmNetwork:
     name: str
     coin: str
     is_test: bool = False
-    since: int = 4
+    is_fixed: bool = False
     prefixes: tuple[str, ...] = ()
     aliases: tuple[str, ...] = ()
     wrapped_coin: str = ""
@@ -53,7 +52,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             1,
             "Ethereum",
             "ETH",
-            since=0,
+            is_fixed=True,
             prefixes=("eth",),
             aliases=("Ethereum Mainnet",),
             wrapped_coin="0xC02aaA39b223FE8D0A0e5C4F27eAD9083C756Cc2",
@@ -62,7 +61,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             10,
             "OP Mainnet",
             "ETH",
-            since=0,
+            is_fixed=True,
             prefixes=("oeth",),
             aliases=("Optimism", "OP"),
             wrapped_coin="0x4200000000000000000000000000000000000006",
@@ -71,7 +70,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             56,
             "BNB Smart Chain",
             "BNB",
-            since=0,
+            is_fixed=True,
             prefixes=("bnb",),
             aliases=("BSC", "BNB Chain", "Binance Smart Chain"),
             wrapped_coin="0xbb4CdB9CBd36B01bD1cBaEBF2De08d9173bc095c",
@@ -80,7 +79,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             100,
             "Gnosis",
             "xDAI",
-            since=0,
+            is_fixed=True,
             prefixes=("gno",),
             aliases=("Gnosis Chain", "xDAI"),
             wrapped_coin="0xe91D153E0b41518A2Ce8Dd3D7944Fa863463a97d",
@@ -89,7 +88,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             137,
             "Polygon",
             "POL",
-            since=0,
+            is_fixed=True,
             prefixes=("matic", "pol"),
             aliases=("Polygon PoS", "Polygon Mainnet"),
             wrapped_coin="0x0d500B1d8E8eF31E21C99d1Db9A6444d3ADf1270",
@@ -98,7 +97,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             8453,
             "Base",
             "ETH",
-            since=0,
+            is_fixed=True,
             prefixes=("base",),
             aliases=("Base Mainnet",),
             wrapped_coin="0x4200000000000000000000000000000000000006",
@@ -107,7 +106,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             42161,
             "Arbitrum One",
             "ETH",
-            since=0,
+            is_fixed=True,
             prefixes=("arb1",),
             aliases=("Arbitrum", "ARB"),
             wrapped_coin="0x82aF49447D8a07e3bd95BD0d56f35241523fBab1",
@@ -116,7 +115,7 @@ NETWORKS: Mapping[str, EvmNetwork] = {
             43114,
             "Avalanche",
             "AVAX",
-            since=0,
+            is_fixed=True,
             prefixes=("avax",),
             aliases=("Avalanche C-Chain",),
             wrapped_coin="0xB31f66AA3C1e785363F0875A1B74E27b85FD66c7",
@@ -198,4 +197,4 @@ def native_symbol(chain: str) -> str:
     `AddressBook.find_token` names the coins of the other networks, because a vault's own entries come first.
     """
     network = NETWORKS.get(chain)
-    return network.symbol if network and not network.since else ""
+    return network.symbol if network and network.is_fixed else ""

@@ -4,10 +4,6 @@ Copy this file beside quorate_verify.py, which uses it. It is written from the s
 and shares no code with the decoder in Quorate's signer nodes, because two implementations that agree are less
 likely to be wrong. Transactions do not contain token symbols or decimals, so these come from the vault's
 policy and are never guessed. Nothing is omitted: whatever cannot be decoded is reported as unknown.
-
-With `old=True`, a function finds the amounts that release 0.2.0 found, including its mistakes. Nodes of that
-release used those amounts to choose a spending tier, so their receipts are checked against them too. The old
-amounts are never displayed. `approvals_to_pay` can also count as releases 0.3.0 and 0.5.0 did.
 """
 
 from __future__ import annotations
@@ -68,13 +64,10 @@ class SmartAccount(str):
 class Effect:
     """The base class for one thing that a signature does.
 
-    `via` lists the Safes through whose transactions the effect is reached, outermost first. `is_new`
-    marks a form that release 0.3.0 could not decode, and `is_newest` a form that release 0.5.0 could not.
+    `via` lists the Safes through whose transactions the effect is reached, outermost first.
     """
 
     via: tuple[str, ...] = ()
-    is_new: bool = False
-    is_newest: bool = False
 
 
 @dataclass(frozen=True)
@@ -84,7 +77,7 @@ class PaymentEffect(Effect):
     An empty `payer` means the signing key, as do an empty `owner` and `caller` in the classes below.
     `deadline` is the Unix time in seconds by which the signature must be submitted, or None for no limit.
     `rent` marks the amount as an upper bound for the deposit in a new Solana token account. `memos` are the
-    memos that the recipient gets with the payment. `added` is the part of a fee that release 0.3.0 missed.
+    memos that the recipient gets with the payment.
     """
 
     asset: Asset
@@ -95,9 +88,6 @@ class PaymentEffect(Effect):
     rent: bool = False
     via: tuple[str, ...] = ()
     memos: tuple[str, ...] = ()
-    added: int = 0
-    is_new: bool = False
-    is_newest: bool = False
 
 
 @dataclass(frozen=True)
@@ -116,7 +106,6 @@ class AllowanceEffect(Effect):
     until: int | None = None
     deadline: int | None = None
     via: tuple[str, ...] = ()
-    is_new: bool = False
 
 
 @dataclass(frozen=True)
@@ -166,8 +155,6 @@ class OperationEffect(Effect):
     via: tuple[str, ...] = ()
     data: bytes = b""
     value: int = 0
-    is_new: bool = False
-    is_newest: bool = False
 
 
 @dataclass(frozen=True)
@@ -202,7 +189,6 @@ class TextEffect(Effect):
     text: str
     is_memo: bool = False
     login: str = ""
-    is_new: bool = False
 
 
 @dataclass(frozen=True)
@@ -225,8 +211,8 @@ CHAINS = {
     "chain 42161": ("Arbitrum One", "ETH"),
     "chain 43114": ("Avalanche", "AVAX"),
 }
-# The networks that release 0.4.0 added. An entry of the address book takes the place of such a coin.
-NEWER_CHAINS = {
+# An entry of the address book takes the place of the coin of one of these networks.
+NAMEABLE_CHAINS = {
     "chain 80094": ("Berachain", "BERA"),
     "chain 81457": ("Blast", "ETH"),
     "chain 42220": ("Celo", "CELO"),
@@ -253,14 +239,14 @@ TEST_CHAIN_IDS = {
     "testS": "57054",
     "testxDAI": "10200",
 }
-NEWER_COINS = {chain: coin for chain, (_, coin) in NEWER_CHAINS.items()} | {
+NAMEABLE_COINS = {chain: coin for chain, (_, coin) in NAMEABLE_CHAINS.items()} | {
     f"chain {number}": coin for coin, numbers in TEST_CHAIN_IDS.items() for number in numbers.split()
 }
 
 
 def chain_name(chain: str) -> str:
     """Return the display name of a chain."""
-    return (CHAINS.get(chain) or NEWER_CHAINS.get(chain) or (chain,))[0]
+    return (CHAINS.get(chain) or NAMEABLE_CHAINS.get(chain) or (chain,))[0]
 
 
 @dataclass(frozen=True)
@@ -278,8 +264,8 @@ class Book:
     memos: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, policy: Mapping[str, Any], *, before_0_4: bool = False) -> Book:
-        """Load the address book from a policy, with the coins of `NEWER_COINS` unless `before_0_4` is set."""
+    def of(cls, policy: Mapping[str, Any]) -> Book:
+        """Load the address book from a policy, and add the coins of `NAMEABLE_COINS`."""
         book = policy.get("book", {"payees": [], "tokens": []})
         payees, memos = dict[tuple[str, str], str](), dict[tuple[str, str], dict[str, str]]()
         for entry in book["payees"]:
@@ -295,9 +281,9 @@ class Book:
         others = {
             symbol.lower()
             for (chain, contract), (symbol, _) in tokens.items()
-            if contract or symbol.lower() not in ("eth", NEWER_COINS.get(chain, "").lower())
+            if contract or symbol.lower() not in ("eth", NAMEABLE_COINS.get(chain, "").lower())
         }
-        for chain, coin in () if before_0_4 else NEWER_COINS.items():
+        for chain, coin in NAMEABLE_COINS.items():
             tokens.setdefault((chain, ""), (f"native {coin}" if coin.lower() in others else coin, 18))
         contracts = {(entry["chain"], entry["address"]): entry for entry in book.get("contracts", [])}
         return cls(payees, tokens, contracts, memos)
@@ -392,28 +378,11 @@ def address_ends(address: str) -> tuple[str, str]:
     return rest[:3], rest[-3:]
 
 
-def approvals_to_pay(
-    policy: Mapping[str, Any],
-    payloads: Sequence[DecodedPayload],
-    *,
-    before_0_4: bool = False,
-    before_0_6: bool = False,
-) -> int:
-    """Return the approvals that the policy's spending tiers require for these payloads together, or 0.
-
-    `before_0_4` leaves out the forms, coins and fees that release 0.4.0 added. `before_0_6` counts as
-    releases 0.4.0 and 0.5.0 did.
-    """
-    book, paid = Book.of(policy, before_0_4=before_0_4), dict[str, Fraction]()
-    unknown, before_0_6 = False, before_0_6 or before_0_4
-    if before_0_6:
-        payloads = [replace(each, effects=each.former or each.effects) for each in payloads]
+def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[DecodedPayload]) -> int:
+    """Return the approvals that the policy's spending tiers require for these payloads together, or 0."""
+    book, paid, unknown = Book.of(policy), dict[str, Fraction](), False
     for effect, signer in ((effect, payload.signer) for payload in payloads for effect in payload.effects):
         listed = CallCounter(policy.get("calls", []), book, effect, signer).count()
-        if (before_0_4 and effect.is_new) or (before_0_6 and effect.is_newest):
-            listed = [(None, None)]
-        elif before_0_4 and isinstance(effect, PaymentEffect) and effect.added:
-            listed = [(effect.asset, effect.amount - effect.added)]
         for asset, amount in list_spending(effect, book) if listed is None else listed:
             token_info = book.symbol_and_decimals(asset) if asset else None
             if token_info is None or amount is None:
@@ -653,7 +622,7 @@ class RlpReader:
         expect(not self.rest)
 
 
-def decode_ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_ethereum(message: bytes) -> Iterator[Effect]:
     """Yield the effects of an unsigned EVM transaction, with the fee last.
 
     This decodes legacy transactions with or without EIP-155, and types 1 to 4 (EIP-2930, 1559, 4844 and
@@ -698,7 +667,7 @@ def decode_ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
     if chain_id is None:
         yield UnknownEffect("the transaction has no chain id, so it is valid on every EVM chain (EIP-155)")
     if to:
-        yield from decode_call(chain, "", 0, to, value, data, old)
+        yield from decode_call(chain, "", 0, to, value, data)
     else:
         yield UnknownEffect(
             f"the deployment of a new contract on {chain_name(chain)}, with {len(data)} bytes of code"
@@ -724,35 +693,31 @@ def native_coin(chain: str) -> Asset:
 # --- Calls of contracts -------------------------------------------------------------------------------------
 
 
-def decode_call(
-    chain: str, caller: str, depth: int, to: bytes, value: int, data: bytes, old: bool = False
-) -> Iterator[Effect]:
+def decode_call(chain: str, caller: str, depth: int, to: bytes, value: int, data: bytes) -> Iterator[Effect]:
     """Yield the effects of a call from `caller` to the address `to`.
 
     An empty `caller` is the signing key. `depth` is the number of Safes between the signing key and this
     call.
     """
-    contract, longest_suffix = public.ethereum_address(to), 0 if old else MAX_SUFFIX
-    if data[:4].hex() in OPERATIONS and chain != "Tron" and not old:
+    contract = public.ethereum_address(to)
+    if data[:4].hex() in OPERATIONS and chain != "Tron":
         with suppress(DecodeError):
             yield from decode_operation(chain, caller, contract, value, data)
             return
     if value or not data:
-        yield PaymentEffect(
-            TRX if chain == "Tron" and not old else native_coin(chain), value, contract, caller
-        )
+        yield PaymentEffect(TRX if chain == "Tron" else native_coin(chain), value, contract, caller)
     if not data:
         return
     name, values, suffix = FUNCTIONS.get(data[:4].hex(), ""), None, b""
     with suppress(DecodeError):
-        values, suffix = decode_abi(name, data[4:], longest_suffix) if name else (None, b"")
+        values, suffix = decode_abi(name, data[4:], MAX_SUFFIX) if name else (None, b"")
     if values is None:
         yield ContractCallEffect(chain, contract, data[:4].hex(), caller, data=data, value=value)
         yield from find_safe_dangers(chain, contract, depth, data)
     elif data[:4].hex() in SAFE_FUNCTIONS:
-        yield from decode_safe_function(chain, contract, depth, name.partition("(")[0], values, old)
+        yield from decode_safe_function(chain, contract, depth, name.partition("(")[0], values)
     else:
-        yield from decode_token_call(Asset(chain, contract), caller, name.partition("(")[0], values, old)
+        yield from decode_token_call(Asset(chain, contract), caller, name.partition("(")[0], values)
     yield from describe_suffix(suffix)
 
 
@@ -836,22 +801,20 @@ def find_safe_dangers(chain: str, account: str, depth: int, data: bytes) -> Iter
             )
             return
         values.append(rest[number + 32 : last])
-    for effect in decode_safe_function(chain, account, depth, function, values, False):
+    for effect in decode_safe_function(chain, account, depth, function, values):
         if isinstance(effect, OwnerChangeEffect) or (isinstance(effect, UnknownEffect) and effect.takeover):
             yield effect
 
 
 def decode_safe_function(
-    chain: str, account: str, depth: int, function: str, values: Sequence[Any], old: bool
+    chain: str, account: str, depth: int, function: str, values: Sequence[Any]
 ) -> Iterator[Effect]:
     """Yield the effects of a function in `SAFE_FUNCTIONS` or `DANGEROUS_FUNCTIONS` on the Safe at
     `account`.
     """
     if function.startswith("exec"):
         # Modules pass only the first four arguments and get no gas refund.
-        yield from decode_safe_transaction(
-            chain, account, depth + 1, [*values, *[0] * (10 - len(values))], old
-        )
+        yield from decode_safe_transaction(chain, account, depth + 1, [*values, *[0] * (10 - len(values))])
         return
     if function in ("approveHash", "signMessage"):
         yield UnknownEffect(f"an approved hash may authorise any transaction of Safe {account}", True)
@@ -969,14 +932,14 @@ def is_dynamic(kind: str) -> bool:
     return re.search(r"\[\]|string|bytes(?!\d)", canonical_type(kind)) is not None
 
 
-def decode_abi(function: str, data: bytes, longest_suffix: int = 0) -> tuple[list[Any], bytes]:
+def decode_abi(function: str, data: bytes, MAX_SUFFIX: int = 0) -> tuple[list[Any], bytes]:
     """Decode the arguments of `function` by the Solidity ABI in strict mode, and return the rest of `data`.
 
     The results are 20-byte addresses, numbers, bytes, and lists for arrays and structs. Strict mode requires
     all dynamic values to follow the fixed words in order and without gaps. Raises `DecodeError`.
     """
     values, end = decode_abi_values([kind for kind, _ in abi_members(function)], data, 0)
-    expect(len(data) - end <= longest_suffix)
+    expect(len(data) - end <= MAX_SUFFIX)
     return values, data[end:]
 
 
@@ -1020,9 +983,7 @@ def decode_abi_value(kind: str, data: bytes, at: int) -> tuple[Any, int]:
     return word[12:] if kind == "address" else number, end
 
 
-def decode_token_call(
-    asset: Asset, caller: str, function: str, values: Sequence[Any], old: bool
-) -> Iterator[Effect]:
+def decode_token_call(asset: Asset, caller: str, function: str, values: Sequence[Any]) -> Iterator[Effect]:
     """Yield the effects of an ERC-20, ERC-721 or ERC-1155 function.
 
     In `transferFrom` and `approve`, the number may be a token amount or the id of an item in a collection.
@@ -1058,7 +1019,7 @@ def decode_token_call(
                 " amounts"
             )
             return
-        if not numbers and not old:
+        if not numbers:
             yield UnknownEffect(f"a batch transfer in NFT collection {contract} that transfers nothing")
         for at, number in enumerate(numbers):
             yield PaymentEffect(Asset(chain, contract, number=number), amounts[at], to, first)
@@ -1066,9 +1027,7 @@ def decode_token_call(
             yield UnknownEffect(f"{len(data)} bytes of data that are passed to {to} with the transfer")
 
 
-def decode_safe_transaction(
-    chain: str, account: str, depth: int, values: Sequence[Any], old: bool
-) -> Iterator[Effect]:
+def decode_safe_transaction(chain: str, account: str, depth: int, values: Sequence[Any]) -> Iterator[Effect]:
     """Yield the effects of a Safe's execTransaction, whose arguments are in `values`.
 
     The Safe makes either a call or a delegatecall. A delegatecall lets foreign code do anything with the
@@ -1081,12 +1040,12 @@ def decode_safe_transaction(
         return
     to, value, data, operation, _, _, gas_price, _, refund_to, _ = values
     steps = [(operation, to, value, data)]
-    is_new = to.hex() in NEW_MULTI_SENDS and not old
-    if operation and (is_new or to.hex() in MULTI_SENDS) and data[:4].hex() == MULTI_SEND:
+    is_150 = to.hex() in NEW_MULTI_SENDS
+    if operation and (is_150 or to.hex() in MULTI_SENDS) and data[:4].hex() == MULTI_SEND:
         with suppress(DecodeError):
             steps = split_multi_send(decode_abi("multiSend(bytes)", data[4:])[0][0])
     for kind, target, amount, content in steps:
-        if is_new and not any(target):
+        if is_150 and not any(target):
             target = bytes.fromhex(account[2:])
         code = public.ethereum_address(target)
         why = f"DELEGATECALL: the code of {code} may take over Safe {account} and all its assets"
@@ -1096,11 +1055,11 @@ def decode_safe_transaction(
         effects: Any = (
             [UnknownEffect(why, True)]
             if kind
-            else decode_call(chain, account, depth, target, amount, content, old)
+            else decode_call(chain, account, depth, target, amount, content)
         )
         for effect in effects:
             yield replace(effect, via=(account, *effect.via))
-    if not steps and not old:
+    if not steps:
         yield UnknownEffect(f"a call of Safe {account} with an empty batch")
     if gas_price:
         recipient = (
@@ -1633,7 +1592,7 @@ SAFE = re.compile(
 )
 
 
-def decode_typed_data(typed_data: TypedData, signer: str, old: bool = False) -> Iterator[Effect]:
+def decode_typed_data(typed_data: TypedData, signer: str) -> Iterator[Effect]:
     """Yield the effects that signed typed data authorizes. `signer` is the address of the signing key.
 
     The domain's name is free text, so only its contract and chain identify what the signature is for.
@@ -1681,11 +1640,11 @@ def decode_typed_data(typed_data: TypedData, signer: str, old: bool = False) -> 
                     f"the conditions that {message['spender']} must meet in return ({', '.join(more)})"
                 )
             )
-    elif contract == ENTRY_POINT_8 and kind == PACKED_OPERATION and not old:
+    elif contract == ENTRY_POINT_8 and kind == PACKED_OPERATION:
         effects += decode_user_operation(chain, message, signer)
     elif contract and SAFE.fullmatch(kind):
         accounts = {name: bytes.fromhex(message[name][2:]) for name in ("to", "gasToken", "refundReceiver")}
-        effects += decode_safe_transaction(chain, contract, 1, list({**message, **accounts}.values()), old)
+        effects += decode_safe_transaction(chain, contract, 1, list({**message, **accounts}.values()))
     if not effects or not contract:
         where = f"{contract or 'any contract'} on {chain_name(chain)}"
         values = [*message.values()]
@@ -1731,11 +1690,10 @@ TOKEN_PROGRAMS = (
 )
 ACCOUNT_PROGRAM = "ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL"
 STAKE_PROGRAM = "Stake11111111111111111111111111111111111111"
-NEW_MEMO_PROGRAM = "Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH"
 MEMO_PROGRAMS = (
     "Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo",
     "MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr",
-    NEW_MEMO_PROGRAM,
+    "Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH",
 )
 # The highest rent deposit of a new account of each token program, in lamports: for 165 and for 256 bytes.
 DEPOSITS = dict(zip(TOKEN_PROGRAMS, (2_039_280, 2_672_640), strict=True))
@@ -1858,9 +1816,9 @@ class SolanaStep:
     def party(self, role: str, at: int, receives: bool = True) -> Party:
         return Party(role, self.address(at), not self.payer(at), receives)
 
-    def is_transfer(self, start: bytes, size: int, accounts: int, old: bool) -> bool:
+    def is_transfer(self, start: bytes, size: int, accounts: int) -> bool:
         """Return whether the step has this form. Further accounts must be references of Solana Pay."""
-        are_references = all(not old and place >= self.first_passive for place in self.places[accounts:])
+        are_references = all(place >= self.first_passive for place in self.places[accounts:])
         return (
             self.data.startswith(start)
             and len(self.data) == size
@@ -1878,7 +1836,7 @@ class SolanaStep:
         return is_creation and len(self.places) == 6 and self.address(5) in TOKEN_PROGRAMS
 
 
-def decode_solana_steps(steps: Sequence[SolanaStep], old: bool) -> Iterator[Effect]:
+def decode_solana_steps(steps: Sequence[SolanaStep]) -> Iterator[Effect]:
     """Yield the effects of a message's instructions, apart from those for its nonce and its fee."""
     created = {
         token_account(step.address(2), step.address(5), step.address(3)): (step.address(2), step.address(3))
@@ -1889,15 +1847,13 @@ def decode_solana_steps(steps: Sequence[SolanaStep], old: bool) -> Iterator[Effe
     while rest:
         step = rest.pop(0)
         effects: list[Effect] = []
-        if step.program == SYSTEM_PROGRAM and step.is_transfer(b"\2\0\0\0", 12, 2, old):
+        if step.program == SYSTEM_PROGRAM and step.is_transfer(b"\2\0\0\0", 12, 2):
             amount = from_little(step.data[4:])
             effects = [PaymentEffect(SOL, amount, step.address(1), step.payer(0)), *step.references(2)]
         elif step.program in TOKEN_PROGRAMS or step.creates_token_account:
-            effects = decode_token_step(step, created, old)
-        elif old:
-            pass
+            effects = decode_token_step(step, created)
         elif step.program in MEMO_PROGRAMS and (text := readable_text(step.data, "none")) is not None:
-            effects = [TextEffect(text, is_memo=True, is_new=step.program == NEW_MEMO_PROGRAM)]
+            effects = [TextEffect(text, is_memo=True)]
         elif step.program == STAKE_PROGRAM:
             effects = decode_stake_step(step)
         elif rest and (effects := decode_new_account(step, rest[0])):
@@ -1905,7 +1861,7 @@ def decode_solana_steps(steps: Sequence[SolanaStep], old: bool) -> Iterator[Effe
         yield from effects or [ContractCallEffect("Solana", step.program, step.data[:8].hex())]
 
 
-def decode_token_step(step: SolanaStep, created: Mapping[str, tuple[str, str]], old: bool) -> list[Effect]:
+def decode_token_step(step: SolanaStep, created: Mapping[str, tuple[str, str]]) -> list[Effect]:
     """Return the effects of a token instruction, or none if it is unknown.
 
     `created` has the owner and the mint of each token account that the message creates. Only the chain knows
@@ -1913,24 +1869,22 @@ def decode_token_step(step: SolanaStep, created: Mapping[str, tuple[str, str]], 
     """
     if step.creates_token_account:
         rent, owner = DEPOSITS[step.address(5)], step.party("owner", 2)
-        if old and step.address(5) != TOKEN_PROGRAMS[0]:
-            return []
         if not owner.own:
             return [PaymentEffect(SOL, rent, owner.address, step.payer(0), rent=True)]
         action = "create a token account for a rent of at most"
         return [OperationEffect("Solana", action, SOL, rent, (owner,), outgoing=True, account=step.payer(0))]
-    if not old and step.program == TOKEN_PROGRAMS[1] and step.is_transfer(b"\x1a\1", 19, 4, old):
+    if step.program == TOKEN_PROGRAMS[1] and step.is_transfer(b"\x1a\1", 19, 4):
         # TransferCheckedWithFee is TransferChecked, followed by the part of the amount that is withheld.
-        checked: list[Any] = decode_token_step(replace(step, data=b"\x0c" + step.data[2:11]), created, old)
+        checked: list[Any] = decode_token_step(replace(step, data=b"\x0c" + step.data[2:11]), created)
         fee = format_decimal(from_little(step.data[11:]), step.data[10])
-        return [replace(checked[0], is_newest=True), DetailEffect("withheld transfer fee", fee), *checked[1:]]
+        return [checked[0], DetailEffect("withheld transfer fee", fee), *checked[1:]]
     # TransferChecked has a source, a mint, a destination and an authority. Transfer lacks the mint.
-    if step.is_transfer(b"\x0c", 10, 4, old):
+    if step.is_transfer(b"\x0c", 10, 4):
         asset, count = Asset("Solana", step.address(1), decimals=step.data[9]), 4
-    elif not old and step.is_transfer(b"\3", 9, 3, old):
+    elif step.is_transfer(b"\3", 9, 3):
         mints = [created[step.address(at)][1] for at in (1, 0) if step.address(at) in created]
         asset, count = Asset("Solana", [*mints, f"in account {step.address(0)} of {step.address(2)}"][0]), 3
-    elif not old and step.data == b"\x09" and len(step.places) == 3:
+    elif step.data == b"\x09" and len(step.places) == 3:
         action, details = (
             "close a token account and pay out all of its SOL",
             (("token account", step.address(0)),),
@@ -1950,12 +1904,12 @@ def decode_token_step(step: SolanaStep, created: Mapping[str, tuple[str, str]], 
 def decode_stake_step(step: SolanaStep) -> list[Effect]:
     """Return the effect of an instruction for an existing stake account, or none if it is unknown."""
     form = from_little(step.data[:4]), len(step.data), len(step.places)
-    is_new, form = form in SHORT_STAKE_FORMS, SHORT_STAKE_FORMS.get(form, form)
+    form = SHORT_STAKE_FORMS.get(form, form)
     if form not in STAKE_INSTRUCTIONS:
         return []
     action, second = STAKE_INSTRUCTIONS[form]
     effect = OperationEffect(
-        "Solana", action, details=(("stake account", step.address(0)),), account=step.payer(-1), is_new=is_new
+        "Solana", action, details=(("stake account", step.address(0)),), account=step.payer(-1)
     )
     if action == "merge stake":
         # Idle stake goes to the validator of the remaining account, which anybody may have prepared.
@@ -1984,14 +1938,14 @@ def decode_new_account(create: SolanaStep, setup: SolanaStep) -> list[Effect]:
         # InitializeNonceAccount has the authority, who can withdraw everything.
         authority = Party("nonce authority", public.base58(setup.data[4:36]), own=False, receives=True)
         effect = OperationEffect("Solana", "create a nonce account with", SOL, lamports, (authority,), True)
-        effect = replace(effect, details=(("new nonce account", account),), account=payer, is_newest=True)
+        effect = replace(effect, details=(("new nonce account", account),), account=payer)
         return [effect] if form == (b"\6\0\0\0", 36, 3) and setup.address(0) == account else []
     if form == (b"\3\0\0\0", 12, 3) and setup.address(1) == account:
         return [*[PaymentEffect(SOL, lamports, account, payer)] * (lamports > 0), *decode_stake_step(setup)]
     # Initialize has two authorities and a lockup, whose time and epoch must be zero.
-    is_new = form == (bytes(4), 116, 1)  # This form has no account for the rent sysvar.
+    # The shorter form has no account for the rent sysvar.
     if (
-        not (is_new or form == (bytes(4), 116, 2))
+        form not in ((bytes(4), 116, 1), (bytes(4), 116, 2))
         or setup.address(0) != account
         or setup.data[68:84] != bytes(16)
     ):
@@ -2004,14 +1958,10 @@ def decode_new_account(create: SolanaStep, setup: SolanaStep) -> list[Effect]:
         if (role, key) != ("lockup custodian", SYSTEM_PROGRAM)
     )
     details = (("new stake account", account),)
-    return [
-        OperationEffect(
-            "Solana", "stake", SOL, lamports, parties, True, details=details, account=payer, is_new=is_new
-        )
-    ]
+    return [OperationEffect("Solana", "stake", SOL, lamports, parties, True, details=details, account=payer)]
 
 
-def decode_solana(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_solana(message: bytes) -> Iterator[Effect]:
     """Yield the effects of a Solana message (legacy, version 0 or version 1), with the fee last."""
     version = message[0] if message[:1] in (b"\x80", b"\x81") else 0
     rest = SolanaReader(message[1:] if version else message)
@@ -2042,27 +1992,27 @@ def decode_solana(message: bytes, old: bool = False) -> Iterator[Effect]:
     units, unit_price = list[int](), list[int]()
     actions = []
     for at, (program, account_indices, data) in enumerate(steps):
-        name, shape = accounts[program], (len(data), len(account_indices))
+        name = accounts[program]
         # The instructions set the heap size, the unit limit, the unit price and the size of loaded accounts.
         # The runtime reads the number and ignores both the rest of the data and the accounts.
         width = {1: 4, 2: 4, 3: 8, 4: 4}.get(data[0], 0) if data and name == BUDGET_PROGRAM else 0
         # The first instruction may advance a durable nonce, which replaces the recent blockhash.
         is_nonce = (at, name, data, len(account_indices)) == (0, SYSTEM_PROGRAM, b"\4\0\0\0", 3)
         if 0 < width < len(data):
-            if data[0] in (2, 3) and (not old or shape == (1 + width, 0)):
+            if data[0] in (2, 3):
                 (units if data[0] == 2 else unit_price).append(int.from_bytes(data[1 : 1 + width], "little"))
-        elif not (tables or is_nonce or (old and name == BUDGET_PROGRAM)):
+        elif not (tables or is_nonce):
             actions.append(
                 SolanaStep(name, account_indices, data, accounts, len(accounts) - others_read, signers)
             )
-    yield from with_memos(list(decode_solana_steps(actions, old)))
+    yield from with_memos(list(decode_solana_steps(actions)))
     # The price is in micro-lamports for each compute unit, and there are at most 1.4 million units
     # (solana.com/docs/core/fees).
     unit_limit = min(max(units, default=1_400_000), 1_400_000)
     price = (unit_limit * max(unit_price, default=0) + 999_999) // 1_000_000
     if tip is not None:
         # Version 1 should ignore a price in an instruction, but not every runtime does.
-        price = tip if old else max(tip, price)
+        price = max(tip, price)
     yield PaymentEffect(SOL, 5000 * signers + price, NETWORK, "" if signers == 1 else accounts[0])
 
 
@@ -2108,11 +2058,10 @@ def parse_protobuf(data: bytes, kinds: str) -> list[Any]:
     return values
 
 
-def decode_tron(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_tron(message: bytes) -> Iterator[Effect]:
     """Yield the effects of a Tron transaction, with the fee last."""
-    # Release 0.2.0 knew neither the memo (field 10) nor the contract's permission id (field 5).
-    raw = parse_protobuf(message, f"b--b---n-{'-' if old else 'b'}b--n---n")
-    number, wrapped, _, _, permission = parse_protobuf(raw[10], "nb---" if old else "nb--n")
+    raw = parse_protobuf(message, "b--b---n-bb--n---n")
+    number, wrapped, _, _, permission = parse_protobuf(raw[10], "nb--n")
     url, content = parse_protobuf(wrapped, "bb")
     expect(bool(re.fullmatch(rb"type\.googleapis\.com/protocol\.[A-Za-z0-9]{1,64}", url)))
     name, fields, payer = url.decode().rpartition(".")[2], [], ""
@@ -2127,7 +2076,7 @@ def decode_tron(message: bytes, old: bool = False) -> Iterator[Effect]:
         if value or not data:
             effects.append(PaymentEffect(TRX, value, public.base58check(to), payer))
         if data:
-            effects += map(with_tron_addresses, decode_tron_call(payer, to[1:], data, old))
+            effects += map(with_tron_addresses, decode_tron_call(payer, to[1:], data))
     else:
         effects.append(UnknownEffect(f"a transaction of type {name} on Tron, which may have fees of its own"))
     yield from with_memos([*effects, *read_memo(raw[9] or b"", "Tron")])
@@ -2135,28 +2084,24 @@ def decode_tron(message: bytes, old: bool = False) -> Iterator[Effect]:
     # and the fee for a memo.
     fee = raw[17] + 1000 * (len(message) + 134) + 1_100_000 + 1_000_000 * bool(raw[9])
     # Every permission has up to five keys. Several signatures cost a fee, and each takes 67 bytes.
-    signatures = 0 if old else 1_000_000 + 1000 * 4 * 67
+    signatures = 1_000_000 + 1000 * 4 * 67
     if permission:
         detail = "permission id", str(permission)
         use = OperationEffect(
             "Tron", "use a permission", parties=(Party("account", payer),), details=(detail,)
         )
         yield use if payer else DetailEffect(*detail)
-    yield PaymentEffect(TRX, fee + signatures, NETWORK, payer, added=0 if permission else signatures)
+    yield PaymentEffect(TRX, fee + signatures, NETWORK, payer)
 
 
-def decode_tron_call(payer: str, contract: bytes, data: bytes, old: bool) -> Iterator[Effect]:
+def decode_tron_call(payer: str, contract: bytes, data: bytes) -> Iterator[Effect]:
     """Yield the effects of a call on Tron. An address argument of TRC-20 may keep its prefix 0x41."""
     name, cleaned = FUNCTIONS.get(data[:4].hex(), ""), bytearray(data)
-    if name.partition("(")[0] in ("transfer", "transferFrom", "approve") and not old:
+    if name.partition("(")[0] in ("transfer", "transferFrom", "approve"):
         for at in range(4, 4 + 32 * name.count("address"), 32):
             if data[at : at + 12] == (0x41).to_bytes(12, "big"):
                 cleaned[at + 11] = 0
-    for effect in decode_call("Tron", payer, 0, contract, 0, bytes(cleaned), old):
-        if cleaned != data and isinstance(effect, (PaymentEffect, AllowanceEffect)):
-            yield replace(effect, is_new=True)
-        else:
-            yield effect
+    yield from decode_call("Tron", payer, 0, contract, 0, bytes(cleaned))
 
 
 COSMOS_ACCOUNT = re.compile(b"[a-z]{1,20}1[qpzry9x8gf2tvdw0s3jn54khce6mua7l]{38,58}")
@@ -2201,7 +2146,7 @@ COSMOS_STAKING = {
 CosmosMessage = tuple[bytes, str, Mapping[str, Any]]
 
 
-def decode_cosmos(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_cosmos(message: bytes) -> Iterator[Effect]:
     """Yield the effects of a Cosmos SignDoc (cosmos/tx/v1beta1/tx.proto), with the fees last."""
     body, auth, chain_id, _ = parse_protobuf(message, "bbbn")
     # The other fields are for unordered transactions, for extension options (1023 and 2047), and for a tip.
@@ -2211,8 +2156,6 @@ def decode_cosmos(message: bytes, old: bool = False) -> Iterator[Effect]:
     expect(bool(signers))
     chain, messages = cosmos_chain(chain_id), [parse_cosmos_message(step) for step in steps]
     coins = [parse_protobuf(coin, "bb") for coin in fees]
-    if old:
-        expect(all(name == "MsgSend" for _, name, _ in messages) and all(coin[1] != b"0" for coin in coins))
     try:
         parse_protobuf(body, "mbn")
         parse_protobuf(auth, "mb")
@@ -2370,12 +2313,12 @@ def parse_amino_message(step: Any) -> CosmosMessage:
     return signed_type.encode(), "", {}
 
 
-def decode_protobuf_transaction(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_protobuf_transaction(message: bytes) -> Iterator[Effect]:
     """Yield the effects of a Tron or Cosmos transaction. No message is valid as both."""
     try:
-        yield from list(decode_tron(message, old))
+        yield from list(decode_tron(message))
     except DecodeError:
-        yield from decode_cosmos(message, old)
+        yield from decode_cosmos(message)
 
 
 def tron_addresses(text: str) -> str:
@@ -2717,7 +2660,6 @@ class VaultKey:
 def find_change(
     inputs: Sequence[tuple[VaultKey | None, Output]],
     outputs: Sequence[tuple[VaultKey | None, Output]],
-    old: bool,
 ) -> list[VaultKey | None]:
     """Return the key of each output that is change, else None.
 
@@ -2733,11 +2675,9 @@ def find_change(
     change = []
     for key, coin in outputs:
         is_change = False
-        if key and key.path[-2:-1] <= (1,) and key.path[-1:] < (1_000_000 if old else 1000,):
+        if key and key.path[-2:-1] <= (1,) and key.path[-1:] < (1000,):
             account = key.kind, key.path[:-2], len(key.path)
-            if old:
-                is_change = account in left
-            elif networks == {key.on_test}:
+            if networks == {key.on_test}:
                 is_change = key.path[:-2] == (PURPOSES[key.kind], int(key.on_test), 0)
                 if not is_change and left.get(account, -1) >= coin.amount:
                     is_change, left[account] = True, left[account] - coin.amount
@@ -2787,7 +2727,7 @@ class Spend:
     mixed: bool = False
 
     @classmethod
-    def read(cls, data: bytes, root: public.ExtendedKey, scheme: str, old: bool = False) -> Spend:
+    def read(cls, data: bytes, root: public.ExtendedKey, scheme: str) -> Spend:
         """Parse and validate a PSBT to sign with `scheme` under the key `root`. Raises `DecodeError`."""
         coins, inputs, outputs = read_psbt(data)
         expect(len({each.spends for each in coins.inputs}) == len(coins.inputs))
@@ -2805,8 +2745,8 @@ class Spend:
             )
             for at, each in enumerate(outputs)
         ]
-        change = find_change([(key, spent[at]) for at, key in enumerate(keys)], paid, old)
-        mixed = not old and len({key.on_test for key in (*keys, *(key for key, _ in paid)) if key}) > 1
+        change = find_change([(key, spent[at]) for at, key in enumerate(keys)], paid)
+        mixed = len({key.on_test for key in (*keys, *(key for key, _ in paid)) if key}) > 1
         signing = [
             at for at, each in enumerate(keys) if each and (each.kind == "p2tr") == (scheme == "bip340")
         ]
@@ -3009,7 +2949,7 @@ def find_login(text: str) -> str:
     return f"{site} as {public.ethereum_address(bytes.fromhex(found['account']))}"
 
 
-def decode_message(scheme: str, hash: str, message: bytes, old: bool = False) -> list[Effect]:
+def decode_message(scheme: str, hash: str, message: bytes) -> list[Effect]:
     """Return all effects of a signature over `message`, given the Sign request's `scheme` and `hash`."""
     text = readable_text(message, hash)
     is_personal = scheme == "ecdsa" and text is not None and text.encode() != message
@@ -3020,10 +2960,10 @@ def decode_message(scheme: str, hash: str, message: bytes, old: bool = False) ->
         return [UnknownEffect(why), *texts]
     reader = DECODERS.get((scheme, hash))
     try:
-        effects = list(reader(message, old)) if reader else []
+        effects = list(reader(message)) if reader else []
     except DecodeError:
         effects = []
-    if not effects and text is not None and is_amino(text) and not old:
+    if not effects and text is not None and is_amino(text):
         try:
             return list(decode_amino(text))
         except DecodeError:
@@ -3037,8 +2977,7 @@ class DecodedPayload:
     """A decoded message or payload.
 
     `items` are the intent's items that are signed for it. `lines` lists its content for display. `spend` is
-    set for a PSBT. `signer` is the EVM address of the signing key, if an effect needs it. `former` has the
-    effects that releases before 0.6.0 counted, or is empty if they counted `effects`.
+    set for a PSBT. `signer` is the EVM address of the signing key, if an effect needs it.
     """
 
     items: Sequence[Mapping[str, Any]]
@@ -3046,7 +2985,6 @@ class DecodedPayload:
     lines: Sequence[str] = ()
     spend: Spend | None = None
     signer: str = ""
-    former: Sequence[Effect] = ()
 
 
 # For each payload type, the schemes that its chain accepts and the hash that it applies ("" for any).
@@ -3063,7 +3001,7 @@ PAYLOADS = {
 DIGEST_PAYLOADS = ("evm-typed", "evm-userop", "psbt")
 
 
-def readings(intent: Mapping[str, Any], old: bool = False) -> list[DecodedPayload]:
+def readings(intent: Mapping[str, Any]) -> list[DecodedPayload]:
     """Decode everything that a Sign intent signs, in order.
 
     Raises `Fault` if the intent's items are not the ones that follow from its payloads.
@@ -3071,8 +3009,8 @@ def readings(intent: Mapping[str, Any], old: bool = False) -> list[DecodedPayloa
     sign = intent["sign"]
     payloads = sign.get("payloads")
     if payloads is None:
-        plain = [decode_plain_payload(intent, item["message"], item, old) for item in sign["items"]]
-        return plain if old else [count_once(sign, at, each) for at, each in enumerate(plain)]
+        plain = [decode_plain_payload(intent, item["message"], item) for item in sign["items"]]
+        return [count_once(sign, at, each) for at, each in enumerate(plain)]
     decoded = []
     for position, payload in enumerate(payloads):
         field_path, kind = f"intent.sign.payloads[{position}]", payload["as"]
@@ -3086,16 +3024,16 @@ def readings(intent: Mapping[str, Any], old: bool = False) -> list[DecodedPayloa
         try:
             if kind not in DIGEST_PAYLOADS:
                 if kind != "raw":
-                    list(DECODERS[sign["scheme"], sign["hash"]](data, old))
-                decoded.append(decode_plain_payload(intent, payload["data"], item, old))
+                    list(DECODERS[sign["scheme"], sign["hash"]](data))
+                decoded.append(decode_plain_payload(intent, payload["data"], item))
                 continue
             if kind == "evm-userop":
                 decoded.append(decode_user_operation_payload(intent, data, item))
                 continue
             decoded.append(
-                decode_psbt_payload(intent, data, old)
+                decode_psbt_payload(intent, data)
                 if kind == "psbt"
-                else decode_typed_payload(intent, data, item, old)
+                else decode_typed_payload(intent, data, item)
             )
         except DecodeError:
             raise public.Fault(field_path, f"cannot be decoded as {kind}") from None
@@ -3122,21 +3060,19 @@ def count_once(sign: Mapping[str, Any], at: int, payload: DecodedPayload) -> Dec
     is_solana = isinstance(last, PaymentEffect) and last.asset == SOL
     if not is_solana or len({tuple(items[place]["path"]) for place in same}) == 1:
         return payload
-    effects = decode_message(sign["scheme"], sign["hash"], bytes.fromhex(items[at]["message"]), False)
+    effects = decode_message(sign["scheme"], sign["hash"], bytes.fromhex(items[at]["message"]))
     takeovers = payload.effects[: -len(effects)]
     if at > same[0]:
         effects = [DetailEffect("further signature for message", str(same[0] + 1))]
-    return replace(payload, effects=[*takeovers, *effects], former=payload.effects)
+    return replace(payload, effects=[*takeovers, *effects])
 
 
-def decode_typed_payload(
-    intent: Mapping[str, Any], data: bytes, item: Mapping[str, Any], old: bool = False
-) -> DecodedPayload:
+def decode_typed_payload(intent: Mapping[str, Any], data: bytes, item: Mapping[str, Any]) -> DecodedPayload:
     """Decode an EIP-712 payload that is signed with the key at the path of `item`."""
     typed_data, signer = parse_typed_data(data), find_signer(intent, item)
     return DecodedPayload(
         [{**item, "message": typed_data.signed.hex()}],
-        mark_signer(decode_typed_data(typed_data, signer, old), signer),
+        mark_signer(decode_typed_data(typed_data, signer), signer),
         typed_data.lines,
         signer=signer,
     )
@@ -3172,19 +3108,17 @@ def secp256k1_root(intent: Mapping[str, Any]) -> public.ExtendedKey:
     return public.extended_root(root)
 
 
-def decode_psbt_payload(intent: Mapping[str, Any], data: bytes, old: bool = False) -> DecodedPayload:
+def decode_psbt_payload(intent: Mapping[str, Any], data: bytes) -> DecodedPayload:
     """Decode a PSBT payload."""
-    spend = Spend.read(data, secp256k1_root(intent), intent["sign"]["scheme"], old)
-    effects = list((spend if old else spend.without_deposits()).effects())
-    return DecodedPayload(spend.items(), effects, list(spend.lines()), spend, former=list(spend.effects()))
+    spend = Spend.read(data, secp256k1_root(intent), intent["sign"]["scheme"])
+    effects = list(spend.without_deposits().effects())
+    return DecodedPayload(spend.items(), effects, list(spend.lines()), spend)
 
 
-def decode_plain_payload(
-    intent: Mapping[str, Any], message: str, item: Mapping[str, Any], old: bool = False
-) -> DecodedPayload:
+def decode_plain_payload(intent: Mapping[str, Any], message: str, item: Mapping[str, Any]) -> DecodedPayload:
     """Decode a hex `message` that is itself the signed item."""
     sign, signer = intent["sign"], ""
-    effects = decode_message(sign["scheme"], sign["hash"], bytes.fromhex(message), old)
+    effects = decode_message(sign["scheme"], sign["hash"], bytes.fromhex(message))
     has_call = any(isinstance(each, (ContractCallEffect, OperationEffect)) for each in effects)
     if has_call:
         signer = find_signer(intent, item)

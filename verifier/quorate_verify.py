@@ -1328,6 +1328,7 @@ class RequiredVote:
     side: str
     node_ids: Sequence[str]
     needed: int
+    explanation: str = ""
 
 
 def allowed_protocols(intent: Mapping[str, Any]) -> tuple[str, ...]:
@@ -1515,7 +1516,7 @@ def check_policies(document: Mapping[str, Any], intent: Mapping[str, Any]) -> di
 
 
 def allows_nodes_before(intent: Mapping[str, Any], version: list[int]) -> bool:
-    """Return whether nodes older than `version` could sign, which decoded some transactions differently."""
+    """Return whether nodes older than `version` could take part."""
     parts = intent["min_software"].split(".")
     return all(part.isascii() and part.isdigit() for part in parts) and [*map(int, parts)] < version
 
@@ -1544,7 +1545,7 @@ def required_votes(
     everyone = RequiredVote("target", holders, len(holders))
     if intent["type"] in (*FIRST_TYPES, "Refresh"):
         return [everyone]
-    needed = max(intent["source"]["threshold"], policy["required_approvals"])
+    needed, explanation = max(intent["source"]["threshold"], policy["required_approvals"]), ""
     if "history" in intent and intent["source"]["role"] == "recovery":
         needed = min(needed, max(len(intent["eligible"]), intent["source"]["threshold"]))
     if intent["type"] == "Export":
@@ -1561,12 +1562,14 @@ def required_votes(
         require(
             reader is not None, "quorate_read.py", "is missing: copy it into the same folder as this program"
         )
-        payloads = reader.readings(intent, allows_nodes_before(intent, [0, 3, 0]))
-        before_0_4, before_0_6 = (allows_nodes_before(intent, [0, minor, 0]) for minor in (4, 6))
-        by_tiers = reader.approvals_to_pay(policy, payloads, before_0_4=before_0_4, before_0_6=before_0_6)
+        by_tiers = reader.approvals_to_pay(policy, reader.readings(intent))
+        if by_tiers > needed and allows_nodes_before(intent, [0, 6, 0]):
+            explanation = (
+                ". Nodes before 0.6.0 decoded some transactions wrongly, and may have required fewer"
+            )
         needed = max(needed, by_tiers)
     needed = max(needed, intent.get("history", {}).get("approvals", 0))
-    source = RequiredVote("source", intent["eligible"], needed)
+    source = RequiredVote("source", intent["eligible"], needed, explanation)
     if intent["type"] in ("PolicyChange", "Sign", "Export", "Erase"):
         return [source]
     if intent["type"] == "RoleChange":
@@ -1713,7 +1716,7 @@ def check_votes(
         if len(approving) >= vote.needed:
             report.add_passed(f"{vote.side} vote", f"{summary}: {', '.join(approving)}")
         else:
-            require(is_open, f"{vote.side} vote", summary)
+            require(is_open, f"{vote.side} vote", summary + vote.explanation)
             report.notes.append(f"OPEN: {vote.side} vote: {summary}")
 
 
@@ -2171,12 +2174,6 @@ def check_sign_request(checked: Checked, report: VerificationReport) -> None:
         for effect in payload.effects:
             if lines := reader.describe_call(effect, book, descriptors):
                 report.add_passed(f"call in message {position}", " ".join(map(str.strip, lines)))
-    required = reader.approvals_to_pay(checked.policy, payloads)
-    if required > checked.needed:
-        report.notes.append(
-            f"OLD DECODING: older nodes required {checked.needed} approvals for this request. With"
-            f" the correct decoding, the policy's spending tiers require {required}."
-        )
     if is_receipt:
         signed = check_signatures(document["signatures"], intent)
         report.add_passed(

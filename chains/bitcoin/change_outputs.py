@@ -12,7 +12,6 @@ from chains.bitcoin.transfers import CHANGE, RECEIVING
 
 # Bitcoin Core initially watches this many addresses of a descriptor (its default keypool).
 MAX_INDEX = 1000
-_LEGACY_MAX_INDEX = 1_000_000
 
 # The vault's key of an input or output, None for other people's, and the amount in satoshis.
 Coin = tuple[ScriptKey | None, int]
@@ -60,19 +59,8 @@ def find_returned(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[Scri
     return tuple(change)
 
 
-def legacy_change(
-    inputs: Iterable[ScriptKey | None], outputs: Iterable[ScriptKey | None]
-) -> tuple[ScriptKey | None, ...]:
-    """Return the outputs that release 0.2.0 treated as change: any amount to the account of any input."""
-    accounts = {key.account for key in inputs if key}
-    return tuple(
-        key if key and key.account in accounts and is_watched(key, _LEGACY_MAX_INDEX) else None
-        for key in outputs
-    )
-
-
-def is_watched(key: ScriptKey, max_index: int = MAX_INDEX) -> bool:
+def is_watched(key: ScriptKey) -> bool:
     """Return whether a wallet that knows the key's account looks at the key's branch and index."""
     return all(step in (RECEIVING, CHANGE) for step in key.path[-2:-1]) and all(
-        step < max_index for step in key.path[-1:]
+        step < MAX_INDEX for step in key.path[-1:]
     )

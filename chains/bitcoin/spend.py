@@ -9,7 +9,7 @@ from typing import Self
 
 from chains import addresses
 from chains.bitcoin import psbt, script
-from chains.bitcoin.change_outputs import Coin, find_change, find_returned, legacy_change
+from chains.bitcoin.change_outputs import Coin, find_change, find_returned
 from chains.bitcoin.key_finder import P2PKH, P2TR, KeyFinder, ScriptKey, has_test_coin_type
 from chains.bitcoin.psbt import Psbt, PsbtMap
 from chains.bitcoin.psbt_finalizer import finalize_psbt, unsigned_script_types
@@ -81,7 +81,7 @@ class BitcoinSpend:
 
     @cached_property
     def returned(self) -> tuple[ScriptKey | None, ...]:
-        """Return the key of each output that stays in the vault. Before release 0.6.0, all were change."""
+        """Return the key of each output that stays in the vault."""
         outputs = self.psbt.transaction.outputs
         return find_returned(_as_coins(self.keys, self.spent), _as_coins(self.output_keys, outputs))
 
@@ -143,36 +143,20 @@ class BitcoinSpend:
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         """Return the payments and warnings of the transaction, with the fee last."""
-        return self._checked_effects(self.change)
+        return tuple(self._list_effects())
 
-    @cached_property
-    def former_effects(self) -> tuple[Effect, ...]:
-        """Return the effects with the change outputs that releases 0.3.0 to 0.5.0 found."""
-        return self._checked_effects(self.returned)
-
-    def _checked_effects(self, changes: Sequence[ScriptKey | None]) -> tuple[Effect, ...]:
-        mixed = [
-            UnknownEffect(
+    def _list_effects(self) -> Iterator[Effect]:
+        if self.mixes_networks:
+            yield UnknownEffect(
                 "the transaction mixes testnet and mainnet derivation paths, so real coins may appear as"
                 " test coins"
             )
-        ]
-        return *(mixed if self.mixes_networks else ()), *self._effects(changes)
-
-    @property
-    def legacy_effects(self) -> tuple[Effect, ...]:
-        """Return the effects with the change outputs that release 0.2.0 found (see `chains.decoders`)."""
-        return tuple(self._effects(legacy_change(self.keys, self.output_keys)))
-
-    def _effects(self, changes: Sequence[ScriptKey | None]) -> Iterator[Effect]:
-        """Yield the effects, given for each output its key if it is change, and None if it is a payment."""
-        outputs = self.psbt.transaction.outputs
         if foreign_inputs := [str(index) for index, key in enumerate(self.keys) if key is None]:
             yield UnknownEffect(
                 "the transaction also spends coins that are not known to belong to this vault (input"
                 f" {', '.join(foreign_inputs)})"
             )
-        for output, change in zip(outputs, changes, strict=True):
+        for output, change in zip(self.psbt.transaction.outputs, self.change, strict=True):
             if change is None:
                 yield _output_effect(output, self.coin)
         yield PaymentEffect(self.coin, self.fee, NETWORK)

@@ -26,14 +26,13 @@ class CosmosTransaction:
     """A Cosmos transaction.
 
     `body` and `authorization` are the signed bytes of TxBody and AuthInfo. `signer_infos` has one entry for
-    each signer. `is_legacy` means that release 0.2.0 decoded the transaction too.
+    each signer.
     """
 
     body: bytes
     authorization: bytes
     signer_infos: tuple[bytes, ...]
     decoded: tuple[Effect, ...]
-    is_legacy: bool
 
     @classmethod
     def parse(cls, message: bytes) -> "CosmosTransaction":
@@ -53,10 +52,7 @@ class CosmosTransaction:
                 UnknownEffect(f"a transaction on {chain} with options that are not supported"),
                 *effects,
             )
-        is_legacy = all(each[1] == cosmos_messages.SEND.url for each in wrapped) and all(
-            amount != b"0" for _, amount in coins
-        )
-        return cls(document[1], document[2], tuple(authorization[1]), effects, is_legacy)
+        return cls(document[1], document[2], tuple(authorization[1]), effects)
 
     @property
     def sequence(self) -> int | None:
@@ -68,12 +64,9 @@ class CosmosTransaction:
         except DecodeError:
             return None
 
-    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
+    def effects(self) -> Iterator[Effect]:
         """Yield the effects, with the fees last."""
-        if legacy and not self.is_legacy:
-            yield UnknownEffect("a Cosmos transaction that is not a plain payment")
-        else:
-            yield from self.decoded
+        yield from self.decoded
 
     def signed(self, signature: Signature) -> bytes | None:
         """Return the signed transaction for broadcasting, or None if it has other signers too."""

@@ -12,8 +12,6 @@ from dataclasses import dataclass, field, replace
 NETWORK = "the network"
 # The token allowance that permits any amount.
 UNLIMITED = 2**256 - 1
-# The newest version of policy.toml that decodes more, and the versions of releases 0.4.0 and 0.3.0.
-LATEST_VERSION, VERSION_OF_0_4, VERSION_OF_0_3 = 6, 4, 3
 # The year 10000, in Unix seconds.
 FOREVER = 253_402_300_800
 
@@ -55,26 +53,14 @@ class Asset:
 
 
 @dataclass(frozen=True)
-class _KnownEffect:
-    """The base class of the effects that an automatic rule can approve.
-
-    A decoder sets `since` for every form that release 0.3.0 could not decode. It is the first version of
-    policy.toml whose rules may approve that form without a person.
-    """
-
-    since: int = field(default=0, compare=False, repr=False, kw_only=True)
-
-
-@dataclass(frozen=True)
-class PaymentEffect(_KnownEffect):
+class PaymentEffect:
     """A payment or a network fee.
 
     `to` is a full address or `NETWORK`, and `payer` is "" for the signing key. `deadline` is the last time at
     which the signature can be submitted, in Unix seconds, or None for no limit. `rent` means that the amount
     is an upper bound for the deposit in a new Solana token account, which the account's owner can withdraw.
     `data` is the call data for the token's contract if a Safe makes the call, so that it can be described.
-    `memos` are all memos that the recipient gets with the payment. `missed_in_0_3` is the part of a fee that
-    release 0.3.0 did not count.
+    `memos` are all memos that the recipient gets with the payment.
     """
 
     asset: Asset
@@ -86,11 +72,10 @@ class PaymentEffect(_KnownEffect):
     via: tuple[str, ...] = ()
     data: bytes = field(default=b"", compare=False, repr=False)
     memos: tuple[str, ...] = ()
-    missed_in_0_3: int = field(default=0, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
-class AllowanceEffect(_KnownEffect):
+class AllowanceEffect:
     """An allowance that lets `spender` take an asset from now on.
 
     `amount` is None for everything. `more` means that the amount is added to the existing allowance. `owner`
@@ -148,7 +133,7 @@ class Party:
 
 
 @dataclass(frozen=True)
-class OperationEffect(_KnownEffect):
+class OperationEffect:
     """A known operation that is not a plain payment, such as wrapping, staking or closing an account.
 
     * `action` is a lower-case verb phrase that the amount can follow, such as "stake". It is never free text.
@@ -189,7 +174,7 @@ class OperationEffect(_KnownEffect):
 
 
 @dataclass(frozen=True)
-class DetailEffect(_KnownEffect):
+class DetailEffect:
     """A signed detail that moves nothing, such as a suffix of call data. It is shown, and rules ignore it.
 
     `label` is a lower-case noun phrase. `value` is hex, an address or a number, and is never free text.
@@ -232,7 +217,7 @@ class Login:
 
 
 @dataclass(frozen=True)
-class TextEffect(_KnownEffect):
+class TextEffect:
     """Untrusted text that is signed. It is shown to approvers and has no known effect on a chain.
 
     `is_memo` means that the text is part of a transaction, and not a message of its own.
@@ -266,15 +251,6 @@ Action = (
     | UnknownEffect
 )
 Effect = Action | TextEffect
-
-
-def as_of_version(effect: Effect, version: int) -> Effect:
-    """Return the effect as the release that introduced this version of policy.toml counted it."""
-    if isinstance(effect, _KnownEffect) and effect.since > version:
-        return UnknownEffect("a form that only a later release decodes")
-    if isinstance(effect, PaymentEffect) and effect.missed_in_0_3 and version <= VERSION_OF_0_3:
-        return replace(effect, amount=effect.amount - effect.missed_in_0_3, missed_in_0_3=0)
-    return effect
 
 
 def with_signer(effects: Iterable[Effect], find_signer: Callable[[], str]) -> tuple[Effect, ...]:

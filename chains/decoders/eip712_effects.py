@@ -36,7 +36,6 @@ class _Eip712Context:
     chain: str
     contract: ChecksumAddress
     signer: str
-    legacy: bool
 
     def token(self) -> Asset:
         """Return the verifying contract as a token."""
@@ -47,7 +46,7 @@ class _Eip712Context:
         return "" if owner == self.signer else str(owner)
 
 
-def decode_effects(data: TypedData, signer: str, *, legacy: bool = False) -> Iterator[Effect]:
+def decode_effects(data: TypedData, signer: str) -> Iterator[Effect]:
     """Yield the effects of typed data, at least one. `signer` is the address of the signing key."""
     domain, name = data.domain, data.type.partition("(")[0]
     chain = evm_chain(domain.get("chainId"))
@@ -57,7 +56,7 @@ def decode_effects(data: TypedData, signer: str, *, legacy: bool = False) -> Ite
     )
     decoded: list[Effect] = []
     if decoder and contract and (decoder not in _PERMIT2_DECODERS or contract == _PERMIT2):
-        decoded += decoder(_Eip712Context(chain, contract, signer, legacy), data.message)
+        decoded += decoder(_Eip712Context(chain, contract, signer), data.message)
     # A known type can also yield nothing, such as a batch permit with an empty list of tokens.
     if not decoded:
         unknown = f"typed data ({name}) for {contract or 'any contract'} on {display_name(chain)}"
@@ -197,7 +196,7 @@ _PERMIT2_DECODERS = (_decode_permit2_allowances, _decode_permit2_transfer)
 def _decode_safe_transaction(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the effects of a Safe transaction that the key signs as one of the Safe's owners."""
     yield from decode_safe_transaction(
-        ContractCaller(context.chain, legacy=context.legacy),
+        ContractCaller(context.chain),
         context.contract,
         _address_to_int(message["to"]),
         message["value"],
@@ -211,7 +210,7 @@ def _decode_safe_transaction(context: _Eip712Context, message: Mapping[str, Valu
 @_decodes(PACKED_TYPE)
 def _decode_user_operation(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the effects of an ERC-4337 user operation, which is typed data since version 0.8."""
-    if context.contract == ENTRY_POINT_08 and not context.legacy:
+    if context.contract == ENTRY_POINT_08:
         yield from decode_user_operation(context.chain, message, context.signer)
 
 

@@ -114,7 +114,7 @@ class EvmTransaction:
         items = [rlp.encode_integer(each) if isinstance(each, int) else each for each in fields]
         return (bytes([self.type]) if self.type else b"") + rlp.encode(items)
 
-    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
+    def effects(self) -> Iterator[Effect]:
         """Yield the effects of the transaction, with the maximum fee last."""
         chain = evm_chain(self.chain_id)
         if self.chain_id is None:
@@ -122,7 +122,7 @@ class EvmTransaction:
                 "the transaction has no chain id, so it is valid on every EVM chain (EIP-155)"
             )
         if self.to:
-            yield from ContractCaller(chain, legacy=legacy).decode_call(self.to, self.value, self.data)
+            yield from ContractCaller(chain).decode_call(self.to, self.value, self.data)
         else:
             yield UnknownEffect(
                 f"the deployment of a new contract on {display_name(chain)}, with {len(self.data)} bytes of"

@@ -73,24 +73,21 @@ class ContractCaller:
     """The account on whose behalf contract calls are decoded.
 
     `account` is "" for the signing key. `depth` is the number of Safes through which the key acts. `native`
-    overrides the native coin on a chain that is not an ordinary EVM chain. `legacy` is explained in
-    `chains.decoders`.
+    overrides the native coin on a chain that is not an ordinary EVM chain.
     """
 
     chain: str
     account: str = ""
     depth: int = 0
     native: Asset | None = None
-    legacy: bool = False
 
     def decode_call(self, to: bytes | int, value: int, data: bytes) -> Iterator[Action]:
         """Yield all effects of one call to the account `to`."""
         contract, coin = format_address(to), self.native or native_coin(self.chain)
-        # Release 0.2.0 knew neither operations nor suffixes. The address book lists only EVM contracts.
-        longest_suffix = 0 if self.legacy else MAX_SUFFIX
-        if not self.legacy and self.native is None:
+        # The address book lists only EVM contracts.
+        if self.native is None:
             operation = evm_operations.decode_operation(coin, contract, self.account, value, data)
-            if operation and len(operation[1]) <= longest_suffix:
+            if operation and len(operation[1]) <= MAX_SUFFIX:
                 yield from (operation[0], *describe_suffix(operation[1]))
                 return
         if value or not data:
@@ -103,7 +100,7 @@ class ContractCaller:
             decoded = solidity_abi.split_arguments(types, data[_SELECTOR_SIZE:]) if decoder else None
         except DecodeError:
             decoded = None
-        if decoder is None or decoded is None or len(decoded[1]) > longest_suffix:
+        if decoder is None or decoded is None or len(decoded[1]) > MAX_SUFFIX:
             yield ContractCallEffect(
                 self.chain, contract, selector.hex(), self.account, data=data, value=value
             )
@@ -261,7 +258,7 @@ def _transfer_erc1155_batch(
             f"a batch transfer in NFT collection {token} with different numbers of token ids and amounts"
         )
         return
-    if not numbers and not caller.legacy:
+    if not numbers:
         yield UnknownEffect(f"a batch transfer in NFT collection {token} that transfers nothing")
     for number, amount in zip(numbers, amounts, strict=True):
         yield PaymentEffect(
@@ -324,7 +321,7 @@ def decode_safe_transaction(
     operations = _expand_multi_send(inner, operation, to, value, data)
     for each in operations:
         yield from (replace(effect, via=(safe, *effect.via)) for effect in _decode_operation(inner, *each))
-    if not operations and not caller.legacy:
+    if not operations:
         yield UnknownEffect(f"a call of Safe {safe} with an empty batch")
     if gas_price:
         recipient = format_address(refund_to) if refund_to else "whoever submits the transaction"
@@ -418,7 +415,7 @@ def _expand_multi_send(
     Any other operation is returned unchanged, as a list of one.
     """
     single: list[_SafeOperation] = [(operation, to, value, data)]
-    is_150 = format_address(to) in _MULTI_SEND_150 and not safe.legacy
+    is_150 = format_address(to) in _MULTI_SEND_150
     if (
         operation == _OPERATION_CALL
         or not (is_150 or format_address(to) in _MULTI_SEND)

@@ -23,7 +23,7 @@ _PARSERS: Mapping[tuple[str, str], Sequence[Callable[[bytes], _ParsedTransaction
 }
 
 
-def decode_effects(scheme: str, hash: str, message: bytes, *, legacy: bool = False) -> tuple[Effect, ...]:
+def decode_effects(scheme: str, hash: str, message: bytes) -> tuple[Effect, ...]:
     """Return everything that signing `message` would do, as at least one effect.
 
     `scheme` and `hash` are those of the Sign request (`wire.intents.sign_batch`).
@@ -35,8 +35,8 @@ def decode_effects(scheme: str, hash: str, message: bytes, *, legacy: bool = Fal
     if blind_reason := blind_signing_reason(message, hash):
         return UnknownEffect(blind_reason), *text_effects
     if parsed := parse_transaction(scheme, hash, message):
-        return tuple(parsed.effects(legacy=legacy))
-    if text is not None and cosmos_amino.is_transaction(text) and not legacy:
+        return tuple(parsed.effects())
+    if text is not None and cosmos_amino.is_transaction(text):
         return cosmos_amino.decode_effects(text)
     return text_effects or (
         UnknownEffect(f"{len(message)} bytes that are neither text nor a transaction in a supported format"),

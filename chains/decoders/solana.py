@@ -15,11 +15,11 @@ from chains.decoders.solana_message import VERSION_1, Instruction, SolanaMessage
 from mpc.base58 import b58decode, b58encode
 
 _BUDGET = b58decode("ComputeBudget111111111111111111111111111111")
-# The memo programs that @solana-program/memo lists, each with the `since` of its memos. They move nothing.
+# The memo programs that @solana-program/memo lists. They move nothing.
 _MEMO_PROGRAMS = {
-    b58decode("Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo"): 0,
-    b58decode("MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr"): 0,
-    b58decode("Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH"): 4,
+    b58decode("Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo"),
+    b58decode("MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr"),
+    b58decode("Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH"),
 }
 _TRANSFER, _ADVANCE_NONCE = (b"\x02\0\0\0", 12, 2), (b"\x04\0\0\0", 4, 3)
 # Compute budget instructions by their first byte, with the size of their number: heap size, unit limit, unit
@@ -51,7 +51,7 @@ class SolanaMessage(SolanaMessageFormat):
         position = first.accounts[0]
         return self._address(position) if position < len(self.accounts) else "an account in a lookup table"
 
-    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
+    def effects(self) -> Iterator[Effect]:
         """Yield the effects of the message, with the maximum fee last."""
         if self.lookups:
             programs = dict.fromkeys(self._address(instruction.program) for instruction in self.instructions)
@@ -61,10 +61,10 @@ class SolanaMessage(SolanaMessageFormat):
                 f" not list{called}"
             )
         else:
-            yield from attach_memos(_decode_instructions(self._list_actions(legacy), legacy))
-        yield PaymentEffect(SOL, self._max_fee(legacy), NETWORK, self._account(0).payer)
+            yield from attach_memos(_decode_instructions(self._list_actions()))
+        yield PaymentEffect(SOL, self._max_fee(), NETWORK, self._account(0).payer)
 
-    def _list_actions(self, legacy: bool) -> list[ResolvedInstruction]:
+    def _list_actions(self) -> list[ResolvedInstruction]:
         """Return the instructions, without those that only advance the nonce or set the fee."""
         actions = [
             ResolvedInstruction(
@@ -73,7 +73,7 @@ class SolanaMessage(SolanaMessageFormat):
                 each.data,
             )
             for each in self.instructions
-            if self.accounts[each.program] != _BUDGET or not (legacy or _budget_value(each) is not None)
+            if self.accounts[each.program] != _BUDGET or _budget_value(each) is None
         ]
         # Advancing a nonce pays nobody. `wire.summaries.transaction_expiry` explains the nonce to approvers.
         return actions[bool(self.durable_nonce) and actions[0].matches(_ADVANCE_NONCE) :]
@@ -88,40 +88,36 @@ class SolanaMessage(SolanaMessageFormat):
     def _address(self, position: int) -> str:
         return b58encode(self.accounts[position])
 
-    def _max_fee(self, legacy: bool) -> int:
+    def _max_fee(self) -> int:
         """Return the maximum fee in lamports.
 
         Without an explicit unit limit the highest limit is assumed, because the default depends on the
         programs.
         """
-        units = self._largest_budget_value(_UNIT_LIMIT, _MAX_UNITS, legacy)
-        priority = -(-min(units, _MAX_UNITS) * self._largest_budget_value(_UNIT_PRICE, 0, legacy) // _MILLION)
+        units = self._largest_budget_value(_UNIT_LIMIT, _MAX_UNITS)
+        priority = -(-min(units, _MAX_UNITS) * self._largest_budget_value(_UNIT_PRICE, 0) // _MILLION)
         if self.version == VERSION_1:
             # SIMD-0385 tells the runtime to ignore budget instructions in version 1, but litesvm charges
             # them.
-            priority = self.priority_fee if legacy else max(self.priority_fee, priority)
+            priority = max(self.priority_fee, priority)
         return self.signers * _FEE_PER_SIGNATURE + priority
 
-    def _largest_budget_value(self, kind: bytes, default: int, legacy: bool) -> int:
+    def _largest_budget_value(self, kind: bytes, default: int) -> int:
         """Return the largest number that compute budget instructions of this kind set."""
         numbers = (
             _budget_value(each)
             for each in self.instructions
-            if self.accounts[each.program] == _BUDGET
-            and each.data.startswith(kind)
-            and (not legacy or (len(each.data), each.accounts) == (1 + _BUDGET_SIZES[kind], b""))
+            if self.accounts[each.program] == _BUDGET and each.data.startswith(kind)
         )
         return max((each for each in numbers if each is not None), default=default)
 
 
-def _decode_instructions(instructions: Sequence[ResolvedInstruction], legacy: bool) -> Iterator[Effect]:
+def _decode_instructions(instructions: Sequence[ResolvedInstruction]) -> Iterator[Effect]:
     tokens, position = solana_tokens.TokenDecoder(instructions), 0
     while position < len(instructions):
         instruction, *following = instructions[position : position + 2]
         position += 1
-        if legacy and not _was_decoded_in_0_2(instruction):
-            yield instruction.as_unknown_call()
-        elif following and (staked := solana_stake.decode_new_account(instruction, following[0])):
+        if following and (staked := solana_stake.decode_new_account(instruction, following[0])):
             position += 1
             yield from staked
         else:
@@ -134,12 +130,6 @@ def _decode_instructions(instructions: Sequence[ResolvedInstruction], legacy: bo
             )
 
 
-def _was_decoded_in_0_2(instruction: ResolvedInstruction) -> bool:
-    if instruction.program == SYSTEM_PROGRAM:
-        return instruction.matches(_TRANSFER)
-    return solana_tokens.was_decoded_in_0_2(instruction)
-
-
 def _decode_transfer(instruction: ResolvedInstruction) -> list[Effect] | None:
     if instruction.program != SYSTEM_PROGRAM or (references := instruction.match_transfer(_TRANSFER)) is None:
         return None
@@ -149,9 +139,7 @@ def _decode_transfer(instruction: ResolvedInstruction) -> list[Effect] | None:
 
 def _decode_memo(instruction: ResolvedInstruction) -> list[Effect] | None:
     text = visible_text(instruction.data) if instruction.program in _MEMO_PROGRAMS else None
-    return (
-        None if text is None else [TextEffect(text, is_memo=True, since=_MEMO_PROGRAMS[instruction.program])]
-    )
+    return None if text is None else [TextEffect(text, is_memo=True)]
 
 
 def _budget_value(instruction: Instruction) -> int | None:

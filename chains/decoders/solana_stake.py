@@ -59,8 +59,8 @@ def decode_new_account(first: ResolvedInstruction, second: ResolvedInstruction) 
         # The new account gets the authorities of the old one, which the message does not show.
         deposit = PaymentEffect(SOL, funding.lamports, funding.account.address, funding.payer.payer)
         return [*([deposit] if funding.lamports else []), _decode_split(second)]
-    data, since = second.data, _match(second, _INITIALIZE)
-    if since is None or second.accounts[0] != funding.account or any(data[68:84]):
+    data = second.data
+    if not _matches(second, _INITIALIZE) or second.accounts[0] != funding.account or any(data[68:84]):
         return None
     authorities = {"stake authority": data[4:36], "withdraw authority": data[36:68]}
     if any(data[84:]):
@@ -80,7 +80,6 @@ def decode_new_account(first: ResolvedInstruction, second: ResolvedInstruction) 
             outgoing=True,
             details=((_NEW_ACCOUNT, funding.account.address),),
             account=funding.payer.payer,
-            since=since,
         )
     ]
 
@@ -91,9 +90,7 @@ def _decode_nonce_account(first: ResolvedInstruction, second: ResolvedInstructio
     if funding is None or not second.matches(_INITIALIZE_NONCE) or second.accounts[0] != funding.account:
         return None
     authority = Party("nonce authority", b58encode(second.data[4:]), receives=True)
-    effect = OperationEffect(
-        CHAIN, "create a nonce account with", SOL, funding.lamports, (authority,), since=6
-    )
+    effect = OperationEffect(CHAIN, "create a nonce account with", SOL, funding.lamports, (authority,))
     details = (("new nonce account", funding.account.address),)
     return [replace(effect, outgoing=True, details=details, account=funding.payer.payer)]
 
@@ -103,17 +100,16 @@ def decode_instruction(instruction: ResolvedInstruction) -> list[Effect] | None:
     if instruction.program != _STAKE_PROGRAM:
         return None
     for pattern, decode in _DECODERS:
-        if (since := _match(instruction, pattern)) is not None:
-            return [replace(decode(instruction), since=since)]
+        if _matches(instruction, pattern):
+            return [decode(instruction)]
     return None
 
 
-def _match(instruction: ResolvedInstruction, pattern: Pattern) -> int | None:
-    """Return the `since` of the form in which the instruction has this pattern, or None if it has another."""
-    if instruction.matches(pattern):
-        return 0
+def _matches(instruction: ResolvedInstruction, pattern: Pattern) -> bool:
+    """Return whether the instruction has this pattern, with or without its sysvar accounts."""
     start, size, accounts = pattern
-    return 4 if instruction.matches((start, size, _ACCOUNTS_WITHOUT_SYSVARS.get(pattern, accounts))) else None
+    counts = accounts, _ACCOUNTS_WITHOUT_SYSVARS.get(pattern, accounts)
+    return any(instruction.matches((start, size, count)) for count in counts)
 
 
 def find_takeovers(effects: Iterable[Effect]) -> Iterator[Effect]:

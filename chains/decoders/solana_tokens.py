@@ -70,7 +70,7 @@ class TokenDecoder:
             return None
         _, mint, destination, authority = instruction.accounts[:4]
         token, amount = Asset(CHAIN, mint.address, decimals=instruction.data[10]), instruction.read_u64(2)
-        payment = PaymentEffect(token, amount, self._find_recipient(destination), authority.payer, since=6)
+        payment = PaymentEffect(token, amount, self._find_recipient(destination), authority.payer)
         fee = format_decimal(instruction.read_u64(11), instruction.data[10])
         return [payment, DetailEffect("withheld transfer fee", fee), *references]
 
@@ -84,13 +84,6 @@ class TokenDecoder:
         """Return the owner of a token account if the message shows it, or else the labelled account."""
         created = self._created.get(account.key)
         return created[0].address if created else TOKEN_ACCOUNT_LABEL + account.address
-
-
-def was_decoded_in_0_2(instruction: ResolvedInstruction) -> bool:
-    """Return whether release 0.2.0 found the amount of this token instruction."""
-    if _creates_account(instruction):
-        return instruction.accounts[5].key == TOKEN_PROGRAM
-    return instruction.program in _MAX_RENT and instruction.matches(_TRANSFER_CHECKED)
 
 
 def _creates_account(instruction: ResolvedInstruction) -> bool:

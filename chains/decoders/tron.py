@@ -2,14 +2,11 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from chains.decoders.effects import (
     NETWORK,
-    VERSION_OF_0_3,
-    AllowanceEffect,
     Asset,
     DecodeError,
     DetailEffect,
@@ -18,7 +15,6 @@ from chains.decoders.effects import (
     Party,
     PaymentEffect,
     UnknownEffect,
-    as_of_version,
 )
 from chains.decoders.evm_contracts import ContractCaller
 from chains.decoders.memos import attach_memos, decode_memo
@@ -31,14 +27,10 @@ _COIN = Asset(_CHAIN, symbol="TRX", decimals=6)
 _ACCOUNT, _PREFIX = 21, b"\x41"
 _EVM_ADDRESS = re.compile("0x([0-9a-fA-F]{40})")
 # The field numbers of protocol.Transaction.raw, of its contract, and of the Any that wraps the contract's
-# parameters (tronprotocol/protocol, Tron.proto). Release 0.2.0 knew neither the memo nor the permission id.
-_LEGACY_RAW, _LEGACY_CONTRACT = {1: bytes, 4: bytes, 8: int, 11: bytes, 14: int, 18: int}, {1: int, 2: bytes}
+# parameters (tronprotocol/protocol, Tron.proto).
 _MEMO, _PERMISSION = 10, 5
-_RAW, _CONTRACT, _ANY = (
-    _LEGACY_RAW | {_MEMO: bytes},
-    _LEGACY_CONTRACT | {_PERMISSION: int},
-    {1: bytes, 2: bytes},
-)
+_RAW = {1: bytes, 4: bytes, 8: int, _MEMO: bytes, 11: bytes, 14: int, 18: int}
+_CONTRACT, _ANY = {1: int, 2: bytes, _PERMISSION: int}, {1: bytes, 2: bytes}
 _TYPE_URL = re.compile(rb"type\.googleapis\.com/protocol\.([A-Za-z0-9]{1,64})")
 _TYPES = {
     (1, "TransferContract"): {1: bytes, 2: bytes, 3: int},
@@ -95,22 +87,18 @@ class TronTransaction:
         call = _parse_call(wrapped[2], schema) if schema else None
         return cls(message, type, call, raw[18], raw[_MEMO], contract[_PERMISSION], raw[8])
 
-    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
+    def effects(self) -> Iterator[Effect]:
         """Yield the effects of the transaction, with the maximum fee last."""
         payer = _address(self.call.owner) if self.call else ""
-        if legacy and not self._is_legacy():
-            yield UnknownEffect("a Tron transaction with a memo or a permission id")
         memos = [decode_memo(self.memo, _CHAIN)] if self.memo else []
-        yield from attach_memos([*self._call_effects(payer, legacy), *memos])
+        yield from attach_memos([*self._call_effects(payer), *memos])
         if self.permission:
             yield self._permission_effect(payer)
         fee = self.fee_limit + (len(self.raw) + _OVERHEAD_BYTES) * _FEE_PER_BYTE + _NEW_ACCOUNT_FEE
         fee += _MEMO_FEE * bool(self.memo) + _SIGNATURES_FEE
-        missed = 0 if self.permission else _SIGNATURES_FEE
-        effect = PaymentEffect(_COIN, fee, NETWORK, payer, missed_in_0_3=missed)
-        yield as_of_version(effect, VERSION_OF_0_3) if legacy else effect
+        yield PaymentEffect(_COIN, fee, NETWORK, payer)
 
-    def _call_effects(self, payer: str, legacy: bool) -> Iterator[Effect]:
+    def _call_effects(self, payer: str) -> Iterator[Effect]:
         if self.call is None:
             yield UnknownEffect(f"a transaction of type {self.type} on Tron, which may have fees of its own")
             return
@@ -118,13 +106,8 @@ class TronTransaction:
         if value or not data:
             yield PaymentEffect(_COIN, value, _address(to), payer)
         if data:
-            caller = ContractCaller(_CHAIN, payer, native=None if legacy else _COIN, legacy=legacy)
-            plain = data if legacy else _without_address_prefixes(data)
-            for effect in caller.decode_call(to[1:], 0, plain):
-                if plain != data and isinstance(effect, PaymentEffect | AllowanceEffect):
-                    yield _with_tron_addresses(replace(effect, since=4))
-                else:
-                    yield _with_tron_addresses(effect)
+            caller, plain = ContractCaller(_CHAIN, payer, native=_COIN), _without_address_prefixes(data)
+            yield from map(_with_tron_addresses, caller.decode_call(to[1:], 0, plain))
 
     def _permission_effect(self, owner: str) -> Effect:
         """Return the use of a permission, by which the key may act for an account that is not its own."""
@@ -135,11 +118,6 @@ class TronTransaction:
         return OperationEffect(
             _CHAIN, "use a permission", parties=parties, details=(detail,), is_secondary=True
         )
-
-    def _is_legacy(self) -> bool:
-        with suppress(DecodeError):
-            return bool(parse_message(parse_message(self.raw, _LEGACY_RAW)[11], _LEGACY_CONTRACT))
-        return False
 
     def signed(self, signature: Signature) -> bytes:
         """Return the signed transaction for broadcasting."""

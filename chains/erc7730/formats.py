@@ -141,7 +141,7 @@ def _format_ticker(address: str, context: FormatContext) -> str:
 
 def _find_coin(chain_id: int | None, directory: Directory) -> tuple[str, int]:
     network = evm_networks.NETWORKS.get(evm_networks.evm_chain(chain_id))
-    named = None if network and not network.since else directory.find_token(chain_id, "")
+    named = None if network and network.is_fixed else directory.find_token(chain_id, "")
     return named or (network.symbol if network else "native coins", evm_networks.COIN_DECIMALS)
 
 

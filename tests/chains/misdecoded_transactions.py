@@ -91,3 +91,7 @@ OVERSTATED = {
     "Core's change": bitcoin_batch([Coin(50 * BTC)], Coin(49 * BTC, "p2sh-p2wpkh", "1/0")),
     "Safe 1.5.0": single_item_batch(transaction(SAFE, multi_send_call(multi_send_entry(0, TO, 10**18, b"")))),
 }
+
+
+def tier_approvals(policy, intent):
+    return policy.approvals_to_pay(each for payload in intent.decoded_payloads for each in payload.effects)

@@ -65,7 +65,7 @@ def overwrite_policy(coordinator: SimulatedCoordinator, **changes: Any) -> None:
     """Change the vault's policy directly in the database, without a request."""
     vault = Vault.objects.get(pk=coordinator.vault.pk)
     document = VaultPolicy.parse(vault.policy.encode()).to_json() | changes
-    if "payees" in changes.get("book", {}) and not (book := AddressBook.from_json(changes["book"])).is_legacy:
+    if "payees" in changes.get("book", {}) and not (book := AddressBook.from_json(changes["book"])).is_inline:
         store_attachments(vault, [book.encode().decode()])
         document["book"] = serialize_book(book)
     vault.policy = VaultPolicy.from_json(document).encode().decode()

@@ -81,7 +81,6 @@ def decode_psbt_with_both(data: bytes, scheme: str) -> bool:
         assert [reader.say(each) for each in found.without_deposits().effects()] == [
             describe_effect(each, EMPTY_ADDRESS_BOOK) for each in expected.effects
         ]
-        assert [*map(reader.say, found.effects())] == [*map(describe_effect, expected.former_effects)]
         assert "\n".join(found.lines()) == expected.text
         assert found.items() == [item.to_json() for item in expected.items]
     return found is not None

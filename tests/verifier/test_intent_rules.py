@@ -71,7 +71,7 @@ def test_only_ecdsa_has_two_signing_protocols() -> None:
 
 
 @pytest.mark.parametrize("version", ["0.3.0", "0.10.0", "1.0.0", "latest", "0.-1.0", "0.\u0662.0"])
-def test_only_a_valid_version_before_030_allows_the_old_decoding(version: str) -> None:
+def test_only_a_valid_version_counts_as_older(version: str) -> None:
     assert allows_nodes_before({"min_software": "0.2.9"}, [0, 3, 0])
     assert not allows_nodes_before({"min_software": version}, [0, 3, 0])
 

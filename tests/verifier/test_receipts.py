@@ -184,13 +184,14 @@ def test_the_messages_of_a_request_without_signatures_are_still_described() -> N
 
 
 @pytest.mark.core
-@pytest.mark.parametrize(("needed", "warned"), [(2, True), (3, False)])
-def test_an_old_receipt_warns_if_its_tier_was_counted_too_low(needed: int, warned: bool) -> None:
-    asked, report = intent("Sign", sign=UNDERSTATED["amino"]).to_json(), VerificationReport()
-    checked = quorate_verify.Checked({}, asked, policy(**TIERS).to_json(), {}, {}, needed)
-    quorate_verify.check_sign_request(checked, report)
-    assert dict(report.passed)["message 1 of 1"].startswith("Pay 900,000 ATOM")
-    assert [note.startswith("OLD DECODING") for note in report.notes] == [True] * warned
+@pytest.mark.parametrize(("software", "is_explained"), [("0.2.0", True), ("0.6.0", False)])
+def test_a_receipt_whose_tier_old_nodes_counted_too_low_fails_with_that_reason(software, is_explained):
+    asked = intent("Sign", sign=UNDERSTATED["amino"], min_software=software).to_json()
+    votes = quorate_verify.required_votes(asked, (), policy(**TIERS).to_json())
+    decisions = dict.fromkeys(asked["eligible"][:2], "approve")
+    with pytest.raises(quorate_verify.Fault, match="3 required") as caught:
+        quorate_verify.check_votes(votes, decisions, False, VerificationReport())
+    assert ("decoded some transactions wrongly" in caught.value.message) == is_explained
 
 
 @pytest.mark.core

@@ -59,14 +59,6 @@ class DecodedPayload(Protocol):
     @property
     def effects(self) -> tuple[Effect, ...]: ...
 
-    @property
-    def former_effects(self) -> tuple[Effect, ...]:
-        """Return the effects as releases 0.3.0 to 0.5.0 counted them, before `as_of_version` is applied."""
-
-    @property
-    def legacy_effects(self) -> tuple[Effect, ...]:
-        """Return the effects that release 0.2.0 found (see `chains.decoders`)."""
-
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         """Return the signed transaction or wallet signature, as result fields of the API.
 
@@ -97,14 +89,13 @@ class DecodedMessage:
         return (self.item,)
 
     @cached_property
-    def former_effects(self) -> tuple[Effect, ...]:
-        effects = registry.decode_effects(self.scheme, self.hash, self.item.message)
-        effects = with_signer(effects, lambda: self._signer)
+    def effects(self) -> tuple[Effect, ...]:
+        effects = with_signer(self._decoded, lambda: self._signer)
         return *solana_stake.find_takeovers(effects), *effects
 
     @property
-    def effects(self) -> tuple[Effect, ...]:
-        return self.former_effects
+    def _decoded(self) -> tuple[Effect, ...]:
+        return registry.decode_effects(self.scheme, self.hash, self.item.message)
 
     @cached_property
     def _signer(self) -> str:
@@ -113,11 +104,6 @@ class DecodedMessage:
         if self.scheme in (ED25519, ED25519_COBO):
             return b58encode(key)
         return tron_address(key) if self.hash == "sha256" else ethereum_address(key)
-
-    @property
-    def legacy_effects(self) -> tuple[Effect, ...]:
-        effects = registry.decode_effects(self.scheme, self.hash, self.item.message, legacy=True)
-        return with_signer(effects, lambda: self._signer)
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         return build_signed_output(self.scheme, self.hash, self.item.message, *signatures)
@@ -134,11 +120,11 @@ class CosignedMessage(DecodedMessage):
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
-        takeovers = solana_stake.find_takeovers(self.former_effects)
+        takeovers = solana_stake.find_takeovers(with_signer(self._decoded, lambda: self._signer))
         if self.repeats:
             return *takeovers, DetailEffect("further signature for message", str(self.repeats))
         # No party is marked as the acting account, because one signer could be paying another.
-        return *takeovers, *registry.decode_effects(self.scheme, self.hash, self.item.message)
+        return *takeovers, *self._decoded
 
 
 def is_repeated(payload: DecodedPayload) -> bool:
@@ -166,15 +152,6 @@ class DecodedTypedData:
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         return with_signer(eip712_effects.decode_effects(self.typed_data, self._signer), lambda: self._signer)
-
-    @property
-    def former_effects(self) -> tuple[Effect, ...]:
-        return self.effects
-
-    @property
-    def legacy_effects(self) -> tuple[Effect, ...]:
-        effects = eip712_effects.decode_effects(self.typed_data, self._signer, legacy=True)
-        return with_signer(effects, lambda: self._signer)
 
     @cached_property
     def _signer(self) -> str:
@@ -205,15 +182,6 @@ class DecodedUserOperation:
     def effects(self) -> tuple[Effect, ...]:
         signer = ethereum_address(self.root.derive(self.path).key)
         return with_signer(self.operation.effects(signer), lambda: signer)
-
-    @property
-    def former_effects(self) -> tuple[Effect, ...]:
-        return self.effects
-
-    @property
-    def legacy_effects(self) -> tuple[Effect, ...]:
-        """Return the current effects, because nodes of release 0.2.0 never take part in such a request."""
-        return self.effects
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         return build_wallet_signature(*signatures)

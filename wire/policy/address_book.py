@@ -6,7 +6,6 @@ The address book is part of the vault's policy, so the Main group approves every
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
-from copy import copy
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Annotated, cast
@@ -16,7 +15,7 @@ from chains.address_validation import ADDRESS_VALIDATORS, bitcoin_script
 from chains.addresses import REGTEST, TESTNET, bitcoin_script_address, evm_checksum_address
 from chains.amounts import MAX_DECIMALS
 from chains.confusables import is_visible
-from chains.decoders.effects import LATEST_VERSION, VERSION_OF_0_3, Asset, PaymentEffect
+from chains.decoders.effects import Asset, PaymentEffect
 from chains.erc7730.descriptor import Descriptor
 from chains.ibc_addresses import is_cosmos_recipient, strip_channel
 from chains.solana_token_account import (
@@ -40,18 +39,15 @@ from wire.policy.recipient_names import (
     MAX_NAME_LENGTH,
     find_lookalike_names,
     find_name_problem,
-    is_legacy_name,
+    is_simple_name,
 )
 
 MAX_RECIPIENTS, MAX_TOKENS, MAX_CONTRACTS = 5000, 100, 500
 MAX_MEMO_LENGTH = 256
-# Nodes of release 0.2.0 accept no more recipients than this.
-_LEGACY_MAX_RECIPIENTS = 100
+_MAX_INLINE_RECIPIENTS = 100
 # Deriving a recipient's token accounts takes about a millisecond, and the requester chooses the token. With
 # more Solana recipients than this, only accounts for the address book's own tokens get names.
 _MAX_DERIVED_OWNERS = 100
-# This is the first version of policy.toml in which a bcrt1 address matches a payment.
-_REGTEST_SINCE = 6
 _SYMBOL = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}")
 _EVM_CHAIN = re.compile(r"chain [1-9][0-9]{0,18}")
 _COSMOS_CHAIN = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,49} \(Cosmos\)")
@@ -209,7 +205,6 @@ class AddressBook(Record):
     """
 
     NAME, MAX_BYTES = "book", MAX_ATTACHMENT_BYTES
-    _version = LATEST_VERSION  # See `as_of`.
 
     payees: Annotated[tuple[NamedRecipient, ...], list_of(NamedRecipient, MAX_RECIPIENTS)] = ()
     tokens: Annotated[tuple[NamedToken, ...], list_of(NamedToken, MAX_TOKENS)] = ()
@@ -234,7 +229,7 @@ class AddressBook(Record):
                 raise WireError(fields.path(name), f"contains {' '.join(duplicate)} twice")
         self._check_memos(fields.path("payees"))
         # Holders may have approved look-alike names under release 0.2.0, and that policy must stay valid.
-        if self.is_legacy:
+        if self.is_inline:
             return
         names = [entry.name for entry in self.payees] + [entry.name for entry in self.contracts]
         for position, first in find_lookalike_names(names):
@@ -247,8 +242,9 @@ class AddressBook(Record):
         if self.contracts:
             self._check_contract_names(fields.path("contracts"))
         for position, contract in enumerate(self.contracts):
-            # Older nodes must accept the same address books, and they know fewer coins.
-            if contract.asset and not self.as_of(VERSION_OF_0_3).find_asset(contract.chain, contract.asset):
+            # The coin of a network that is added later must not change which address books are valid.
+            known = (each.symbol for each in self.tokens if each.chain == contract.chain)
+            if contract.asset not in ("", evm_networks.native_symbol(contract.chain), *known):
                 raise WireError(
                     f"{fields.path('contracts')}[{position}].asset",
                     f"must be the symbol of a token on the same chain: add {contract.asset} to the tokens",
@@ -278,14 +274,14 @@ class AddressBook(Record):
             raise WireError(f"{path}[{position}].name", problem)
 
     @cached_property
-    def is_legacy(self) -> bool:
-        """Return whether nodes of release 0.2.0 can read this address book."""
+    def is_inline(self) -> bool:
+        """Return whether a policy contains this book itself. The hashes of stored policies depend on it."""
         return (
-            len(self.payees) <= _LEGACY_MAX_RECIPIENTS
+            len(self.payees) <= _MAX_INLINE_RECIPIENTS
             and not self.contracts
             and not any(each.memo or strip_channel(each.address) != each.address for each in self.payees)
             and len({recipient.name.casefold() for recipient in self.payees}) == len(self.payees)
-            and all(is_legacy_name(recipient.name) for recipient in self.payees)
+            and all(is_simple_name(recipient.name) for recipient in self.payees)
         )
 
     @cached_property
@@ -311,7 +307,7 @@ class AddressBook(Record):
         self, descriptors: Iterable[ContractDescriptors], others: AttachmentLoader = NO_ATTACHMENTS
     ) -> "AddressBook":
         """Return this address book with descriptors that are not stored yet. `others` supplies the rest."""
-        if self.is_legacy:
+        if self.is_inline:
             return self
         texts = [self.encode().decode(), *(each.encode().decode() for each in descriptors)]
         return AttachedAddressBook(self.hash, others.including(texts))
@@ -324,17 +320,11 @@ class AddressBook(Record):
         """Return the token with this contract, or the native coin for "". Listed entries come first."""
         listed = self._index.tokens_by_contract.get((chain, contract))
         network = evm_networks.NETWORKS.get(chain)
-        if listed or contract or network is None or network.since > self._version:
+        if listed or contract or network is None:
             return listed
         # The coin must not share the limits of a listed asset. No listed symbol contains a space.
         prefix = "native " if network.symbol.lower() in self._index.taken_symbols else ""
         return NamedToken(chain, "", prefix + network.symbol, evm_networks.COIN_DECIMALS)
-
-    def as_of(self, version: int) -> "AddressBook":
-        """Return this address book without the coins and spellings that a policy.toml version lacks."""
-        older = copy(self)
-        vars(older).update(_version=version, _index=self._index)
-        return older
 
     @property
     def descriptor_hashes(self) -> tuple[bytes, ...]:
@@ -395,7 +385,7 @@ class AddressBook(Record):
             address = owners.get(address, "")
         listed = self._index.recipients_by_address
         # The decoder cannot tell regtest from the other test networks, so it spells every script as tb1.
-        if address.startswith("tb1") and (chain, address) not in listed and self._version >= _REGTEST_SINCE:
+        if address.startswith("tb1") and (chain, address) not in listed:
             address = bitcoin_script_address(bitcoin_script(address, TESTNET), REGTEST)
         return listed.get((chain, address), {})
 
@@ -467,13 +457,8 @@ class AttachedAddressBook(AddressBook):
 
     _loader: AttachmentLoader
 
-    def __init__(
-        self, hash: bytes, loader: AttachmentLoader = NO_ATTACHMENTS, version: int = LATEST_VERSION
-    ) -> None:
-        vars(self).update(hash=hash, is_legacy=False, _loader=loader, _version=version)
-
-    def as_of(self, version: int) -> AddressBook:
-        return type(self)(self.hash, self._loader, version)
+    def __init__(self, hash: bytes, loader: AttachmentLoader = NO_ATTACHMENTS) -> None:
+        vars(self).update(hash=hash, is_inline=False, _loader=loader)
 
     @property
     def is_missing(self) -> bool:
@@ -501,9 +486,9 @@ class AttachedAddressBook(AddressBook):
     def load(self) -> AddressBook:
         """Return the parsed attachment. Only the loader's cache holds it, which bounds the memory."""
         book = self._loader.load(AddressBook, self.hash)
-        if book.is_legacy:
+        if book.is_inline:
             # Otherwise the same policy would have two encodings (R8).
-            raise WireError("policy.book", "must be inline, because nodes of release 0.2.0 can read it")
+            raise WireError("policy.book", "must be inline, because it is small and simple enough")
         return book
 
     @property

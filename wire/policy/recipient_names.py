@@ -70,7 +70,7 @@ _LEGACY_PUNCTUATION = frozenset(" -_.&'+")
 
 def find_name_problem(name: str) -> str:
     """Return why a name of at most `MAX_NAME_LENGTH` characters is not allowed, or "" if it is allowed."""
-    if is_legacy_name(name):
+    if is_simple_name(name):
         return ""
     if not _WORDS.fullmatch(name):
         return "must consist of words with one space between them"
@@ -98,7 +98,7 @@ def find_name_problem(name: str) -> str:
     return ""
 
 
-def is_legacy_name(name: str) -> bool:
+def is_simple_name(name: str) -> bool:
     """Return whether nodes of release 0.2.0 accept the name. Stored policies can contain any such name."""
     return (
         len(name) <= _LEGACY_MAX_LENGTH

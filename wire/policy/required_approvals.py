@@ -13,20 +13,16 @@ The policy has separate numbers for an Export, for a Sign above a spending tier,
 could lower those numbers.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 
-from chains.decoders.effects import VERSION_OF_0_3, VERSION_OF_0_4
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
 from wire.intents.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, RESHARE, ROLE_CHANGE, SIGN, Intent
 from wire.intents.payloads import DecodedPayload
 from wire.policy.vault_policy import VaultPolicy
-from wire.software_version import parse_version
 
 SOURCE, TARGET = "source", "target"
-# The releases that changed how transactions are counted, newest first.
-DECODING_SINCE, FORMER_DECODING_SINCE, CORRECTED_DECODING_SINCE = "0.6.0", "0.4.0", "0.3.0"
 
 
 @dataclass(frozen=True)
@@ -63,7 +59,6 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
         intent.source.participants,
         policy,
         intent.decoded_payloads,
-        intent.min_software,
     )
     if is_capped(intent.type, intent.source.role, is_proved=intent.history is not None):
         needed = min(needed, max(len(intent.eligible), intent.source.threshold))
@@ -110,42 +105,14 @@ def source_approvals_needed(
     holders: int,
     policy: VaultPolicy,
     payloads: Iterable[DecodedPayload],
-    min_software: str = DECODING_SINCE,
 ) -> int:
     """Return how many source holders must approve a request of this type.
 
-    `threshold` and `holders` are t and n of the source group, and `payloads` is what a Sign request signs. If
-    older nodes may take part, their count for the spending tiers must be met too. The current count always
-    applies, so a low `min_software` can only raise the number.
+    `threshold` and `holders` are t and n of the source group, and `payloads` is what a Sign request signs.
     """
-    payloads, oldest = tuple(payloads), parse_version(min_software)
-    current, legacy = tier_approvals(policy, payloads)  # R35
-    if oldest < parse_version(DECODING_SINCE):
-        current = max(current, tier_approvals_of_0_4(policy, payloads))
-    if oldest < parse_version(FORMER_DECODING_SINCE):
-        current = max(current, tier_approvals_of_0_3(policy, payloads))
-    if oldest >= parse_version(CORRECTED_DECODING_SINCE):
-        legacy = 0
+    by_tiers = policy.approvals_to_pay(effect for payload in payloads for effect in payload.effects)  # R35
     # The result is never below the protocol's threshold, whatever the policy says.
-    return max(threshold, policy.approvals_for(type, holders), current, legacy)
-
-
-def tier_approvals(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> tuple[int, int]:
-    """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
-    return (
-        policy.approvals_to_pay(effect for payload in payloads for effect in payload.effects),
-        policy.approvals_to_pay((each for one in payloads for each in one.legacy_effects), VERSION_OF_0_3),
-    )
-
-
-def tier_approvals_of_0_4(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> int:
-    """Return the approvals that the spending tiers require by the decoding of releases 0.4.0 and 0.5.0."""
-    return policy.approvals_to_pay((each for one in payloads for each in one.former_effects), VERSION_OF_0_4)
-
-
-def tier_approvals_of_0_3(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> int:
-    """Return the approvals that the spending tiers require by the decoding and the coins of release 0.3.0."""
-    return policy.approvals_to_pay((each for one in payloads for each in one.former_effects), VERSION_OF_0_3)
+    return max(threshold, policy.approvals_for(type, holders), by_tiers)
 
 
 def all_voters(all_votes: tuple[RequiredVote, ...]) -> tuple[str, ...]:

@@ -6,7 +6,7 @@ from functools import cached_property, lru_cache
 from typing import Annotated, Self
 
 from chains.amounts import Amounts, is_within
-from chains.decoders.effects import LATEST_VERSION, Effect, as_of_version
+from chains.decoders.effects import Effect
 from mpc.encoding import tagged_hash
 from wire.codec.canonical_json import CanonicalError, Json
 from wire.codec.fields import FieldReader, WireError
@@ -47,7 +47,7 @@ def _parse_book(fields: FieldReader, name: str) -> AddressBook:
         book_fields.end()
         return attached
     book = AddressBook.from_fields(book_fields)
-    if not book.is_legacy:
+    if not book.is_inline:
         raise WireError(
             fields.path(name), "must be an attachment, because nodes of release 0.2.0 cannot read it"
         )
@@ -56,7 +56,7 @@ def _parse_book(fields: FieldReader, name: str) -> AddressBook:
 
 def serialize_book(book: AddressBook) -> dict[str, Json]:
     """Return the field `book` of an encoded policy: the entries, or the hash of an attachment."""
-    return book.to_json() if book.is_legacy else {"hash": book.hash.hex()}
+    return book.to_json() if book.is_inline else {"hash": book.hash.hex()}
 
 
 _CREATORS = Codec(_parse_creators, lambda creators: {type: list(who) for type, who in creators.items()})
@@ -125,7 +125,7 @@ class VaultPolicy(Record):
     @property
     def attachment_hashes(self) -> tuple[bytes, ...]:
         """Return the hashes of the attachments that the encoded policy names. These can name others."""
-        return () if self.book.is_legacy else (self.book.hash,)
+        return () if self.book.is_inline else (self.book.hash,)
 
     def encode_attachments(self, without: Collection[bytes] = ()) -> list[str]:
         """Return the canonical texts of the address book and its descriptors, except for those in `without`.
@@ -133,13 +133,13 @@ class VaultPolicy(Record):
         Raises MissingAttachmentError or WireError.
         """
         book = self.book
-        texts = [] if book.is_legacy or book.hash in without else [book.encode().decode()]
+        texts = [] if book.is_inline or book.hash in without else [book.encode().decode()]
         return texts + [book.loader.read(hash) for hash in book.descriptor_hashes if hash not in without]
 
     def with_attachments(self, loader: AttachmentLoader) -> Self:
         """Return this policy with `loader` as the source of its attachments. Nothing is loaded yet."""
         return (
-            self if self.book.is_legacy else replace(self, book=AttachedAddressBook(self.book.hash, loader))
+            self if self.book.is_inline else replace(self, book=AttachedAddressBook(self.book.hash, loader))
         )
 
     def check_attachments(self) -> None:
@@ -170,16 +170,15 @@ class VaultPolicy(Record):
             )
         return self.required_approvals
 
-    def approvals_to_pay(self, effects: Iterable[Effect], version: int = LATEST_VERSION) -> int:
+    def approvals_to_pay(self, effects: Iterable[Effect]) -> int:
         """Return how many source holders the spending tiers require for these effects (R35).
 
         Return 0 if no tier applies. Effects whose total is unknown could pay anything, so they exceed every
-        tier. With an older `version` of policy.toml, the count is that of its release.
+        tier.
         """
         if not self.spending:
             return 0
-        book, known = self.book.as_of(version), (as_of_version(effect, version) for effect in effects)
-        paid = total_spent(apply_allowlist(known, self.calls, book), book)
+        paid = total_spent(apply_allowlist(effects, self.calls, self.book), self.book)
         return max(
             (tier.approvals for tier in self.spending if paid is None or not is_within(paid, tier.above)),
             default=0,

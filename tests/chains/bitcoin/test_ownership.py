@@ -3,7 +3,7 @@
 import pytest
 
 from chains.bitcoin import script
-from chains.bitcoin.change_outputs import find_returned, legacy_change
+from chains.bitcoin.change_outputs import find_returned
 from chains.bitcoin.key_finder import P2TR, P2WPKH, KeyFinder, ScriptKey
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect, UnknownEffect
@@ -56,12 +56,6 @@ def test_an_output_is_change_only_at_a_path_that_wallets_scan(
     inputs = [(key_at(84, 0, 0, 0, 3), BTC), (key_at(84, 0, 7, 0, 0), 600)]
     key = key_at(*path)
     assert find_returned(inputs, [(key, amount)]) == (key if is_change else None,)
-
-
-def test_legacy_change_goes_to_the_account_of_any_input_below_index_one_million() -> None:
-    near, far = key_at(84, 0, 7, 1, 999_999), key_at(84, 0, 7, 1, 1_000_000)
-    outputs = [near, far, key_at(84, 0, 0, 1, 0), None]
-    assert legacy_change([None, key_at(84, 0, 7, 0, 0)], outputs) == (near, None, None, None)
 
 
 def test_a_transaction_without_a_fee_is_decoded() -> None:

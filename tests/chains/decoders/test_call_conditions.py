@@ -1,7 +1,5 @@
 """The limits of decoding contract calls and Safe transactions, beyond which a call stays unknown."""
 
-from dataclasses import replace
-
 import pytest
 
 from chains.decoders.effects import ContractCallEffect, DetailEffect, UnknownEffect
@@ -9,7 +7,6 @@ from chains.decoders.evm_contracts import MAX_SUFFIX, ContractCaller, _decodes, 
 from tests.chains.evm_builders import abi_call
 
 CALLER = ContractCaller("chain 1")
-LEGACY = replace(CALLER, legacy=True)
 SAFE, TOKEN, PAYEE = 0x5AFE, 0x70, 0xBEEF
 MULTI_SEND_141 = 0x38869BF66A61CF6BDB996A6AE40D5853FD43B526
 MULTI_SEND_150 = 0x218543288004CD07832472D464648173C77D7EB7
@@ -42,12 +39,10 @@ def test_a_suffix_is_shown_up_to_its_limit_and_a_longer_suffix_makes_the_call_un
     assert kinds(data + bytes(MAX_SUFFIX + 1)) == [ContractCallEffect]
 
 
-def test_legacy_decoding_knows_nothing_that_release_0_2_0_lacked():
-    assert kinds(TRANSFER + b"\x00", LEGACY) == kinds(UNWRAP, LEGACY) == [ContractCallEffect]
-    assert decode(execute(MULTI_SEND_150, batch(PAYEE), DELEGATECALL), LEGACY)[0].forbidden
+def test_an_empty_batch_is_unknown():
     no_nfts = abi_call("safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)", 1, 2, [], [], b"")
     for empty in (execute(MULTI_SEND_141, batch(), DELEGATECALL), no_nfts):
-        assert (kinds(empty), kinds(empty, LEGACY)) == ([UnknownEffect], [])
+        assert kinds(empty) == [UnknownEffect]
 
 
 def test_only_a_token_effect_gets_call_data_and_it_is_that_of_the_innermost_call():

@@ -379,13 +379,11 @@ def required_approval_counts(batch, min_software):
 
 
 @pytest.mark.parametrize("batch", UNDERSTATED.values(), ids=UNDERSTATED)
-def test_a_low_min_software_lowers_no_tier_but_old_receipts_verify(batch):
-    assert required_approval_counts(batch, "0.3.0") == required_approval_counts(batch, "0.10.0") == (3, 3)
-    assert required_approval_counts(batch, "0.2.0") == required_approval_counts(batch, "0.1.0") == (3, 2)
+def test_a_low_min_software_lowers_no_tier(batch):
+    assert required_approval_counts(batch, "0.7.0") == required_approval_counts(batch, "0.1.0") == (3, 3)
 
 
 @pytest.mark.core
 @pytest.mark.parametrize("batch", OVERSTATED.values(), ids=OVERSTATED)
-def test_a_request_that_allows_old_nodes_needs_their_higher_approval_count(batch):
-    assert required_approval_counts(batch, "0.3.0") == (2, 2)
-    assert required_approval_counts(batch, "0.2.0") == (3, 3)
+def test_a_low_min_software_raises_no_tier(batch):
+    assert required_approval_counts(batch, "0.7.0") == required_approval_counts(batch, "0.1.0") == (2, 2)

@@ -12,13 +12,13 @@ from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from mpc.base58 import b58decode
 from signers.checks.rules.rule_input import RuleInput
 from tests.chains.library_transactions import BOOK, COSMOS, HUB, MESSAGES, PATH, SOLANA, TRON, library_batch
+from tests.chains.misdecoded_transactions import tier_approvals
 from tests.signers.checks import local_rules
 from tests.signers.checks.local_rules import MIDNIGHT
 from tests.wire.builders import EXPECTED, intent, policy
 from tests.wire.summaries.summarizing import rows, summarize
 from verifier import quorate_read as reader
 from wire.policy.address_book import AddressBook, NamedRecipient
-from wire.policy.required_approvals import tier_approvals, tier_approvals_of_0_3
 from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
 
@@ -84,19 +84,13 @@ def test_r35_a_transaction_fits_only_if_all_parties_are_the_vault_or_listed(name
     said = verdict(batch, RULE, book=BOOK)
     assert said == "auto" if OUTCOMES[name] == FITS else said.startswith("no_rule")
     asked = intent("Sign", sign=batch)
-    tiers = tier_approvals(TIERS, asked.decoded_payloads)
-    assert tiers[0] == (3 if OUTCOMES[name] == UNKNOWN else 0)
+    tiers = tier_approvals(TIERS, asked)
+    assert tiers == (3 if OUTCOMES[name] == UNKNOWN else 0)
     # The verifier's own decoder says and counts the same.
     document, rules = asked.to_json(), TIERS.to_json() | {"book": BOOK.to_json()}
     (read,) = reader.readings(document)
     assert [reader.say(effect, reader.Book.of(rules)) for effect in read.effects] == sentences(name)
-    assert (
-        tuple(reader.approvals_to_pay(rules, reader.readings(document, old)) for old in (False, True))
-        == tiers
-    )
-    previous = tier_approvals_of_0_3(TIERS, asked.decoded_payloads)
-    assert reader.approvals_to_pay(rules, [read], before_0_4=True) == previous
-    assert previous == (3 if name.startswith("solana kit") else tiers[0])
+    assert reader.approvals_to_pay(rules, [read]) == tiers
 
 
 @pytest.mark.parametrize("name", [name for name in MESSAGES if name.startswith("solana kit")])
@@ -108,22 +102,6 @@ def test_another_program_with_the_data_of_a_stake_instruction_is_not_decoded():
     stake_program = b58decode("Stake11111111111111111111111111111111111111")
     message = MESSAGES["solana kit: deactivate"].replace(stake_program, b"\7" * 32)
     assert isinstance(decode_effects("ed25519", "none", message)[0], ContractCallEffect)
-
-
-@pytest.mark.core
-def test_r35_release_0_2_0_decoding_puts_only_plain_payments_and_amino_below_the_tier():
-    """Its count decides whether a request is gated. It took amino JSON for a text, which spends nothing."""
-    below_tier = {
-        name
-        for name in MESSAGES
-        if not tier_approvals(TIERS, intent("Sign", sign=library_batch(name)).decoded_payloads)[1]
-    }
-    assert below_tier == {
-        *(name for name in MESSAGES if name.startswith(("amino", "cosmos: deposit", "cosmos: memo"))),
-        "solana: deposit without a memo",
-        "solana: token deposit without a memo",
-        "tron: deposit without a memo",
-    }
 
 
 @pytest.mark.parametrize(
@@ -247,7 +225,7 @@ def test_r35_no_rule_turns_the_vaults_address_into_a_stake_account(scheme, new_a
     batch = replace(batch, items=(replace(batch.items[0], message=message),))
     asked, expected = intent("Sign", sign=batch), 3 * (new_account == "vault")
     assert verdict(batch, RULE, book=BOOK).startswith("no_rule" if expected else "auto")
-    assert tier_approvals(TIERS, asked.decoded_payloads)[0] == expected
+    assert tier_approvals(TIERS, asked) == expected
     rules = TIERS.to_json() | {"book": BOOK.to_json()}
     assert reader.approvals_to_pay(rules, reader.readings(asked.to_json())) == expected
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chains.addresses import tron_address
-from chains.decoders.effects import ContractCallEffect, DecodeError, DetailEffect, as_of_version
+from chains.decoders.effects import ContractCallEffect, DecodeError, DetailEffect
 from chains.decoders.registry import decode_effects
 from chains.decoders.signed_output import build_signed_output
 from chains.decoders.tron import TronTransaction
@@ -16,7 +16,6 @@ from mpc.signing import Signature
 from tests.chains.decoders.sentences import effect_sentences
 from tests.chains.decoders.tron_samples import COINS, OWNER, PAYEE, TOKENS, tron_call
 from tests.chains.evm_builders import abi_call, transaction
-from tests.chains.library_transactions import MESSAGES
 from tests.chains.safe_builders import TO, safe_exec_call
 from verifier import quorate_read as reader
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
@@ -64,7 +63,6 @@ def decoded_by_node_and_verifier(data: bytes) -> tuple:
     message = tron_call(data)
     effects, read = decode_effects("ecdsa", "sha256", message), list(reader.decode_tron(message))
     assert [reader.say(each) for each in read] == tron_sentences(message)
-    assert [each.is_new for each in read] == [getattr(each, "since", 0) == 4 for each in effects]
     return effects
 
 
@@ -81,7 +79,7 @@ def test_the_prefix_is_dropped_from_addresses_but_not_from_the_amount(function, 
     plain = decoded_by_node_and_verifier(abi_call(function, *[ACCOUNT] * len(addresses), WITH_PREFIX))
     prefixed = decoded_by_node_and_verifier(abi_call(function, *addresses, WITH_PREFIX))
     assert prefixed == plain
-    assert (prefixed[0].amount, prefixed[0].since, plain[0].since) == (WITH_PREFIX, 4, 0)
+    assert prefixed[0].amount == WITH_PREFIX
 
 
 @pytest.mark.parametrize(
@@ -97,20 +95,9 @@ def test_other_bytes_before_an_address_and_other_functions_stay_undecoded(data) 
     assert isinstance(decoded_by_node_and_verifier(data)[0], ContractCallEffect)
 
 
-@pytest.mark.core
-def test_r35_legacy_decoding_keeps_its_old_fee_and_does_not_decode_prefixed_addresses() -> None:
-    for message, missed in ((PREFIXED, 1_268_000), (MESSAGES["tron: permission"], 0)):
-        *_, fee = TronTransaction.parse(message).effects()
-        assert fee.amount - as_of_version(fee, 3).amount == missed
-    call, legacy_fee = TronTransaction.parse(PREFIXED).effects(legacy=True)
-    assert isinstance(call, ContractCallEffect)
-    assert legacy_fee == as_of_version(decode_effects("ecdsa", "sha256", PREFIXED)[-1], 3)
-
-
-def test_release_0_2_0_did_not_name_the_coins_that_a_safe_pays() -> None:
+def test_the_coins_that_a_safe_pays_are_named() -> None:
     transaction = TronTransaction.parse(tron_call(safe_exec_call(TO, b"")))
     assert next(transaction.effects()).asset.symbol == "TRX"
-    assert next(transaction.effects(legacy=True)).asset.symbol == ""
 
 
 @pytest.mark.parametrize(("data", "value"), [(b"\1\2\3\4", 5), (b"", 0)])

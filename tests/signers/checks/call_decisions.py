@@ -1,11 +1,11 @@
 """Decisions on contract calls, on which the nodes and the verifier must agree."""
 
 from tests.chains.call_builders import BOOK, batch_of
+from tests.chains.misdecoded_transactions import tier_approvals
 from tests.signers.checks.local_rules import verdict
 from tests.wire.builders import intent, policy
 from verifier import quorate_read as reader
 from wire.policy.allowed_calls import AllowedCall
-from wire.policy.required_approvals import tier_approvals
 from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
 
@@ -33,12 +33,9 @@ def describe(content, book=BOOK):
 def tier(content, calls=(), book=BOOK):
     """Return the approvals that the tier requires, on which the nodes and the verifier must agree."""
     asked, document = intent("Sign", sign=batch_of(content)), vault_policy(calls, book)
-    counts = tier_approvals(document, asked.decoded_payloads)
-    for old, count in enumerate(counts[: 1 if calls else 2]):
-        assert (
-            reader.approvals_to_pay(document.to_full_json(), reader.readings(asked.to_json(), old)) == count
-        )
-    return counts[0]
+    count = tier_approvals(document, asked)
+    assert reader.approvals_to_pay(document.to_full_json(), reader.readings(asked.to_json())) == count
+    return count
 
 
 def decide(content, rule, book=BOOK, **options):

@@ -49,7 +49,6 @@ from tests.verifier.both_decoders import _fast_hash
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
 from wire.codec.fields import WireError
-from wire.policy.required_approvals import tier_approvals
 from wire.summaries.titles import intent_title
 
 __all__ = ["_fast_hash"]
@@ -89,8 +88,6 @@ def test_r35_an_operation_fits_only_at_a_listed_contract_that_the_rule_names(mes
     for rule in (LISTED, {"to": ["*"], "most": MOST}, {}, {**LISTED, "action": "passkey"}):
         assert "is not among the contracts" in decide(message, rule, unlisted)
     assert tier(message, book=unlisted) == 3
-    # Nodes of release 0.2.0 see an unknown call.
-    assert tier_approvals(vault_policy(), intent("Sign", sign=batch_of(message)).decoded_payloads) == (0, 3)
 
 
 @pytest.mark.parametrize("function", ["deposit", "mint", "withdraw", "redeem"])
@@ -128,10 +125,7 @@ def test_r35_a_known_call_may_have_a_suffix():
     by_safe = call(ACCOUNT, EXECUTE, USDC_TEXT, 0, inner, 0, 0, 0, 0, ZERO, ZERO, b"", suffix=identifier)
     for message in (payment(suffix=identifier), by_safe, savings("deposit", suffix=identifier)):
         assert decide(message, LISTED) == "auto"
-        assert tier_approvals(vault_policy(), intent("Sign", sign=batch_of(message)).decoded_payloads) == (
-            0,
-            3,
-        )
+        assert tier(message) == 0
     assert "cannot be decoded completely" in decide(payment(suffix=bytes(257)), LISTED)
 
 

@@ -1,6 +1,5 @@
 """What release 0.6.0 decodes differently on Bitcoin, Solana and Tron."""
 
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -99,40 +98,36 @@ def check_verifier_agrees(asked):
 
 
 BOTH = {"signers": (FIRST, SECOND)}
-# Each case says whether it fits `MOST` as release 0.5.0 counts it, and as it is counted now.
+# Each case says whether it fits `MOST`.
 CASES = {
-    "another receiving address": (bitcoin(Coin(2 * BTC, place="0/29")), True, False),
-    "back to the same address": (bitcoin(Coin(2 * BTC)), True, True),
-    "more than that address gave": (bitcoin(Coin(2 * BTC + 1)), True, False),
-    "twice what that address gave": (bitcoin(Coin(2 * BTC), Coin(2 * BTC)), True, False),
-    "a customer": (bitcoin(Coin(2 * BTC, place="0/1000")), False, False),
-    "two signers": (solana(pay_sol(SECOND), **BOTH), False, True),
-    "two payments of two signers": (solana(pay_sol(FIRST), pay_sol(SECOND), **BOTH), False, False),
-    "nonce account": (solana(*nonce_account()), False, True),
-    "rich nonce account": (solana(*nonce_account(lamports=4 * 10**9)), False, False),
-    "a stranger's nonce account": (solana(*nonce_account(SHOP)), False, False),
-    "the other signer's nonce account": (solana(*nonce_account(payer=SECOND), **BOTH), False, False),
-    "another account is initialized": (solana(*nonce_account(initialized=SHOP)), False, False),
-    "account of another size": (solana(*nonce_account(size=81)), False, False),
-    "the signer becomes a nonce account": (solana(*nonce_account(new=FIRST)), False, False),
-    "transfer with a fee": (with_fee(), False, True),
-    "the same data for the classic program": (with_fee(TOKEN_PROGRAM), False, False),
+    "another receiving address": (bitcoin(Coin(2 * BTC, place="0/29")), False),
+    "back to the same address": (bitcoin(Coin(2 * BTC)), True),
+    "more than that address gave": (bitcoin(Coin(2 * BTC + 1)), False),
+    "twice what that address gave": (bitcoin(Coin(2 * BTC), Coin(2 * BTC)), False),
+    "a customer": (bitcoin(Coin(2 * BTC, place="0/1000")), False),
+    "two signers": (solana(pay_sol(SECOND), **BOTH), True),
+    "two payments of two signers": (solana(pay_sol(FIRST), pay_sol(SECOND), **BOTH), False),
+    "nonce account": (solana(*nonce_account()), True),
+    "rich nonce account": (solana(*nonce_account(lamports=4 * 10**9)), False),
+    "a stranger's nonce account": (solana(*nonce_account(SHOP)), False),
+    "the other signer's nonce account": (solana(*nonce_account(payer=SECOND), **BOTH), False),
+    "another account is initialized": (solana(*nonce_account(initialized=SHOP)), False),
+    "account of another size": (solana(*nonce_account(size=81)), False),
+    "the signer becomes a nonce account": (solana(*nonce_account(new=FIRST)), False),
+    "transfer with a fee": (with_fee(), True),
+    "the same data for the classic program": (with_fee(TOKEN_PROGRAM), False),
 }
 
 
 @pytest.mark.core
 @pytest.mark.parametrize("name", CASES)
 @pytest.mark.security
-def test_r35_rules_tiers_and_the_verifier_count_as_their_release_does(name):
-    batch, before, now = CASES[name]
+def test_r35_rules_tiers_and_the_verifier_count_alike(name):
+    batch, now = CASES[name]
     assert verdict(batch, {"most": MOST}, ASK, book=BOOK) == ("auto" if now else "ask")
     asked = intent("Sign", sign=batch)
-    for software, for_node, for_verifier in (("0.5.0", before and now, before), ("0.6.0", now, now)):
-        assert source_approvals_needed("Sign", 2, 3, TIERS, asked.decoded_payloads, software) == 3 - for_node
-        (vote,) = quorate_verify.required_votes(
-            replace(asked, min_software=software).to_json(), (), TIERS.to_json()
-        )
-        assert vote.needed == 3 - for_verifier
+    (vote,) = quorate_verify.required_votes(asked.to_json(), (), TIERS.to_json())
+    assert vote.needed == source_approvals_needed("Sign", 2, 3, TIERS, asked.decoded_payloads) == 3 - now
     check_verifier_agrees(asked)
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from chains.decoders.effects import PaymentEffect, UnknownEffect
+from chains.decoders.effects import PaymentEffect
 from tests.chains.eip712_builders import encode_document, safe_transaction
 from tests.chains.evm_builders import abi_call, transaction, usdc_transfer
 from tests.chains.misdecoded_transactions import BTC, MULTI_SEND_150, multi_send_call
@@ -45,7 +45,6 @@ def test_a_missing_hash_and_a_conflicting_hash_are_different_errors() -> None:
     ],
     ids=[EVM, EVM_TYPED],
 )
-def test_the_legacy_decoding_does_not_know_the_batches_of_safe_150(kind: str, data: bytes) -> None:
+def test_the_batches_of_safe_150_are_decoded(kind: str, data: bytes) -> None:
     (payload,) = decode_batch(completed(kind, data), ROOT)
     assert isinstance(payload.effects[0], PaymentEffect)
-    assert isinstance(payload.legacy_effects[0], UnknownEffect)

@@ -285,10 +285,9 @@ def test_only_the_accounts_of_listed_tokens_are_cached(monkeypatch: pytest.Monke
     assert derive.called == (mint == UNLISTED_MINT)
 
 
-@pytest.mark.parametrize(("version", "names"), [(5, []), (6, ["payroll"])])
-def test_a_regtest_recipient_matches_only_from_rules_of_version_6_on(version, names) -> None:
+def test_a_regtest_recipient_matches_a_payment_to_its_script() -> None:
     book = AddressBook(
         (NamedRecipient("payroll", "Bitcoin's test networks", segwit_address("bcrt", 0, PAYEE)),)
     )
-    found = book.as_of(version).list_recipients_at("Bitcoin's test networks", segwit_address("tb", 0, PAYEE))
-    assert [each.name for each in found] == names
+    found = book.list_recipients_at("Bitcoin's test networks", segwit_address("tb", 0, PAYEE))
+    assert [each.name for each in found] == ["payroll"]

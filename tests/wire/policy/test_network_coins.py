@@ -1,7 +1,5 @@
 """The coins in the table of EVM networks: names, spending tiers, and the address books of older releases."""
 
-from dataclasses import replace
-
 import pytest
 
 from chains.decoders.evm_contracts import native_coin
@@ -44,7 +42,7 @@ def test_every_networks_native_coin_is_known_without_an_address_book():
         assert (parse_chain(network.name), reader.chain_name(chain)) == (chain, display_name(chain))
         for typed in (network.coin, network.coin.lower(), network.symbol):
             assert find_asset(AddressBook(), network.id, typed, "asset") == token(network.id, network.symbol)
-    assert {*reader.CHAINS, *reader.NEWER_COINS} == {*NETWORKS}
+    assert {*reader.CHAINS, *reader.NAMEABLE_COINS} == {*NETWORKS}
 
 
 def test_the_coins_of_release_0_3_0_have_their_symbol_in_every_address_book():
@@ -100,13 +98,10 @@ def test_a_coin_never_shares_its_symbol_with_another_listed_asset(entry, chain_i
     assert find_asset(book, chain_id, typed, "asset") == token(chain_id, symbol)
 
 
-def test_an_attached_address_book_also_knows_the_new_coins_only_from_version_4_on():
+def test_an_attached_address_book_also_knows_the_coins():
     book = BOOK.with_descriptors(())
     assert isinstance(book, AttachedAddressBook)
-    assert [book.as_of(each).find_token(f"chain {LINEA}", "") for each in (3, 4)] == [
-        None,
-        token(LINEA, "ETH"),
-    ]
+    assert book.find_token(f"chain {LINEA}", "") == token(LINEA, "ETH")
 
 
 def test_a_listed_token_keeps_the_symbol_of_its_own_networks_coin():
@@ -147,24 +142,17 @@ def coin_payment(chain_id):
 
 
 @pytest.mark.parametrize(
-    ("batch", "by_node", "by_verifier"),
+    ("batch", "needed"),
     [
-        (coin_payment(1), [2, 2, 2], [2, 2, 2]),
-        (coin_payment(LINEA), [3, 3, 2], [3, 3, 2]),
-        (coin_payment(SEPOLIA), [3, 3, 3], [3, 3, 3]),
-        (library_batch("solana kit: deactivate"), [3, 3, 2], [3, 3, 2]),
+        (coin_payment(1), 2),
+        (coin_payment(LINEA), 2),
+        (coin_payment(SEPOLIA), 3),
+        (library_batch("solana kit: deactivate"), 2),
         # Only with the fee for several signatures does this payment of 125 TRX exceed the tier.
-        (library_batch("tron: deposit without a memo"), [3, 3, 3], [2, 2, 3]),
+        (library_batch("tron: deposit without a memo"), 3),
     ],
 )
-def test_r35_a_request_gets_the_approvals_that_each_allowed_release_counts(batch, by_node, by_verifier):
-    """The verifier accepts the receipts of older nodes. A low `min_software` never lowers a node's count."""
+def test_r35_nodes_and_the_verifier_count_every_networks_coin_and_fee(batch, needed):
     rules, asked = with_tier(AddressBook(), ETH=2, SOL=1, TRX=127), intent("Sign", sign=batch)
-    versions = ("0.2.0", "0.3.0", "0.4.0")
-    assert [
-        source_approvals_needed("Sign", 2, 3, rules, asked.decoded_payloads, each) for each in versions
-    ] == by_node
-    documents = (replace(asked, min_software=each).to_json() for each in versions)
-    assert [
-        quorate_verify.required_votes(each, (), rules.to_json())[0].needed for each in documents
-    ] == by_verifier
+    assert source_approvals_needed("Sign", 2, 3, rules, asked.decoded_payloads) == needed
+    assert quorate_verify.required_votes(asked.to_json(), (), rules.to_json())[0].needed == needed

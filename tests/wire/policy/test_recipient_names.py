@@ -108,19 +108,19 @@ def test_two_names_that_look_alike_are_refused(first, second):
 def test_names_that_differ_visibly_in_capitals_are_accepted():
     assert not parse_book(
         ("MAIL, Inc.", "chain 1", PAYEE_TEXT), ("MALL, Inc.", "chain 1", USDC_TEXT)
-    ).is_legacy
+    ).is_inline
 
 
 def test_an_address_book_that_release_0_2_0_accepted_stays_valid():
     book = parse_book(("pay", "chain 1", PAYEE_TEXT), ("\u0440\u0430\u0443", "chain 1", USDC_TEXT))
-    assert book.is_legacy
+    assert book.is_inline
 
 
 def test_a_name_has_one_address_on_each_chain():
     book = parse_book(("acme", "chain 1", PAYEE_TEXT), ("acme", "chain 10", USDC_TEXT))
     assert book.find_recipient("chain 10", USDC_TEXT).name == "acme"
     assert book.find_recipient("chain 10", PAYEE_TEXT) is None
-    assert not book.is_legacy
+    assert not book.is_inline
 
 
 def test_every_changed_address_of_a_name_is_listed():
@@ -164,8 +164,8 @@ def test_an_address_book_has_at_most_5000_recipients():
     assert len(AddressBook.parse(AddressBook(recipients[1:]).encode()).payees) == 5000
     with pytest.raises(WireError, match="at most 5000 entries"):
         AddressBook.parse(AddressBook(recipients).encode())
-    assert AddressBook(recipients[:100]).is_legacy
-    assert not AddressBook(recipients[:101]).is_legacy
+    assert AddressBook(recipients[:100]).is_inline
+    assert not AddressBook(recipients[:101]).is_inline
 
 
 def test_a_large_address_book_resolves_token_accounts_only_for_listed_tokens():

@@ -37,7 +37,7 @@ def test_an_entry_that_would_be_ambiguous_or_could_never_be_paid_is_refused(paye
 
 
 def test_older_nodes_get_no_address_book_that_they_would_refuse():
-    assert [book_of(each).is_legacy for each in (PLAIN, DEPOSIT, IBC)] == [True, False, False]
+    assert [book_of(each).is_inline for each in (PLAIN, DEPOSIT, IBC)] == [True, False, False]
 
 
 @pytest.mark.parametrize("after", [PLAIN, DEPOSIT | {"memo": "666"}])

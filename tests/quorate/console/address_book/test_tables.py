@@ -206,7 +206,7 @@ def test_undoing_half_of_a_swap_undoes_both_edits():
 
 def test_all_presets_fit_in_one_address_book_that_older_nodes_can_read():
     book = AddressBook.from_json({"payees": [], "tokens": TOKENS.to_json(each.row for each in PRESETS)})
-    assert book.is_legacy
+    assert book.is_inline
     assert len({each.id for each in PRESETS}) == len(PRESETS)
     for preset in PRESETS:
         cells = dict(zip(("symbol", "chain", "contract", "decimals"), TOKENS.cells(preset.row), strict=True))
