@@ -28,7 +28,7 @@ class Deposit:
     `external_id` is that of the receiving address. `internal` means that the vault paid itself. `resembles`
     is the known address that `sender` imitates. Times are in Unix milliseconds. `hold_reason` says why a
     final deposit stays "Mined". `transfer_id` names the transfer of an internal deposit, and `is_gas` marks
-    gas. Coordinators before 0.5.0 send no field that has a default. Before 0.6.0, `creditable` is None.
+    gas.
     """
 
     deposit_id: str

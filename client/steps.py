@@ -212,7 +212,7 @@ class ExpectedGroups:
             self._vault = yield from vault(self._vault["vault_id"])
             self._read_at = time.monotonic()
         with self._lock:
-            # A coordinator before 0.4.0 reports no group.
+            # The vault names no group unless exactly one signs.
             if group := self._by_id.get(external_id) or self._vault.get("signing_group_id"):
                 self._by_id[external_id] = group
             if len(self._by_id) > _MAX_REMEMBERED_IDS:

@@ -519,7 +519,7 @@ def test_a_wallet_signer_runs_at_most_200_ceremonies(monkeypatch):
     signer = wallet_signer.WalletSigner(MagicMock(), None, None, None)
     offered = tuple(WalletCeremonyRequest(str(number), None, "", "") for number in range(201))
     monkeypatch.setattr(wallet_signer, "_AT_CAPACITY_PAUSE_S", 0)
-    response = WalletSyncResponse(offered, (), (), has_errors=False)
+    response = WalletSyncResponse(offered, (), ())
     monkeypatch.setattr(signer, "_send_sync", lambda *_, **__: response)
     # The ceremonies that start never end.
     monkeypatch.setattr(signer, "_handle_request", lambda request: None)

@@ -19,8 +19,6 @@ from tss.history import load_chain, load_dealings, load_disputed
 from tss.models import OPEN_STATES, HistoryEntry, RequestType, ShareSet, TssRequest
 from tss.notes import seal_note
 from tss.unproved_gate import open_unproved_past
-from vaults.models import Node
-from vaults.representation import reads_history
 from wire.intents.intent import HistoryLink, Intent
 
 # Each step is an index lookup, so the cost depends on the new certificates and not on the vault's age.
@@ -111,7 +109,6 @@ def _assemble_documents(
     changes = [*changes, *(each for each in dealings if each != shown.get(each["intent"]))]
     return {
         **serialize_documents(request),
-        # Nodes before 0.3.0 skip fields that they do not know.
         **({"signed_request": request.signed_request} if request.signed_request else {}),
         **({"note": seal_note(request)} if request.note_details and request.state in OPEN_STATES else {}),
         "certificates": [to_base64(certificate) for certificate in chain],
@@ -124,11 +121,6 @@ def _has_gap(chain: Iterable[bytes], verified: VerifiedHistory) -> bool:
     certificates = list(map(parse_certificate, chain))
     known = {"", *verified.sets, *(each.hash().hex() for each in certificates)}
     return any(each.statement.context.previous_certificate_hash.hex() not in known for each in certificates)
-
-
-def keep_readable(changes: list[dict[str, Any]], node: Node) -> list[dict[str, Any]]:
-    """Return the serialized changes without the entries of a proved history, if the node is too old."""
-    return [each for each in changes if reads_history(node) or parse_intent(each["intent"]).history is None]
 
 
 def measure_change(change: Mapping[str, Any]) -> int:

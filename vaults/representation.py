@@ -9,6 +9,7 @@ from django.utils import timezone
 
 from foundation.app_settings import app_settings
 from mpc.xpub import ExtendedPublicKey
+from product import PREVIOUS_VERSION
 from vaults import policies, responses
 from vaults.models import (
     ApiKey,
@@ -24,7 +25,6 @@ from vaults.models import (
 )
 from vaults.selectors import signing_groups
 from wire.address_list import AddressQuery, list_addresses
-from wire.intents.intent import PROVED_HISTORY_SINCE
 from wire.software_version import parse_version
 
 
@@ -80,7 +80,7 @@ def vault_with_signing_group(row: Vault) -> responses.Vault:
 
 
 def list_nodes_to_upgrade(groups: Iterable[Group]) -> list[responses.OutdatedNode]:
-    """Return the nodes that are too old for a proved history. Prefetch `holders` with their nodes.
+    """Return the outdated nodes, which hold back the switch. Prefetch `holders` with their nodes.
 
     A Recovery group may be offline, so its nodes are upgraded when they are needed.
     """
@@ -89,14 +89,14 @@ def list_nodes_to_upgrade(groups: Iterable[Group]) -> list[responses.OutdatedNod
         each.node_id: {"tss_node_id": each.node_id, "name": each.name, "software": each.node.software}
         for group in online
         for each in group.holders.all()
-        if each.status == HolderStatus.VALID and not reads_history(each.node)
+        if each.status == HolderStatus.VALID and is_outdated(each.node)
     }
     return sorted(nodes.values(), key=lambda each: (each["name"], each["tss_node_id"]))
 
 
-def reads_history(node: Node) -> bool:
-    """Return whether the node's software can read proved requests."""
-    return parse_version(node.software) >= parse_version(PROVED_HISTORY_SINCE)
+def is_outdated(node: Node) -> bool:
+    """Return whether the node has reported a version with which the coordinator does not work."""
+    return bool(node.software) and parse_version(node.software) < parse_version(PREVIOUS_VERSION)
 
 
 def _is_in_use(row: Group) -> bool:

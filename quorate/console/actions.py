@@ -13,7 +13,7 @@ from quorate.console.payments.transfer_details import is_unmined
 from quorate.console.permissions import Viewer
 from quorate.networks.reader import get_reader
 from quorate.payments.models import AttemptState, BaseTransfer, TransferState
-from quorate.status.node_setup import can_pair, node_page_url
+from quorate.status.node_setup import node_page_url
 from quorate.vault_setup.archiving import is_archived
 from tss.models import RequestType, State, TssRequest
 from tss.reports.advice import find_retry_obstacle
@@ -21,7 +21,7 @@ from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.requests.preconditions import is_past_commit_point
 from tss.services import can_resubmit
 from tss.services.fee_bump import explain_not_replaceable
-from vaults.models import Node, Organisation, Vault
+from vaults.models import Organisation, Vault
 
 
 @dataclass(frozen=True)
@@ -95,22 +95,9 @@ def fill_gap_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink
     return (ActionLink("Fill gap", reverse("desk:fill_gap", args=[transfer.pk])),)
 
 
-def pairing_links(*nodes: Node) -> tuple[ActionLink, ...]:
-    """Return the pages of a holder's own node on which `nodes` pin each other, the preferred page first."""
-    pairwise = node_page_url("/holders")
-    if not all(map(can_pair, nodes)):
-        return (ActionLink("Compare fingerprints", pairwise),)
-    return (
-        ActionLink("Pair with the other holders", node_page_url("/pairing")),
-        ActionLink("Pin an older node", pairwise, quiet=True),
-    )
-
-
-def joining_link(vault_id: uuid.UUID, nodes: Collection[Node]) -> ActionLink:
-    """Return the page of a new holder's node that pins the vault. `nodes` take part in the request."""
-    if all(map(can_pair, nodes)):
-        return pairing_links(*nodes)[0]
-    return ActionLink("Join the vault", node_page_url(f"/vault/{vault_id}"))
+# These are the pages of a holder's own node on which it pins the others: all in one call, or one at a time.
+PAIRING = ActionLink("Pair with the other holders", node_page_url("/pairing"))
+PINNING = ActionLink("Compare fingerprints", node_page_url("/holders"), quiet=True)
 
 
 def new_vault_actions(viewer: Viewer) -> tuple[ActionLink, ...]:

@@ -1,7 +1,7 @@
 """How far the holders have set up their nodes: pins, passkeys, notifications and backups.
 
 The coordinator knows passkeys from the cards, backups from the sync requests, and the rest from the nodes'
-setup reports (`wire.node_api.setup_report`). Nodes of 0.1.0 and 0.2.0 send no such report.
+setup reports (`wire.node_api.setup_report`).
 """
 
 import uuid
@@ -21,19 +21,11 @@ from tss.reports.advice_table import DECIDE_ON_NODE
 from vaults.models import GroupStatus, Node
 from vaults.selectors import retired_nodes
 from wire.holders.holder_card import BOTH
-from wire.software_version import parse_version
-
-_PAIRING_SINCE = "0.4.0"
 
 
 def node_page_url(path: str) -> str:
     """Return the URL of a page of the viewer's own node. It works only on that node's machine."""
     return f"http://127.0.0.1:{product.NODE_PAGE_PORT}{path}"
-
-
-def can_pair(node: Node) -> bool:
-    """Return whether the node's release can pair a whole group. Older nodes pin one node at a time."""
-    return parse_version(node.software) >= parse_version(_PAIRING_SINCE)
 
 
 def card_passkey_ids(node: Node) -> set[str]:
@@ -158,7 +150,6 @@ def may_get_code(request: TssRequest, node: Node, refusal: Refusal | None) -> bo
     """Return whether a confirmation code from the node may approve the request, as far as is known (R33)."""
     if has_notifications_off(node):
         return False
-    # Nodes before 0.7.0 report that a request gets no code only after somebody has entered one.
     if request.type in (RequestType.EXPORT, RequestType.ERASE) or node.holder_card["card"]["method"] == BOTH:
         return False
     return refusal is None or get_code(refusal) != DECIDE_ON_NODE

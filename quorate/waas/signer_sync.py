@@ -108,7 +108,7 @@ class WalletSignerSync:
 def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
     """Authenticate a sync request and store its reports. An invalid report does not affect the others.
 
-    Raises `ServiceError` 2006, 2023 or 2024.
+    Raises `ServiceError` 2006, 2023, 2024 or 2029.
     """
     node = handlers.authenticate(request)
     with handlers.read_body(request) as fields:
@@ -126,6 +126,7 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
             _store_report(node, FieldReader(item, f"reports[{position}]"))
         except (WireError, InvalidReportError) as error:
             errors.append({"item": f"reports[{position}]", "message": str(error)})
+    last_seen.refuse_outdated(node)
     return WalletSignerSync(
         node,
         tuple(text for text in running if parse_id(text)),

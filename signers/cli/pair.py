@@ -7,7 +7,7 @@ import click
 
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
-from signers.workflow.holders.pairing import PairingRun, fetch_proposals, list_names
+from signers.workflow.holders.pairing import PairingRun, list_names
 from signers.workflow.node import SignerNode
 from wire.holders.pairing import PairingProposal
 
@@ -22,7 +22,7 @@ def pair(context: CliContext) -> None:
     All holders run this command, or open the pairing on their node's page, at the same time.
     """
     with context.unlock_node() as node:
-        proposal = next((each for each in fetch_proposals(node) if _is_chosen(node, each)), None)
+        proposal = next((each for each in node.transport.pairing_proposals() if _is_chosen(node, each)), None)
         if proposal is None:
             raise NodeError(
                 "nothing_to_pair", "no further group is ready for pairing: `pin` works without one"

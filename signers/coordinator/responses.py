@@ -43,8 +43,7 @@ R = TypeVar("R", bound=Record)
 # may contain 224 KiB of PSBTs to sign, in hex.
 _MAX_MANIFEST, _MAX_INTENT = 1 << 20, 1 << 19
 _MAX_ITEMS = 4096
-# These limits apply to one request. A coordinator of 0.1.0 sends a vault's whole history each time, so they
-# allow for forty years of a daily Refresh.
+# These limits apply to one request, and allow for forty years of a daily Refresh.
 _MAX_CERTIFICATES, _MAX_GOVERNANCE_CHANGES = 1 << 14, 1 << 12
 
 
@@ -352,7 +351,6 @@ class NodeSyncResponse(ResponseRecord):
     certificates: _Certificates = ()
     # These are the passkey votes of this node's own holder. Malformed votes are skipped.
     passkeys: Annotated[tuple[PasskeyApproval, ...], Codec(_parse_passkey_votes)] = ()
-    # A coordinator of 0.1.0 sends neither of the next two fields.
     codes: Annotated[tuple[TypedCode, ...], replace(list_of(TypedCode, _MAX_ITEMS), sparse=True)] = ()
     freezes: Annotated[tuple[ShownFreeze, ...], replace(list_of(ShownFreeze, _MAX_ITEMS), sparse=True)] = ()
     # These are the ids of the vaults with governance changes or policy statements that this node has not
@@ -364,7 +362,6 @@ class NodeSyncResponse(ResponseRecord):
     errors: Annotated[tuple[ItemError, ...], list_of(ItemError, _MAX_ITEMS)] = ()
     # This is the next checkpoint of the coordinator's audit log.
     audit: ShownCheckpoint | None = None
-    # A coordinator before 0.3.0 does not send this field, and accepts only full reports.
     changes: Annotated[ChangesReceipt | None, nested(ChangesReceipt, sparse=True)] = None
     # This is true if "not frozen" questions or statements are waiting for this node.
     not_frozen: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
@@ -388,11 +385,6 @@ class StreamEvent(NodeSyncResponse):
     ALLOW_DEFAULTS: ClassVar[bool] = True
 
     look: Annotated[bool, Codec(FieldReader.boolean)] = False
-
-    @property
-    def needs_sync(self) -> bool:
-        """Return whether the node must sync. With passkey votes, `look` is meant for nodes before 0.3.0."""
-        return self.look and not self.passkeys
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ gives no authority, because devices check each file against the signer's state o
 
 from dataclasses import dataclass
 
-from signers.coordinator.transport import HttpTransport, TransportError, parse_response
+from signers.coordinator.transport import HttpTransport, parse_response
 from signers.errors import RefusalError
 from signers.wallets.second_store import copy_name
 from signers.wallets.state_store import StateStore
@@ -16,11 +16,10 @@ from wire.wallets.wallet_report import COPIES_PATH, CopyRequest, CopyResponse
 
 @dataclass
 class BackupCopies:
-    """The exchange of copies with the coordinator. `is_expected` means that the coordinator has the route."""
+    """The exchange of copies with the coordinator."""
 
     store: StateStore
     transport: HttpTransport
-    is_expected: bool = False
 
     def exchange(
         self, wallet: StoredWallet, room_id: str = "", new_files: tuple[str, ...] = (), new_set: str = ""
@@ -60,13 +59,7 @@ class BackupCopies:
         record = wallet.wallet_id, wallet.revision, wallet.share_set
         interim = self.store.disk.read_copy(wallet.wallet_id)
         request = CopyRequest(*record, sealed, room_id, new_files, new_set, interim)
-        try:
-            body = self.transport.call(COPIES_PATH, request.to_json(), 0)
-        except TransportError as error:
-            # A coordinator from before 0.7.0 has no such route. A proxy without its backend says 404 too.
-            if error.status == 404 and not self.is_expected:
-                return ""
-            raise
+        body = self.transport.call(COPIES_PATH, request.to_json(), 0)
         response = parse_response(body, CopyResponse.from_json)
         if response.is_missing:
             raise RefusalError("backup_missing", "the coordinator has lost the new backup file: start again")

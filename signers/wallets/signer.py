@@ -306,10 +306,8 @@ class WalletSigner:
             raise
         except NodeError as error:
             log.warning("event=not_activated wallet=%s code=%s", activation.wallet_id, error.code)
-            # A coordinator from before 0.6.0 rejects this report, and repeats the activation until it is
-            # acknowledged. It tells devices nothing about the acknowledgement.
-            if not self._send_sync(0, reports=({"not_activated": activation.share_set},)).has_errors:
-                return
+            self._send_sync(0, reports=({"not_activated": activation.share_set},))
+            return
         self._activated.add(activation.share_set)
 
     def _set_active_share_set(self, wallet_id: str, share_set: str) -> list[RoomKey]:

@@ -54,14 +54,12 @@ class Activation(Record):
 class WalletSyncResponse:
     """One response from the coordinator.
 
-    `malformed_ids` lists the IDs of ceremonies whose order this version cannot parse. `has_errors`
-    means that the coordinator has rejected a report.
+    `malformed_ids` lists the IDs of ceremonies whose order this version cannot parse.
     """
 
     requests: tuple[WalletCeremonyRequest | RoomOffer, ...]
     malformed_ids: tuple[str, ...]
     activations: tuple[Activation, ...]
-    has_errors: bool
 
     @classmethod
     def parse(cls, value: Json) -> "WalletSyncResponse":
@@ -73,12 +71,12 @@ class WalletSyncResponse:
         ]
         activated = fields.objects("activations", max_length=MAX_WALLET_ITEMS)
         activations = tuple(map(Activation.from_fields, activated))
-        errors = fields.list("errors", max_length=MAX_WALLET_ITEMS)
+        fields.list("errors", max_length=MAX_WALLET_ITEMS)
         fields.integer("server_time")
         fields.end()
         requests = tuple(entry for entry in parsed if not isinstance(entry, str))
         malformed_ids = tuple(entry for entry in parsed if isinstance(entry, str))
-        return cls(requests, malformed_ids, activations, bool(errors))
+        return cls(requests, malformed_ids, activations)
 
 
 def _parse_ceremony_request(fields: FieldReader) -> WalletCeremonyRequest | RoomOffer | str:
@@ -87,10 +85,9 @@ def _parse_ceremony_request(fields: FieldReader) -> WalletCeremonyRequest | Room
     text = fields.text("order", max_length=1 << 16)
     message = fields.text("message", max_length=MAX_WALLET_MESSAGE, empty=True)
     token = fields.text("token", max_length=MAX_TOKEN)
-    # A coordinator from before 0.6.0 sends none of these three fields.
-    witness = fields.text("state", max_length=MAX_SIGNED, empty=True) if fields.has("state") else ""
+    witness = fields.text("state", max_length=MAX_SIGNED, empty=True)
     new_set_id = fields.identifier("new_set_id") if fields.has("new_set_id") else ""
-    is_open = fields.has("open") and fields.boolean("open")
+    is_open = fields.boolean("open")
     with suppress(WireError, CanonicalError):
         opening = Opening.parse(text.encode())
         return RoomOffer(ceremony_id, opening, message, token, witness, is_open)

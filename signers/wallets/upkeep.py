@@ -81,12 +81,7 @@ class Upkeep:
                 cause,
             )
         self._status = status
-        try:
-            self._refill()
-        except TransportError as error:
-            # A coordinator from before 0.6.0 has no such route.
-            if error.status != 404:
-                raise
+        self._refill()
         self._renew_copies(list(self.wanted))
 
     def publish(self, wallet_ids: list[str]) -> None:
@@ -146,9 +141,7 @@ class Upkeep:
         def parse(value: Json) -> tuple[int, dict[str, Listing]]:
             fields = FieldReader(value, "answer")
             listed = fields.object("listings")
-            self.copies.is_expected = fields.has("wanted")
-            if fields.has("wanted"):
-                self.wanted.update(fields.texts("wanted", max_length=MAX_WANTED))
+            self.wanted.update(fields.texts("wanted", max_length=MAX_WANTED))
             return fields.integer("total"), {
                 x: Listing.from_json(listed.take(x)) for x in wallet_ids if listed.has(x)
             }

@@ -7,7 +7,7 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.web.forms import stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow.holders.pairing import PairingRun, fetch_proposals, list_names
+from signers.workflow.holders.pairing import PairingRun, list_names
 from signers.workflow.node import SignerNode
 from wire.holders.pairing import PairingProposal
 
@@ -52,13 +52,16 @@ class PairingPages:
 
     def _start_page(self, renderer: PageRenderer) -> PageResponse:
         try:
-            groups, problem = [self._describe(proposal) for proposal in fetch_proposals(self._node)], ""
+            groups, problem = (
+                [self._describe(proposal) for proposal in self._node.transport.pairing_proposals()],
+                "",
+            )
         except TransportError as error:
             groups, problem = [], error.message
         return renderer.render("pairing_start.html", groups=groups, problem=problem).reloading(not groups)
 
     def _start(self, form: Mapping[str, str]) -> None:
-        proposals = {proposal.hash().hex(): proposal for proposal in fetch_proposals(self._node)}
+        proposals = {proposal.hash().hex(): proposal for proposal in self._node.transport.pairing_proposals()}
         if form.get("shown") not in proposals:
             raise stale_page_error()
         self._run = PairingRun(self._node, proposals[form["shown"]])

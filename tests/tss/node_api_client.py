@@ -58,8 +58,8 @@ def sync(signer: SimulatedSigner, **changes: Any) -> dict[str, Any]:
 
 
 def non_empty_fields(answer: dict[str, Any]) -> dict[str, Any]:
-    """Return the non-empty fields of a response, without `server_time`."""
-    return {name: value for name, value in answer.items() if value and name != "server_time"}
+    """Return the non-empty fields of a response, without the two that every response has."""
+    return {name: value for name, value in answer.items() if value and name not in ("server_time", "changes")}
 
 
 def base64(data: bytes) -> str:

@@ -29,7 +29,7 @@ def record_bans(node: Node, bans: Collection[tuple[bytes, int]]) -> None:
 
 
 def record_abort(node: Node, ceremony: Ceremony, body: bytes) -> None:
-    """Store the ban that a verified ABORT message shows. Nodes before 0.6.0 report bans in no other way."""
+    """Store the ban that a verified ABORT message shows. The node's next setup report repeats it."""
     with suppress(CanonicalError, WireError):  # `blame.check_abort` handles a malformed message.
         abort = Abort.parse(body)
         if abort.code in _ABORT_CODES and not ceremony.changes_shares:

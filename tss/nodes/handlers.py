@@ -19,7 +19,7 @@ from tss.ceremonies import evidence, mailbox, share_statements
 from tss.ceremonies.early_round import MAX_EARLY_LENGTH
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.nodes import audit_witness, backup_status, cards, sync_response
-from tss.nodes.last_seen import update_last_seen
+from tss.nodes.last_seen import refuse_outdated, update_last_seen
 from tss.nodes.sync_rows import SyncCursor
 from tss.proofs import from_base64, to_base64
 from tss.representation import milliseconds
@@ -37,13 +37,11 @@ from wire.codec.fields import FieldReader, WireError
 from wire.holders.holder_card import HolderCard
 from wire.node_api.node_api_limits import MAX_SYNC_ITEMS, MAX_WAIT_MS
 from wire.node_api.node_request_signature import MAX_PEERS, verify_request
-from wire.software_version import parse_version
 from wire.votes.freeze import SignedFreeze
 
 # Denials of these items are audited here. Denials of other items are audited with their request or ceremony.
 _AUDITED_ITEMS = ("statements", "audit.words")
 _DENIALS = ("bad_signature", "foreign_node", "foreign_key")
-_CHANGES_SINCE = (0, 3, 0)
 _Errors = list[dict[str, str]]
 # `_Items` has the items of a node's request by kind, and `_Submission` pairs them with the submitting node.
 _Items = Mapping[str, Sequence[Json]]
@@ -68,7 +66,7 @@ class NodeRequest:
 class SyncResult:
     """The result of a sync request after its items are stored, with the updates found for the node so far.
 
-    `backups_position` is how far the node has reported its backups, or None if it cannot report changes.
+    `backups_position` is how far the node has reported its backups.
     """
 
     node: Node
@@ -77,20 +75,19 @@ class SyncResult:
     errors: list[dict[str, str]]
     audit: dict[str, Json] | None
     response: sync_response.SyncResponse
-    backups_position: str | None
+    backups_position: str
 
     def to_json(self) -> dict[str, Any]:
         """Return the body of the response, without `server_time`."""
-        body = {**self.response.to_json(), "errors": self.errors, "audit": self.audit}
-        if self.backups_position is not None:
-            body["changes"] = {"epochs_wanted": self.response.epochs_wanted, "backups": self.backups_position}
-        return body
+        changes = {"epochs_wanted": self.response.epochs_wanted, "backups": self.backups_position}
+        return {**self.response.to_json(), "errors": self.errors, "audit": self.audit, "changes": changes}
 
 
 def handle_enrol(request: NodeRequest) -> dict[str, Json]:
     """Enrol a node with an enrolment code and its holder card.
 
-    Raises ServiceError 2006 for a bad card, 2023 for a bad signature, or 2025 for a bad code.
+    Raises ServiceError 2006 for a bad card, 2023 for a bad signature, 2025 for a bad code, or 2029 for an
+    outdated node.
     """
     with read_body(request) as fields:
         code = fields.text("code", max_length=128)
@@ -101,6 +98,7 @@ def handle_enrol(request: NodeRequest) -> dict[str, Json]:
     if card.node_id != request.node_id:
         raise _bad_signature()
     _check_signature(request, card.signing_key)
+    refuse_outdated(Node(software=software))
     try:
         node = vaults.enrol_node(code=code, holder_card=holder_card, software=software)
     except ServiceError as error:
@@ -184,7 +182,8 @@ def handle_peers(request: NodeRequest) -> dict[str, Json]:
 def handle_sync(request: NodeRequest) -> SyncResult:
     """Store the items that the node submits, each independently, and read the updates for the node.
 
-    Raises ServiceError 2024 for an unknown node, 2023 for a bad signature, or 2006 for a malformed request.
+    Raises ServiceError 2024 for an unknown node, 2023 for a bad signature, 2006 for a malformed request, or
+    2029 for an outdated node.
     """
     node = authenticate(request)
     with read_body(request) as fields:
@@ -198,6 +197,8 @@ def handle_sync(request: NodeRequest) -> SyncResult:
         update_last_seen(node, software)
         errors = _store_items(node, items) + _store_witness_statements(node, audit_cursor)
         _record_item_denials(node, errors)
+        # The items come first, so that the holder of an outdated node can still reject and withdraw.
+        refuse_outdated(node)
         position = _store_state(node, cursor, report)
         audit_checkpoint = audit_witness.get_next_checkpoint(node, audit_cursor)
         response = sync_response.build_sync_response(node, cursor)
@@ -296,7 +297,7 @@ def _store_witness_statements(node: Node, cursor: audit_witness.AuditCursor) -> 
     )
 
 
-def _store_state(node: Node, cursor: SyncCursor, backups: backup_status.BackupReport) -> str | None:
+def _store_state(node: Node, cursor: SyncCursor, backups: backup_status.BackupReport) -> str:
     """Store the epochs and backups of a sync request, and return `SyncResult.backups_position`."""
     if cursor.changes is not None:
         report = epoch_copies.load_report(node)
@@ -309,8 +310,6 @@ def _store_state(node: Node, cursor: SyncCursor, backups: backup_status.BackupRe
     # dump.
     if throttle.should_record((node.pk, "epochs"), frozenset(cursor.epochs.items())):
         epoch_copies.check_vaults(node, reported_epochs.compare_epochs(node, cursor.epochs))
-    if parse_version(node.software) < _CHANGES_SINCE:
-        return None
     return epoch_copies.load_report(node).backups_position
 
 

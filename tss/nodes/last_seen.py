@@ -2,14 +2,17 @@
 
 from datetime import timedelta
 
+from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 
 from foundation.runtime import db_clock
+from product import PREVIOUS_VERSION
 from tss import job_queue
 from tss.models import PolicyStatement
+from vaults.errors import wrong_state
 from vaults.models import Node
-from vaults.representation import is_online, reads_history
+from vaults.representation import is_online, is_outdated
 
 _LAST_SEEN_INTERVAL = timedelta(seconds=5)
 # The node's sync waits while these requests are enqueued. Any others start at their next regular check.
@@ -17,20 +20,30 @@ _MAX_RESUMED = 50
 
 
 def update_last_seen(node: Node, software: str) -> None:
-    """Record the node's software version and the time of its request, at most once every few seconds."""
-    now = timezone.now()
-    if node.software == software and node.last_seen_at and abs(now - node.last_seen_at) < _LAST_SEEN_INTERVAL:
+    """Record the node's software version and the time of its request, at most once every few seconds.
+
+    Only the version of an outdated node is recorded, so that the node counts as offline.
+    """
+    if node.software != software:
+        was_outdated, node.software = is_outdated(node), software
+        with transaction.atomic():
+            Node.objects.filter(pk=node.pk).update(software=software)
+            if was_outdated:
+                # The older release may have skipped what it could not read.
+                PolicyStatement.objects.filter(node=node).update(has_news=True)
+    seen = node.last_seen_at
+    if is_outdated(node) or (seen and abs(timezone.now() - seen) < _LAST_SEEN_INTERVAL):
         return
-    stale = (
-        Q(last_seen_at__isnull=True)
-        | Q(last_seen_at__lt=db_clock.now_for_write() - _LAST_SEEN_INTERVAL)
-        | ~Q(software=software)
-    )
-    Node.objects.filter(stale, pk=node.pk).update(last_seen_at=db_clock.now_for_write(), software=software)
-    if node.last_seen_at and not is_online(node):
+    stale = Q(last_seen_at__isnull=True) | Q(last_seen_at__lt=db_clock.now_for_write() - _LAST_SEEN_INTERVAL)
+    Node.objects.filter(stale, pk=node.pk).update(last_seen_at=db_clock.now_for_write())
+    if seen and not is_online(node):
         job_queue.enqueue_waiting_on_commit(Q(voters__node=node), _MAX_RESUMED)
-    # The first response after an upgrade must already have what the new version can read.
-    was_too_old, node.software = not reads_history(node), software
-    if was_too_old and reads_history(node):
-        # Its earlier policy exchanges left out the history of its vaults.
-        PolicyStatement.objects.filter(node=node).update(has_news=True)
+
+
+def refuse_outdated(node: Node) -> None:
+    """Raise ServiceError 2029 if the node's holder must upgrade it. Every release logs the message."""
+    if is_outdated(node):
+        raise wrong_state(
+            f"software_too_old: The coordinator needs nodes of version {PREVIOUS_VERSION} or newer. Upgrade "
+            "this node, which keeps its key shares. Until then, it can only freeze, reject and withdraw."
+        )

@@ -8,12 +8,10 @@ from collections.abc import Sequence
 from foundation.runtime import pubsub
 from tss.models import NotFrozenMessage
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
-from tss.nodes.sync_response import NOT_FROZEN_SINCE
 from vaults.errors import invalid
 from vaults.models import Holder, Node
 from vaults.selectors import parse_id
 from wire.codec.canonical_json import Json, parse_json
-from wire.software_version import parse_version
 from wire.votes.not_frozen import MAX_MESSAGES, NotFrozen
 
 
@@ -34,16 +32,14 @@ def handle_not_frozen(request: NodeRequest) -> dict[str, Json]:
 
 
 def _store_messages(node: Node, messages: Sequence[NotFrozen]) -> None:
-    """Store each message between two upgraded holders of its vault, and wake the recipients.
+    """Store each message between two holders of its vault, and wake the recipients.
 
     Other messages are dropped without an error, because a rule for all vaults asks in each of them.
     """
     vault_ids = {key for each in messages if (key := parse_id(each.vault_id)) is not None}
     holders = Holder.objects.filter(group__vault__in=vault_ids, group__retired_at=None)
     reachable = {
-        (str(vault_id), node_id)
-        for vault_id, node_id, software in holders.values_list("group__vault", "node", "node__software")
-        if node_id and parse_version(software) >= NOT_FROZEN_SINCE
+        (str(vault_id), node_id) for vault_id, node_id in holders.values_list("group__vault", "node")
     }
     rows = {}
     for position, each in enumerate(messages):

@@ -21,10 +21,8 @@ from wire.holders.pairing import MAX_PROPOSALS, PairingEntry, PairingMessage, Pa
 from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 from wire.policy.required_approvals import required_votes
 from wire.policy.vault_policy import VaultPolicy
-from wire.software_version import parse_version
 from wire.trust_anchor import vault_fingerprint_hash
 
-_PAIRING_SINCE = (0, 4, 0)
 # A waiting node asks every few seconds, but browsers slow a background tab down to once a minute.
 _ABANDONED_AFTER = timedelta(minutes=2)
 
@@ -73,14 +71,13 @@ def _store_message(node: Node, proposal: PairingProposal, message: PairingMessag
 
 
 def _list_proposals(node: Node) -> list[PairingProposal]:
-    """Return the proposals in which the node is one of several people, all of whose nodes can pair."""
+    """Return the proposals in which the node is one of several people."""
     proposals = []
     for vault, manifest, dealers in _list_proposed_groups(node):
         cards = [*manifest.holders, *dealers]
         nodes = Node.objects.in_bulk([card.node_id for card in cards])
         people = [nodes[card.node_id] for card in cards if card.kind != "service"]
-        can_pair = all(parse_version(each.software) >= _PAIRING_SINCE for each in people)
-        if can_pair and node in people and len(people) > 1 and len(cards) <= MAX_PARTICIPANTS:
+        if node in people and len(people) > 1 and len(cards) <= MAX_PARTICIPANTS:
             names = _distinct_names([nodes[card.node_id].name for card in cards])
             entries = tuple(
                 PairingEntry(name, card.signing_key, card.encryption_key, card.kind, card not in dealers)

@@ -21,7 +21,6 @@ from tss.unproved_gate import open_unproved_past
 from vaults import services as vaults
 from vaults.errors import invalid
 from vaults.models import Node, Vault
-from vaults.representation import reads_history
 from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import Json
 from wire.intents.intent import POLICY_CHANGE, Intent
@@ -49,20 +48,16 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         raise invalid("statement.signature", "is not a valid signature from this node")
     vault = require_held_vault(node, statement.vault_id)
     _store_statements(node, vault, statement, saved)
-    # The sets are read before the changes. A node before 0.4.0 that learned of a newer set of the Main group
-    # would refuse a change that an older set decided.
+    # The sets are read before the changes, so that no set is newer than the changes that the node gets.
     sets = _list_signing_sets(vault)
-    missed = _find_missed_changes(node, vault, statement)
+    missed = _find_missed_changes(vault, statement)
     page, sets = missed[:_MAX_CHANGES], sets if len(missed) <= _MAX_CHANGES else []
     known = {each.certificate_hash.hex() for each in statement.groups}
     tips = {
         *proofs.collect_certificate_hashes(parse_intent(each["intent"]) for each in page),
         *(each.certificate_hash for each in sets),
     }
-    if reads_history(node):
-        chain, dealings = proofs.load_set_proofs(vault.pk, tips, known, proof_cache.MAX_CERTIFICATES)
-    else:
-        chain, dealings = proofs.load_certificate_chain(tips, known), []
+    chain, dealings = proofs.load_set_proofs(vault.pk, tips, known, proof_cache.MAX_CERTIFICATES)
     other_statements = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
     response: dict[str, Any] = {
         "certificates": [proofs.to_base64(each) for each in chain],
@@ -72,8 +67,7 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
     }
     if page and (erasures := erase_delivery.list_vault_erasures(node, vault)):
         response["erasures"] = erasures
-    if reads_history(node):
-        response |= entries.list_page(vault, history_page)
+    response |= entries.list_page(vault, history_page)
     if relayed := saved_shares.list_statements(vault):
         response["saved"] = relayed
     return response
@@ -124,13 +118,13 @@ def _list_signing_sets(vault: Vault) -> list[ShareSet]:
 
 
 def _find_missed_changes(
-    node: Node, vault: Vault, statement: policy_statement.SignedPolicyStatement
+    vault: Vault, statement: policy_statement.SignedPolicyStatement
 ) -> list[dict[str, Any]]:
     """Return the changes from the first one that the node has not applied: a page, and one more if any."""
     past = open_unproved_past(vault)
     unproved = past.list_changes() if past else []
     # The vault's row was read before the node's announcement was cleared, so its tip may be outdated.
-    tip = history.load_tip(vault.pk) if reads_history(node) else b""
+    tip = history.load_tip(vault.pk)
     chain = history.load_chain(vault.pk, tip, proofs.NOTHING_VERIFIED.changes_until)
     intents = list(
         map(parse_intent, [*(each.intent for each in unproved), *(each["intent"] for each in chain)])

@@ -19,6 +19,7 @@ from foundation.runtime import pubsub, shutdown
 from foundation.runtime.thread_pool import run_in_thread
 from tss.nodes import handlers
 from tss.nodes.http_views import build_error_response, parse_node_request
+from tss.nodes.last_seen import refuse_outdated
 from tss.sync import push_events
 from vaults.errors import ServiceError
 
@@ -39,7 +40,7 @@ async def stream_events(request: HttpRequest) -> HttpResponseBase:
     """Stream events to a node until it disconnects or `STREAM_S` seconds have passed."""
     try:
         node_request = parse_node_request(request)
-        await run_in_thread(lambda: handlers.authenticate_empty(node_request))
+        refuse_outdated(await run_in_thread(lambda: handlers.authenticate_empty(node_request)))
     except ServiceError as error:
         return build_error_response(error)
     stream = _NodeStream(node_request.node_id)

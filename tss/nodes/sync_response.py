@@ -32,12 +32,7 @@ from wire.ceremonies.envelope import ABORT
 from wire.node_api.node_api_limits import (
     MAX_CEREMONIES,
 )
-from wire.software_version import parse_version
 
-_POLICY_STATEMENTS_SINCE = (0, 3, 0)
-NOT_FROZEN_SINCE = (0, 5, 0)
-_OBJECTIONS_SINCE = SIGNED_REPORTS_SINCE = (0, 6, 0)
-_UNCOUNTED_SINCE = (0, 7, 0)
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
 _MAX_RESPONSE_BYTES = 8 << 20
@@ -76,8 +71,8 @@ class SyncResponse:
         fields = {
             name: value for name, value in vars(self).items() if name not in ("epochs_wanted", "urgent")
         }
-        # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
-        newer = (
+        # These fields are rarely needed, so they are omitted when empty.
+        rare = (
             "codes",
             "freezes",
             "policy_news",
@@ -87,7 +82,7 @@ class SyncResponse:
             "restore_question",
             "uncounted",
         )
-        return {name: value for name, value in fields.items() if value or name not in newer}
+        return {name: value for name, value in fields.items() if value or name not in rare}
 
 
 def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) -> SyncResponse:
@@ -106,21 +101,20 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
         _add_share_updates(node, cursor, rows.shares, response)
         _add_freezes(node, dict(rows.freezes), response)
         _add_policy_updates(node, rows.policy_news, response)
-        # A node that was rolled back would never fetch its messages.
-        if rows.not_frozen and parse_version(node.software) >= NOT_FROZEN_SINCE:
+        if rows.not_frozen:
             response.not_frozen = response.urgent = True
-    if rows.objections and parse_version(node.software) >= _OBJECTIONS_SINCE:
+    if rows.objections:
         # Every response repeats them, but only a new one ends a long poll at once.
         response.objections = rows.objections
         signatures = frozenset(each["signature"] for each in rows.objections)
         response.urgent |= throttle.should_record((node.pk, "objections"), signatures)
-    if node.restore_question and parse_version(node.software) >= SIGNED_REPORTS_SINCE:
+    if node.restore_question:
         response.restore_question = node.restore_question
         response.urgent |= throttle.should_record((node.pk, "restore"), node.restore_question)
     uncounted = sorted(
         digest for digest, state, nodes in rows.closed if state in OPEN_STATES and node.pk in nodes.split()
     )
-    if uncounted and parse_version(node.software) >= _UNCOUNTED_SINCE:
+    if uncounted:
         response.uncounted = uncounted
         response.urgent |= throttle.should_record((node.pk, "uncounted"), tuple(uncounted))
     return response
@@ -290,15 +284,13 @@ def _add_share_updates(node: Node, cursor: SyncCursor, rows: Sequence[Any], resp
 
 def _add_freezes(node: Node, times: Mapping[int, datetime], response: SyncResponse) -> None:
     """Add the active freezes when there is a new one, and occasionally otherwise. Nodes ignore repeats."""
-    if times and throttle.should_record((node.pk, "freezes"), (node.software, frozenset(times.items()))):
+    if times and throttle.should_record((node.pk, "freezes"), frozenset(times.items())):
         response.freezes = freezes.serialize_freezes(times)
         response.urgent |= bool(response.freezes)
 
 
 def _add_policy_updates(node: Node, vault_ids: Sequence[uuid.UUID], response: SyncResponse) -> None:
-    """Add the vaults for which the node should call `tss.nodes.policies`. Older nodes do not support this."""
-    if parse_version(node.software) < _POLICY_STATEMENTS_SINCE:
-        return
+    """Add the vaults for which the node should call `tss.nodes.policies`."""
     response.policy_news = sorted(map(str, vault_ids))
     response.urgent |= bool(response.policy_news) and throttle.should_record(
         (node.pk, "policies"), tuple(response.policy_news)

@@ -8,6 +8,8 @@ from django.template.defaultfilters import pluralize
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
+from product import PREVIOUS_VERSION
+from tss.builders.node_versions import supports
 from tss.ceremonies import attempts, presence, rounds, startup
 from tss.ceremonies.failure_reasons import REFUSED, FailureCode, name_nodes
 from tss.documents import load_participant_names, parse_intent
@@ -210,17 +212,11 @@ def _full_node_advice(nodes: list[Node], names: dict[str, str]) -> str:
     """Return the advice for nodes that have no room for the request, or "" if there are none."""
     if not nodes:
         return ""
-    advice = (
+    return (
         "Approve, reject or cancel older open requests on the nodes of "
         f"{_join_names((node.pk for node in nodes), names)}. Each node receives this request automatically "
         "when it has room, and its holder can then approve it."
     )
-    if old := [node.pk for node in nodes if not node_capacity.has_reserves(node)]:
-        advice += (
-            f" Upgrade the nodes of {_join_names(old, names)} to version 0.3.0 or newer, which reserves room "
-            "for other vaults and for requests that are not signatures."
-        )
-    return advice
 
 
 def _explain_approved(request: TssRequest) -> _StateReport:
@@ -426,14 +422,19 @@ _BY_STATE: dict[State, Callable[[TssRequest], _StateReport]] = {
 }
 
 
+def find_needed_version(request: TssRequest) -> str:
+    """Return the oldest version that a node may have to take part in the request."""
+    return max(parse_intent(request.intent).min_software, PREVIOUS_VERSION, key=parse_version)
+
+
 def _find_node_problems(
     request: TssRequest, node_ids: list[str], names: dict[str, str], refusals: list[Refusal]
 ) -> list[WaitReason]:
     """Return the wait reasons for those of the nodes that are offline, are outdated or have refused."""
     nodes = Node.objects.in_bulk(node_ids)
-    offline = [node_id for node_id in node_ids if not is_online(nodes[node_id])]
-    minimum = parse_intent(request.intent).min_software
-    old = [node_id for node_id in node_ids if parse_version(nodes[node_id].software) < parse_version(minimum)]
+    minimum = find_needed_version(request)
+    old = [node_id for node_id in node_ids if not supports(nodes[node_id], minimum)]
+    offline = [node_id for node_id in node_ids if not is_online(nodes[node_id]) and node_id not in old]
     reasons = []
     if offline:
         reasons.append(

@@ -19,9 +19,7 @@ from tss.models.requests import SHARED_DOCUMENTS
 from tss.models.shared_texts import whole_length
 from vaults.models import Node
 from wire.node_api import open_request_limits as limits
-from wire.software_version import parse_version
 
-_RESERVES_SINCE = (0, 3, 0)
 # A node with less than this part of its limit has room even if all its requests are very large.
 _FAR_FROM_FULL = 16
 # A full node's backlog is written at least once a minute, so an older row no longer applies.
@@ -63,15 +61,8 @@ def find_full_nodes(request: TssRequest, node_ids: Collection[str]) -> list[Node
         backlog.node
         for backlog in backlogs.select_related("node").order_by("node")
         if request.digest not in backlog.known
-        and not _measure_load(backlog.known).has_room(
-            request.type, str(request.vault_id), with_reserves=has_reserves(backlog.node)
-        )
+        and not _measure_load(backlog.known).has_room(request.type, str(request.vault_id))
     ]
-
-
-def has_reserves(node: Node) -> bool:
-    """Return whether the node's software reserves places for other vaults and request types."""
-    return parse_version(node.software) >= _RESERVES_SINCE
 
 
 def _choose_fitting(
@@ -79,10 +70,10 @@ def _choose_fitting(
 ) -> list[AwaitingRequest]:
     """Return the oldest requests if all of them fit, or else the requests that have a reserved place."""
     load = _measure_load(known)
-    if not load.has_room(RequestType.RECOVERY, "", with_reserves=has_reserves(node)):
+    if not load.has_room(RequestType.RECOVERY, ""):
         return []
     first = TssRequest.objects.filter(pk__in=[request_id for request_id, _ in oldest])
-    chosen = _take_fitting(node, load, first.order_by("created_at", "pk"))
+    chosen = _take_fitting(load, first.order_by("created_at", "pk"))
     if len(chosen) == len(oldest):
         return chosen
     # Among the younger requests, only those that may use a reserved place are read, and not the whole
@@ -100,7 +91,7 @@ def _choose_fitting(
     awaiting = TssRequest.objects.filter(
         is_candidate, voters__node=node, state=State.AWAITING_APPROVAL, expires_at__gt=timezone.now()
     ).exclude(digest__in=known)
-    return _take_fitting(node, load, awaiting.order_by(priority, "created_at", "pk")[: len(oldest)])
+    return _take_fitting(load, awaiting.order_by(priority, "created_at", "pk")[: len(oldest)])
 
 
 def _ranges_around(vault_ids: Collection[str]) -> list[Q]:
@@ -109,13 +100,11 @@ def _ranges_around(vault_ids: Collection[str]) -> list[Q]:
     return [Q(vault__gt=low, vault__lt=high) for low, high in pairwise(bounds)]
 
 
-def _take_fitting(
-    node: Node, load: limits.NodeLoad, candidates: QuerySet[TssRequest]
-) -> list[AwaitingRequest]:
+def _take_fitting(load: limits.NodeLoad, candidates: QuerySet[TssRequest]) -> list[AwaitingRequest]:
     """Return the candidates that a node with this load would store, if it received them in this order."""
     load, chosen = deepcopy(load), []
     for request_id, vault_id, type, size in candidates.values_list("pk", "vault", "type", _documents_size()):
-        if load.has_room(type, str(vault_id), with_reserves=has_reserves(node)):
+        if load.has_room(type, str(vault_id)):
             load.add(str(vault_id), size)
             chosen.append((request_id, vault_id))
     return chosen

@@ -15,7 +15,7 @@ from django.db.models import Q
 
 from tss.documents import parse_intent
 from tss.models import Decision, Proofs, ProvedSet, ShareSet, State, TssRequest, Voter
-from tss.proofs import NOTHING_VERIFIED, VerifiedHistory, build_documents, keep_readable, measure_change
+from tss.proofs import NOTHING_VERIFIED, VerifiedHistory, build_documents, measure_change
 from vaults.models import Node
 
 # A node refuses a request with these codes if it lacks part of the vault's history (`signers.checks`).
@@ -32,7 +32,7 @@ _MISSING_PROOF_CODES = (
     "unknown_history",
     "history_conflict",
 )
-# A node of 0.1.0 accepts this many certificates in a response, and this many governance changes in a request.
+# A response has at most this many certificates, and a request this many governance changes.
 MAX_CERTIFICATES, _MAX_GOVERNANCE_CHANGES = 1024, 256
 # This limits the Base64 certificates and the documents of one page.
 _MAX_PAGE_BYTES = 8 << 20
@@ -66,14 +66,14 @@ def build_proof_bundle(
 
     Call `record_sent_proofs` when they are sent.
     """
-    request_documents = _build_readable(node, request, verified, last_change)
+    request_documents = build_documents(request, verified, last_change)
     if _fits_one_response(request_documents):
         has_proofs = bool(request_documents["certificates"] or request_documents["decrees"])
         return ProofBundle(
             request_documents, [], (Proofs.SOME if verified else Proofs.ALL) if has_proofs else Proofs.KNOWN
         )
     if verified:
-        request_documents = _build_readable(node, request, NOTHING_VERIFIED, last_change)
+        request_documents = build_documents(request, NOTHING_VERIFIED, last_change)
     certificates, changes = request_documents["certificates"], request_documents["decrees"]
     voter = Voter.objects.get(node=node, request=request)
     offset = voter.proofs_shown if voter.proofs == Proofs.LACKING else 0
@@ -85,13 +85,6 @@ def build_proof_bundle(
     return ProofBundle(
         request_documents, certificate_page, Proofs.PAGE if has_more else Proofs.ALL, items_sent
     )
-
-
-def _build_readable(
-    node: Node, request: TssRequest, verified: VerifiedHistory, last_change: datetime | None
-) -> dict[str, Any]:
-    documents = build_documents(request, verified, last_change)
-    return documents | {"decrees": keep_readable(documents["decrees"], node)}
 
 
 def record_sent_proofs(node: Node, request: TssRequest, bundle: ProofBundle) -> None:

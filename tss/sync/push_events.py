@@ -18,11 +18,9 @@ from tss.proofs import VerifiedHistory, to_base64
 from vaults.models import Node
 from vaults.representation import is_online
 from wire.ceremonies.envelope import Envelope
-from wire.software_version import parse_version
 
 # A node fetches a request with a longer certificate chain, in Base64 characters, with a sync request.
 _MAX_PUSHED_CERTIFICATES = 1 << 17
-_OWN_REQUEST_SINCE = (0, 6, 0)
 
 
 def prepare_request_events(
@@ -59,8 +57,7 @@ def prepare_request_events(
 
 def serialize_request(request: TssRequest, node: Node, documents: Mapping[str, Any]) -> dict[str, Any]:
     """Return a new request for a node, and say if the node's approval does not count in it (R14)."""
-    is_own = node.owner_id is not None and node.owner_id == request.requester_member_id
-    if is_own and parse_version(node.software) >= _OWN_REQUEST_SINCE:
+    if node.owner_id is not None and node.owner_id == request.requester_member_id:
         voter = get_voters(request)[node.pk]
         if voter.source and find_holder_ability(voter) != Ability.VOTE:
             return {"documents": documents, "own_request": True}
@@ -68,8 +65,8 @@ def serialize_request(request: TssRequest, node: Node, documents: Mapping[str, A
 
 
 def build_passkey_events(node_id: str, vote: Mapping[str, Any]) -> dict[str, str]:
-    """Return the event with a passkey vote for its holder's node. Nodes before 0.3.0 obey only `look`."""
-    return {node_id: _encode_event(passkeys=[vote], look=True)}
+    """Return the event with a passkey vote for its holder's node."""
+    return {node_id: _encode_event(passkeys=[vote])}
 
 
 def serialize_start(ceremony: Ceremony, documents: Mapping[str, Any]) -> dict[str, Any]:

@@ -34,9 +34,9 @@ class NodeLoad:
         self.size += size
         self.by_vault[vault_id] += count
 
-    def has_room(self, type: str, vault_id: str, *, with_reserves: bool = True) -> bool:
-        """Return whether the node stores another request. Nodes before 0.3.0 have no reserves."""
-        reserved = self._count_reserved_places(type, vault_id) if with_reserves else 0
+    def has_room(self, type: str, vault_id: str) -> bool:
+        """Return whether the node stores another request."""
+        reserved = self._count_reserved_places(type, vault_id)
         return (
             self.count < MAX_OPEN_REQUESTS + reserved
             and self.size < MAX_OPEN_BYTES + reserved * _RESERVED_BYTES

@@ -6,7 +6,7 @@ from django.urls import reverse
 
 from quorate.accounts.services import invitations
 from quorate.console import account_urls
-from quorate.console.actions import ActionLink, new_node_actions, pairing_links
+from quorate.console.actions import PAIRING, PINNING, ActionLink, new_node_actions
 from quorate.console.onboarding.checklists import Checklist, OnboardingStep, StepState
 from quorate.console.onboarding.vault_checklists import list_vault_checklists
 from quorate.console.permissions import Viewer
@@ -50,7 +50,7 @@ def node_steps(progress: NodeProgress) -> tuple[OnboardingStep, ...]:
 
 
 def _pin_step(progress: NodeProgress) -> OnboardingStep:
-    acts = pairing_links(progress.node)
+    acts = PAIRING, PINNING
     if not progress.peers:
         return OnboardingStep(_PINNED, StepState.LATER, "No other holder's node has joined yet.")
     if progress.unpinned is None:
@@ -93,8 +93,6 @@ def _backup_step(progress: NodeProgress) -> OnboardingStep:
     if progress.backed_up:
         return OnboardingStep(_BACKUP, StepState.DONE)
     detail = "Your node has a key share that is in no backup, so it would be lost with the machine."
-    if progress.notifications is None:
-        detail += " Nodes of 0.1.0 and 0.2.0 have no backup page: upgrade yours, or use its command line."
     return OnboardingStep(
         _BACKUP, StepState.OPEN, detail, (ActionLink("Make a backup", node_page_url("/backup")),)
     )

@@ -14,7 +14,6 @@ from quorate.console.organisation.invitation_status import describe_invitation
 from quorate.console.permissions import Viewer
 from quorate.dashboard.models import KeyPlan
 from quorate.networks.reader import list_connected_chains
-from quorate.status.node_setup import can_pair, current_report
 from quorate.vault_setup import key_plans
 from quorate.vault_setup.archiving import in_archive
 from tss.models import RequestType, TssRequest
@@ -72,7 +71,7 @@ def _plan_checklist(viewer: Viewer, plan: KeyPlan) -> Checklist:
     holders = key_plans.find_holder_nodes(plan)
     nodes = [node for node in holders.values() if node]
     steps = [_joined_step(member, node) for member, node in holders.items()]
-    steps += _paired_step(nodes, is_complete=len(nodes) == len(holders)), _request_step(plan, nodes)
+    steps += _paired_step(nodes, is_complete=len(nodes) == len(holders)), _request_step(plan)
     if not is_administrator:
         steps = [replace(step, acts=()) for step in steps]
     elif evm_chain_id(plan.network):
@@ -106,15 +105,11 @@ def _paired_step(nodes: Sequence[Node], *, is_complete: bool) -> OnboardingStep:
     missing = [node.name for node in nodes if not key_plans.has_pinned_all(node, nodes)]
     if not missing:
         return OnboardingStep(title, StepState.DONE)
-    how = (
-        "All holders meet in one call, and compare the code that their nodes show."
-        if all(map(can_pair, nodes))
-        else "A node runs an older release, so the holders compare fingerprints in pairs."
-    )
+    how = "All holders meet in one call, and compare the code that their nodes show."
     return OnboardingStep(title, StepState.OPEN, f"{how} Still missing: {', '.join(missing)}.")
 
 
-def _request_step(plan: KeyPlan, nodes: Sequence[Node]) -> OnboardingStep:
+def _request_step(plan: KeyPlan) -> OnboardingStep:
     title = "Key requested"
     changes = (
         ActionLink("Change the holders", reverse("desk:invited_holders", args=[plan.pk]), quiet=True),
@@ -122,9 +117,5 @@ def _request_step(plan: KeyPlan, nodes: Sequence[Node]) -> OnboardingStep:
     )
     if plan.problem:
         return OnboardingStep(title, StepState.OPEN, f"The set-up cannot continue. {plan.problem}", changes)
-    if any(not can_pair(node) and current_report(node) is None for node in nodes):
-        detail = "An older node does not report its pins, so an administrator must request the key."
-        link = ActionLink("Generate key", reverse("desk:first_key", args=[plan.pk]))
-        return OnboardingStep(title, StepState.OPEN, detail, (link, *changes))
     detail = "This happens by itself after the pairing. Each holder then approves on their node's page."
     return OnboardingStep(title, StepState.LATER, detail, changes)

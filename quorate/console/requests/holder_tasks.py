@@ -3,14 +3,15 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from quorate.console.actions import ActionLink, joining_link, pairing_links
+from quorate.console.actions import PAIRING, ActionLink
 from quorate.console.permissions import Viewer
-from quorate.status.node_setup import can_pair, may_get_code, node_page_url
+from quorate.status.node_setup import may_get_code, node_page_url
 from tss.ceremonies.failure_reasons import name_nodes
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Refusal, SignedBy, State, TssRequest, Voter
 from tss.reports.advice import advise, get_code, load_current_refusals
 from tss.reports.advice_table import ADVICE, DECIDE_ON_NODE, NO_ANCHOR, UNKNOWN, UNPINNED
+from tss.reports.explanation import find_needed_version
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.responses import Explanation
 from tss.vote_tally import Tally, find_missing_signatures
@@ -87,24 +88,21 @@ def _find_problems(
         since = f"It was last seen at {seen:%Y-%m-%d %H:%M:%S} UTC." if seen else "It has never connected."
         yield "offline", HolderTask(f"Start the node's computer. {since}")
     if "software_too_old" in codes:
-        version = parse_intent(request.intent).min_software
+        version = find_needed_version(request)
         yield "upgrade needed", HolderTask(f"Upgrade the node to version {version} or newer.")
     if refusal is not None:
         yield from _explain_refusal(request, refusal)
 
 
 def _explain_refusal(request: TssRequest, refusal: Refusal) -> Iterator[tuple[str, HolderTask]]:
-    nodes = [voter.node for voter in request.voters.all() if voter.source or voter.target]
-    link = {NO_ANCHOR: joining_link(request.vault_id, nodes), UNPINNED: pairing_links(*nodes)[0]}.get(
-        refusal.code
-    )
+    link = PAIRING if refusal.code in (NO_ANCHOR, UNPINNED) else None
     # A node that has approved knew everybody then. Pairing cannot pin what its holder has unpinned since.
     has_approved = any(
         row.node_id == refusal.node_id and row.kind == SignedBy.NODE for row in request.approvals.all()
     )
     if has_approved or parse_intent(request.intent).export:
         link = link and ActionLink("Compare fingerprints", node_page_url("/holders"))
-    elif link and all(map(can_pair, nodes)):
+    elif link:
         text = "Meet the other holders in one call, and compare the code that the nodes' pages show."
         if refusal.code == UNPINNED:
             text += " A node that was unpinned must be pinned again under “Other holders”."
@@ -116,7 +114,7 @@ def _explain_refusal(request: TssRequest, refusal: Refusal) -> Iterator[tuple[st
     if refusal.code == NO_ANCHOR:
         # A node reports only its first reason, so the coordinator cannot know yet whether pins are missing.
         text = "Compare fingerprints with the holders under “Other holders” on the node's page."
-        yield "", HolderTask(text, pairing_links(*nodes)[0])
+        yield "", HolderTask(text, PAIRING)
 
 
 def _approval_task(request: TssRequest, missing_signature: str, *, gets_no_code: bool) -> HolderTask:

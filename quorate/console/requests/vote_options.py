@@ -7,7 +7,7 @@ from django.urls import reverse
 
 from quorate.console import account_urls, selectors
 from quorate.console.account_urls import PasskeyVoteUrls
-from quorate.console.actions import ActionLink, joining_link, pairing_links
+from quorate.console.actions import PAIRING, ActionLink
 from quorate.console.permissions import Viewer
 from quorate.status.node_setup import card_passkey_ids, has_notifications_off, may_get_code, node_page_url
 from tss.abilities import Ability, find_holder_ability
@@ -142,18 +142,15 @@ def _find_setup_obstacle(
     """Return the first setup step that the viewer's nodes lack for an approval on this page."""
     nodes = [voter.node for voter in voters]
     codes = {refusals[node.pk].code if node.pk in refusals else "" for node in nodes}
-    voting_nodes = [voter.node for voter in request.voters.all() if voter.source or voter.target]
     if codes == {REFRESH_NEEDED}:
         return VoteObstacle(
             "Your node cannot sign this request, because it was restored from a backup. Other holders must "
             "approve it. You can still reject it."
         )
     if NO_ANCHOR in codes:
-        link = joining_link(request.vault_id, nodes=voting_nodes)
-        return VoteObstacle("Your node must join this vault before you can approve.", link)
+        return VoteObstacle("Your node must join this vault before you can approve.", PAIRING)
     if UNPINNED in codes:
-        link = pairing_links(*voting_nodes)[0]
-        return VoteObstacle("Your node must pin the other holders before you can approve.", link)
+        return VoteObstacle("Your node must pin the other holders before you can approve.", PAIRING)
     if not has_passkey:
         reason = "You cannot approve on this page yet, because no passkey is linked to your node."
         if request.type in SHARING_TYPES and any(voter.target for voter in voters):

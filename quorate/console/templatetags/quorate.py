@@ -13,7 +13,7 @@ from quorate.console.payments import payment_status
 from tss.models import TssRequest
 from tss.reports import labels
 from tss.representation import compatible_status
-from vaults.representation import is_online
+from vaults.representation import is_online, is_outdated
 from vaults.time_zones import current_time_zone
 from vaults.untrusted_text import SanitizedText, sanitize_text
 
@@ -23,6 +23,7 @@ register.filter("as_sentence", labels.as_sentence)
 register.filter("status_of", payment_status.request_status)
 register.filter("api_status", compatible_status)
 register.filter("is_online", is_online)
+register.filter("is_outdated", is_outdated)
 register.filter("node_fingerprint", node_fingerprint)
 register.simple_tag(current_time_zone, name="time_zone")
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d(?::\d\d)?) UTC")

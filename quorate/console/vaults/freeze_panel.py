@@ -6,7 +6,7 @@ from django.urls import reverse
 
 from quorate.console import account_urls
 from quorate.console.permissions import Viewer
-from quorate.status.node_setup import card_passkey_ids, current_report, node_page_url
+from quorate.status.node_setup import card_passkey_ids, node_page_url
 from tss import freezes
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Freeze, RequestType, TssRequest
@@ -25,7 +25,6 @@ class FreezePanel:
     * `url` is the endpoint that the script at `script` calls, or "" if the viewer cannot freeze by passkey.
     * `node_url` is the freeze page of the viewer's own node, or "" if the viewer owns no holder.
     * `read_only` is true if the viewer owns a holder, but their role may not vote.
-    * `node_is_old` is true if the viewer's node may be too old to have a freeze page.
     """
 
     active_freeze: Freeze | None = None
@@ -36,7 +35,6 @@ class FreezePanel:
     script: str = ""
     node_url: str = ""
     read_only: bool = False
-    node_is_old: bool = False
 
 
 def load_freeze_panel(viewer: Viewer, vault: Vault) -> FreezePanel:
@@ -61,7 +59,6 @@ def load_freeze_panel(viewer: Viewer, vault: Vault) -> FreezePanel:
         script=account_urls.vote_script_url(),
         node_url=node_page_url(f"/freeze/{vault.pk}") if own else "",
         read_only=bool(own) and not voting,
-        node_is_old=not any(map(current_report, own)),
     )
 
 

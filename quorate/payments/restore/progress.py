@@ -8,12 +8,11 @@ from quorate.payments.drivers import list_drivers
 from quorate.payments.models import NodeAnswer, VaultRestore
 from tss.documents import parse_manifest
 from tss.models import ShareSet
-from tss.nodes.sync_response import SIGNED_REPORTS_SINCE
 from tss.representation import milliseconds
 from tss.vault_snapshot import select_epochs_ahead
 from vaults.models import GroupType, Node
+from vaults.representation import is_outdated
 from wire.holders.manifest import Manifest
-from wire.software_version import parse_version
 
 _NO_WITNESS = "It is a service signer, whose answer never counts. Do not wait for it."
 
@@ -69,7 +68,7 @@ def _load_quorum(restore: VaultRestore, roster: Manifest) -> Quorum:
     for node_id in roster.node_ids:
         node, answer = nodes.get(node_id), answers.get(node_id)
         if answer is None or answer.question < milliseconds(restore.entered_at):
-            is_old = node and node.software and parse_version(node.software) < SIGNED_REPORTS_SINCE
+            is_old = node and is_outdated(node)
             problems[node_id] = "Its software is too old to answer." if is_old else "It has not answered."
         elif answer.complete_since >= milliseconds(restore.complete_until):
             problems[node_id] = "It cannot show all that it has signed since the backup."

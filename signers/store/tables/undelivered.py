@@ -54,8 +54,8 @@ REFUSAL = OutboxKind(
     f"verdict = '{REFUSED}' AND state = '{OPEN}'",
     mark="refusal_sent",
 )
-# This is the feedback on the last confirmation code that the holder typed (R33). It must not follow the
-# holder's decision, because a coordinator before 0.7.0 would fail the ceremony.
+# This is the feedback on the last confirmation code that the holder typed (R33). It is pointless after the
+# holder's decision.
 _WAITS = f"""EXISTS (SELECT 1 FROM requests WHERE requests.digest = letters.digest AND verdict = '{ASK}')
     AND NOT EXISTS (SELECT 1 FROM decisions WHERE decisions.digest = letters.digest
     AND origin NOT IN ('{PEER}', '{RULE}'))"""  # noqa: S608

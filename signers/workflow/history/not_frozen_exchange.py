@@ -39,7 +39,7 @@ class NotFrozenExchange(NodePart):
             try:
                 received = transport.not_frozen(outgoing[:MAX_MESSAGES])
             except TransportError as error:
-                # Coordinators before 0.5.0 lack the endpoint, and the node's other work must go on.
+                # The node's other work must go on.
                 log.warning("event=not_frozen_failed code=%s detail=%s", error.code, sanitize(error.message))
                 break
             outgoing, has_waiting = outgoing[MAX_MESSAGES:], len(received) == MAX_MESSAGES

@@ -35,7 +35,7 @@ from wire.trust_anchor import TrustAnchor
 
 log = logging.getLogger("quorate.node")
 
-# A coordinator of 0.2.0 has no such route, and a failure here must not slow down the rest of the node.
+# A failure here must not slow down the rest of the node.
 _PAUSE_S = 60.0
 # Ceremonies wait meanwhile, so a node with many vaults spreads them over several turns.
 _VAULTS_PER_TURN = 4

@@ -4,7 +4,6 @@ import secrets
 from collections.abc import Collection, Sequence
 
 from signers.checks.holders import pairing_checks
-from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, sanitize
 from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode
@@ -17,17 +16,6 @@ _DAY_MS = 86_400_000
 # This setting holds the times at which the node revealed a nonce, separated by spaces.
 _REVEALED_AT = "pairing_runs"
 _CHECKED_HOW = "on a pairing call"
-
-
-def fetch_proposals(node: SignerNode) -> list[PairingProposal]:
-    """Fetch the unverified proposals for this node. Raises NodeError."""
-    try:
-        return node.transport.pairing_proposals()
-    except TransportError as error:
-        # Coordinators before 0.4.0 do not have the endpoint.
-        if error.status != 404:
-            raise
-        return []
 
 
 def list_names(node: SignerNode, proposal: PairingProposal) -> dict[str, str]:

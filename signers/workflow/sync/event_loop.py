@@ -1,7 +1,6 @@
 """The event loop of a running node: it handles pushed events from the stream, and syncs from time to time.
 
-Without a stream, as with an older coordinator or behind a buffering proxy, the node long-polls with sync
-requests.
+Without a stream, as behind a buffering proxy, the node long-polls with sync requests.
 """
 
 import logging
@@ -21,7 +20,7 @@ log = logging.getLogger("quorate.node")
 
 _FIRST_EVENT_TIMEOUT_S = 5.0
 # These are the pauses before the node tries the stream again: after a server error, which usually means a
-# restart, and after any other response, as from an older coordinator.
+# restart, and after any other response.
 _RETRY_AFTER_ERROR_S, _RETRY_AFTER_REFUSAL_S = 2.0, 60.0
 # Behind a buffering proxy, each attempt blocks the node until the timeout. The pause after a silent stream
 # therefore doubles from the first value to the second.
@@ -159,7 +158,7 @@ class NodeEventLoop:
         self._schedule.note_awaited(self._node.awaited, now)
         if any(event != _HEARTBEAT for event in events):
             self._schedule.note_events()
-        if self._node.has_more or any(event.needs_sync for event in events):
+        if self._node.has_more or any(event.look for event in events):
             self._must_sync = True
         if progressed:
             self._next_local_work_at = min(self._next_local_work_at, now + _LOCAL_WORK_S)

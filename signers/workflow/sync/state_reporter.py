@@ -1,10 +1,7 @@
 """The sender of sync requests, which reports what is new in epochs and backups.
 
-A coordinator before 0.3.0 refuses the field `changes`. The node therefore reports in full until a response
-shows that the coordinator knows the field, and again as soon as the coordinator refuses it.
+The first request reports in full, and its response says from where the node reports changes.
 """
-
-from http import HTTPStatus
 
 from signers.coordinator.responses import NodeSyncResponse
 from signers.coordinator.transport import CoordinatorTransport, TransportError
@@ -44,12 +41,11 @@ class StateReporter:
                 # The coordinator may come back from an older dump, and must then see its gaps at once.
                 self._epochs.repeat_all()
                 raise
-            if response is not None:
-                self._epochs.confirm()
-                wanted = response.changes.epochs_wanted if response.changes else ()
-                self.has_more |= bool(wanted) and wanted != self._wanted
-                self._wanted = wanted
-                return response
+            self._epochs.confirm()
+            wanted = response.changes.epochs_wanted if response.changes else ()
+            self.has_more |= bool(wanted) and wanted != self._wanted
+            self._wanted = wanted
+            return response
         return self._send_in_full(transport, outbox, wait_ms)
 
     def sync_for_command(self, transport: CoordinatorTransport, outbox: SyncOutbox) -> NodeSyncResponse:
@@ -57,9 +53,9 @@ class StateReporter:
 
         Raises TransportError.
         """
-        accepts_changes = self._store.setting(_ACCEPTS_CHANGES)
-        response = self._send_changes(transport, outbox, 0, {}, (b"", b"")) if accepts_changes else None
-        return response or self._send_in_full(transport, outbox, 0)
+        if self._store.setting(_ACCEPTS_CHANGES):
+            return self._send_changes(transport, outbox, 0, {}, (b"", b""))
+        return self._send_in_full(transport, outbox, 0)
 
     def _send_changes(
         self,
@@ -68,18 +64,13 @@ class StateReporter:
         wait_ms: int,
         epochs: dict[str, int],
         digests: tuple[bytes, bytes],
-    ) -> NodeSyncResponse | None:
-        """Send `epochs` and the next page of backups. Return None if the coordinator refuses changes."""
+    ) -> NodeSyncResponse:
+        """Send `epochs` and the next page of backups."""
         position = self._store.setting(_BACKUP_POSITION)
         page = backup_records.load_backup_page(self._store, position)
         changes = StateChanges(*digests, position, page.position)
         state: dict[str, Json] = {"epochs": {**epochs}, "backups": page.events, "changes": changes.to_json()}
-        try:
-            response = transport.sync(outbox.body(self._store, state), wait_ms if page.is_last else 0)
-        except TransportError as error:
-            if error.status != HTTPStatus.BAD_REQUEST:
-                raise
-            return None
+        response = transport.sync(outbox.body(self._store, state), wait_ms if page.is_last else 0)
         self._store_receipt(response)
         stored = self._store.setting(_BACKUP_POSITION)
         self.has_more |= stored != position and (stored != page.position or not page.is_last)

@@ -278,10 +278,7 @@ class UpdateHandler(NodePart):
 
 
 def _needs_another_sync(response: NodeSyncResponse) -> bool:
-    """Return whether a sync response is one of several pages, or has proofs that the node must confirm.
-
-    A coordinator before 0.3.0 keeps sending proofs until a sync request lists their request as known.
-    """
+    """Return whether a sync response is one of several pages, or has proofs that the node must confirm."""
     return (
         len(response.requests) >= MAX_PRESENTED_REQUESTS
         # A response holds only a few Erase requests, and the next ones must come before later changes.

@@ -137,14 +137,18 @@ def test_R32_a_signer_receives_work_only_for_its_own_environments(wallet_env: Wa
 def test_a_signer_sync_with_an_unknown_or_malformed_field_is_refused(
     wallet_env: WalletTestEnvironment,
 ) -> None:
-    body: dict[str, Any] = {"software": "0.1.1", "wait_ms": 0, "running": [], "activated": [], "reports": []}
+    body: dict[str, Any] = {"software": "9.0.0", "wait_ms": 0, "running": [], "activated": [], "reports": []}
     for wrong, field in (({"more": 1}, "more"), ({"activated": ["x"]}, "activated[0]")):
         status, answer = asyncio.run(
             post_as_node(wallet_env.signer, SIGNER_PATH, canonical_bytes(body | wrong))
         )
         assert (status, answer["field"]) == (400, field)
-    wallet_env.sync(software="0.1.1")
-    assert Node.objects.get(pk=wallet_env.environment.signer_id).software == "0.1.1"
+    wallet_env.sync(software="9.0.0")
+    assert Node.objects.get(pk=wallet_env.environment.signer_id).software == "9.0.0"
+    status, answer = asyncio.run(
+        post_as_node(wallet_env.signer, SIGNER_PATH, canonical_bytes(body | {"software": "0.6.0"}))
+    )
+    assert answer["error_message"].startswith("software_too_old")
     # It waits while there is nothing for it.
     assert [
         bool(each)

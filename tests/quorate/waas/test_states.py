@@ -154,8 +154,6 @@ def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env
 
 def test_the_gauge_counts_environments_without_a_working_second_store(wallet_env):
     push(wallet_env)
-    assert next(metrics.collect()).samples[0].value == 1
-    wallet_env.sync(software="0.6.0")
     for status, count in (("ok", 0), ("", 0), ("down", 1), ("none", 1)):
         push(wallet_env, status=status)
         assert next(metrics.collect()).samples[0].value == count

@@ -36,7 +36,7 @@ from tests.signers.wallets.sample_rules import ENVIRONMENT, KEY, rules_text
 from wire.ceremonies.envelope import ABORT, Envelope
 from wire.wallets.room import RoomResponse
 from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
-from wire.wallets.wallet_report import COPIES_PATH, CopyRequest
+from wire.wallets.wallet_report import COPIES_PATH, CopyRequest, CopyResponse
 from wire.wallets.wallet_state import Opening, Operation
 
 refusal = partial(refusal_code, NodeError)
@@ -89,7 +89,7 @@ class SignerRig:
         self.relay, self.reported, self.status = MemoryRelay(), {}, ""
         self._reports, self._offers = {}, []
         # Without this function, the coordinator is from before 0.7.0. It gets a `CopyRequest`.
-        self.answer_copy, self.wanted = None, []
+        self.answer_copy, self.wanted = lambda _: CopyResponse(), []
         write_private_text(folder / "password", "correct horse battery staple")
         self.password = ("--backup-password-file", folder / "password")
         self.command("init")
@@ -121,14 +121,12 @@ class SignerRig:
 
     def call(self, path, body, wait_s):
         if path == COPIES_PATH:
-            if self.answer_copy is None:
-                raise TransportError("http_404", "no such route", status=404)
             return self.answer_copy(CopyRequest.from_json(body)).to_json()
         if path != PATH:
             self.reported |= {each["wallet_id"]: each for each in body["wallets"]}
             self.status = body["second_store"]
             answer = {"total": sum(each["revision"] for each in self.reported.values()), "listings": {}}
-            return answer | ({"wanted": self.wanted} if self.answer_copy else {})
+            return answer | {"wanted": self.wanted}
         for report in body["reports"]:
             self._reports[report["ceremony_id"]].put(report)
         offers = [] if body["reports"] else [self._offers.pop()]
@@ -141,6 +139,8 @@ class SignerRig:
             "order": order.encode().decode(),
             "message": "",
             "token": token(),
+            "state": "",
+            "open": False,
         }
         self._offers.append(offer | fields)
         self.signer.sync_once(0)

@@ -52,13 +52,6 @@ def test_without_a_copy_the_old_backup_stays(rig, wallet, answer, code):
     assert wallet.signs(wallet.add_device())
 
 
-def test_only_a_404_means_that_the_coordinator_is_older(rig, wallet):
-    rig.answer_copy = fail_with(503)
-    assert refusal(wallet.run, "backup", wallet.device) == "unreachable"
-    rig.answer_copy = None
-    assert wallet.run("backup", wallet.device)
-
-
 def test_a_set_under_rules_1_is_not_activated_without_a_copy(rig):
     wallet = UserWallet(rig)
     device = OldDevice(rig, wallet)

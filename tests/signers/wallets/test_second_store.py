@@ -154,7 +154,7 @@ def test_R26_a_failed_activation_is_not_acknowledged(rig):
     first = device.run("create")
     chosen, rival = (hash_of(device.held(device.run("refresh", first))) for _ in range(2))
 
-    def activate(share_set, errors=(), **claims):
+    def activate(share_set, **claims):
         """Return whether the signer reports a failure, and whether it acknowledges the activation."""
         activation, sent = {"wallet_id": wallet.id, "share_set": share_set, "token": token(**claims)}, []
 
@@ -163,7 +163,7 @@ def test_R26_a_failed_activation_is_not_acknowledged(rig):
                 return CopyResponse().to_json()
             offered = [] if sent else [activation]
             sent.append(body)
-            return {"ceremonies": [], "activations": offered, "errors": list(errors), "server_time": 0}
+            return {"ceremonies": [], "activations": offered, "errors": [], "server_time": 0}
 
         rig.call = call
         for _ in range(2):
@@ -175,7 +175,6 @@ def test_R26_a_failed_activation_is_not_acknowledged(rig):
     assert activate(chosen, exp=1) == activate(chosen, sub="bob") == (True, False)
     assert activate(chosen) == (False, True)
     assert activate(rival) == (True, False)
-    assert activate(rival, errors=["an older coordinator rejects the report"]) == (True, True)
     assert rig.in_file(wallet).hashes == {chosen}
 
 

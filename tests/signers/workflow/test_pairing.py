@@ -16,7 +16,6 @@ from signers.workflow.holders.pairing import PairingRun
 from signers.workflow.node import SignerNode
 from tests.refusals import refusal_code
 from tests.signers.builders import DAY
-from tests.signers.fake_coordinator import MailboxTransport
 from tests.signers.pairing_relay import (
     EARLY_NONCE,
     entry_of,
@@ -305,17 +304,6 @@ def test_r6_an_anchor_that_was_pinned_during_the_call_stays(keyed, newcomer, key
     newcomer.nodes["a"].pin_anchor(newer, checked_how="file", pinned_by="ann")
     run.confirm([2], 2, "Treasury", "ann")
     assert newcomer.nodes["a"].anchor(VAULT) == newer
-
-
-@pytest.mark.core
-def test_only_a_missing_endpoint_counts_as_no_proposals(world, monkeypatch):
-    def fail(transport):
-        raise TransportError("bad_answer", "no", statuses.pop())
-
-    statuses = [503, 404]
-    monkeypatch.setattr(MailboxTransport, "pairing_proposals", fail)
-    assert pairing.fetch_proposals(world.nodes["a"]) == []
-    assert refusal_code(NodeError, pairing.fetch_proposals, world.nodes["a"]) == "bad_answer"
 
 
 @pytest.mark.core

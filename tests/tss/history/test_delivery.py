@@ -73,21 +73,18 @@ def erase(keyed, group):
     return ceremony.request
 
 
-def test_unproved_changes_come_first_and_older_nodes_get_no_others(keyed, recovery_group, unproved):
+def test_unproved_changes_come_first(keyed, recovery_group, unproved):
     before = change_policy(keyed, erase_grace=1000)
     switch = apply_change(keyed, type="PolicyChange", prove_history=True)
     replace_holder(keyed, keyed.signers[1], *keyed.join("Dave"))
     recovery = keyed.succeeded(type="Recovery", source_group_id=str(recovery_group.id))
     after = change_policy(keyed, erase_grace=2000)
     keyed.request(type="Sign", batch=BATCH)
-    new, _, old = keyed.signers
-    report_version("0.4.0", old)
-    for signer, expected in ((new, [before, switch, recovery, after]), (old, [before])):
-        [shown] = sync_response_for(signer).requests
-        for changes in (shown["documents"]["decrees"], exchange(keyed, signer)["decrees"]):
-            assert digests_of(changes) == [each.digest for each in expected]
-            assert all(verify_completed(FieldReader(each, "entry")) for each in changes)
-    assert "history" not in exchange(keyed, old)
+    new = keyed.signers[0]
+    [shown] = sync_response_for(new).requests
+    for changes in (shown["documents"]["decrees"], exchange(keyed, new)["decrees"]):
+        assert digests_of(changes) == [each.digest for each in (before, switch, recovery, after)]
+        assert all(verify_completed(FieldReader(each, "entry")) for each in changes)
     assert digests_of(exchange(keyed, new, switch.new_policy)["decrees"]) == [recovery.digest, after.digest]
     assert exchange(keyed, new, after.new_policy)["decrees"] == []
 
@@ -160,7 +157,7 @@ def test_an_upgraded_node_is_told_to_fetch_the_list(keyed):
     exchange(keyed, node)
     update_last_seen(node.row, "0.4.0")
     assert not has_news(node)
-    update_last_seen(node.row, "0.5.0")
+    update_last_seen(node.row, "0.7.0")
     assert has_news(node)
 
 

@@ -8,7 +8,6 @@ import pytest
 
 from foundation.runtime import pubsub
 from signers.coordinator.transport import HttpTransport
-from signers.workflow.sync import outbox
 from tests.signers.world import DEMO_POLICY
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import InProcessTransport
@@ -76,12 +75,3 @@ def test_only_holders_of_the_vault_exchange_messages_and_only_their_own(coordina
         with pytest.raises(ServiceError):
             send(coordinator, "Alice", *messages)
     assert not NotFrozenMessage.objects.exists()
-
-
-def test_an_older_node_hears_of_no_question(coordinator, monkeypatch):
-    send(coordinator, "Alice", question(coordinator))
-    monkeypatch.setattr(outbox, "__version__", "0.4.0")
-    coordinator.nodes["Carol"].sync_once(0)
-    assert not coordinator.nodes["Carol"].transport.answer.not_frozen
-    send(coordinator, "Bob", question(coordinator, "Bob"))
-    assert NotFrozenMessage.objects.count() == 1

@@ -9,7 +9,7 @@ from django.utils import timezone
 from foundation.audit import throttle
 from signers.coordinator.transport import PEERS_PATH
 from signers.errors import NodeError
-from signers.workflow.holders.pairing import PairingRun, fetch_proposals
+from signers.workflow.holders.pairing import PairingRun
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
 from tss.models import NodeSetup, PairingSlot
@@ -43,7 +43,7 @@ def existing(db, template, tmp_path):
 
 
 def start(coordinator, name):
-    [proposal] = fetch_proposals(coordinator.nodes[name])
+    [proposal] = coordinator.nodes[name].transport.pairing_proposals()
     run = PairingRun(coordinator.nodes[name], proposal)
     run.advance()
     return run
@@ -83,7 +83,7 @@ def test_r37_one_pairing_is_enough_for_the_first_key(new):
     assert NodeSetup.objects.get(node=node_id(new, "Alice")).trusts(node_id(new, "Carol"))
     new.succeed("KeyGen", Group.objects.get())
     assert new.nodes["Bob"].store.vault_names.all() == {str(new.vault.pk): "Treasury"}
-    assert fetch_proposals(new.nodes["Bob"]) == []
+    assert new.nodes["Bob"].transport.pairing_proposals() == []
 
 
 def test_r37_one_pairing_is_enough_to_replace_a_lost_holder(existing):
@@ -94,7 +94,7 @@ def test_r37_one_pairing_is_enough_to_replace_a_lost_holder(existing):
     )
     holders = [HolderChoice(node_id(existing, name)) for name in ("Alice", "Bob", "Dave")]
     request = existing.ask("Reshare", main, holders=holders, threshold=2)
-    assert fetch_proposals(existing.nodes["Carol"]) == []
+    assert existing.nodes["Carol"].transport.pairing_proposals() == []
     assert offered_for_pinning(existing, "Dave") == {"Alice", "Bob"}
     existing.nodes.pop("Carol").store.close()
     existing.step(request)
@@ -108,7 +108,7 @@ def test_r37_one_pairing_is_enough_to_replace_a_lost_holder(existing):
 def test_r37_the_dealers_take_part_in_the_pairing_of_a_new_group(existing):
     existing.join("Erin", pinned=False)
     main, group = Group.objects.get(), existing.group("Dave", "Erin", type="RecoveryGroup")
-    assert fetch_proposals(existing.nodes["Dave"]) == []
+    assert existing.nodes["Dave"].transport.pairing_proposals() == []
     dealers = [node_id(existing, name) for name in ("Alice", "Bob")]
     request = existing.ask("KeyGenFromKeyGroup", group, source_group_id=str(main.pk), source_node_ids=dealers)
     entries = pair(existing, "Alice", "Bob", "Dave", "Erin")[0].proposal.entries
@@ -150,7 +150,7 @@ def test_a_stale_commitment_from_a_closed_page_does_not_block_the_next_pairing(n
 def test_a_node_outside_the_group_can_neither_read_nor_disturb_the_run(new):
     new.join("Mallory", pinned=False)
     runs, mallory = [start(new, name) for name in NAMES], new.nodes["Mallory"]
-    assert fetch_proposals(mallory) == []
+    assert mallory.transport.pairing_proposals() == []
     assert mallory.transport.pair(runs[0].proposal.hash(), PairingMessage(bytes(32))) == []
     agree(runs)
 
@@ -166,11 +166,6 @@ def test_a_deleted_group_stops_its_pairing(new):
     services.retire_group(actor=SYSTEM, group=Group.objects.get())
     with pytest.raises(NodeError, match="changed or withdrawn the list"):
         run.advance()
-
-
-def test_a_group_with_an_older_node_is_not_proposed(new):
-    Node.objects.filter(name="Carol").update(software="0.3.0")
-    assert fetch_proposals(new.nodes["Alice"]) == []
 
 
 def test_nodes_with_one_name_are_told_apart(new):

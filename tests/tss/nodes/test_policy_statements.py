@@ -87,19 +87,6 @@ def test_nodes_restore_a_policy_change_that_no_request_has_used_yet(
     assert request.state == "Succeeded"
 
 
-def test_an_older_node_is_not_told_of_policy_news(coordinator: CoordinatorWithRealNodes, monkeypatch) -> None:
-    coordinator.succeed("PolicyChange", policy={"erase_grace": 1000})
-    synchronise(coordinator, *coordinator.nodes)
-    PolicyStatement.objects.update(has_news=True)
-    alice = coordinator.nodes["Alice"]
-    with monkeypatch.context() as older:
-        older.setattr("signers.workflow.sync.outbox.__version__", "0.2.0")
-        alice.sync_once(0)
-    assert alice.transport.answer.policy_news == ()
-    alice.sync_once(0)
-    assert alice.transport.answer.policy_news == (str(coordinator.vault.id),)
-
-
 def test_a_policy_statement_is_accepted_only_from_the_holder_that_signed_it(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:

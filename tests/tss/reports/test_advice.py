@@ -326,12 +326,13 @@ def test_a_request_without_a_confirmation_code_is_not_recorded_as_refused(coordi
     assert [each["tss_node_id"] for each in serialize_decisions(request)["refusals"]] == [second.node_id]
 
 
-def test_only_a_replaced_node_that_knows_the_field_is_told_that_its_approval_does_not_count(keyed):
+def test_only_a_replaced_node_is_told_that_its_approval_does_not_count(keyed):
     (old, other, _), (new,) = keyed.signers, keyed.join("Dora")
     request = keyed.request(**sign_params())
     old.decide(request)
     replace_holder(keyed, old, new)
-    for software, expected in (("0.6.0", None), ("0.7.0", [request.digest])):
-        Node.objects.update(software=software)
-        responses = [sync_response_for(each, request.digest).to_json() for each in (old, other)]
-        assert [(each.get("uncounted"), each["closed"]) for each in responses] == [(expected, []), (None, [])]
+    responses = [sync_response_for(each, request.digest).to_json() for each in (old, other)]
+    assert [(each.get("uncounted"), each["closed"]) for each in responses] == [
+        ([request.digest], []),
+        (None, []),
+    ]

@@ -74,7 +74,6 @@ def test_each_request_type_is_admitted_up_to_its_count_and_size_limit(type, of_v
     assert load.has_room(type, "vault")
     assert not replace(load, count=count).has_room(type, "vault")
     assert not replace(load, size=mebibytes << 20).has_room(type, "vault")
-    assert load.has_room(type, "vault", with_reserves=False) == (count == 500)
     assert count < MAX_KNOWN_REQUESTS
 
 
@@ -156,14 +155,9 @@ def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recove
     target = keyed.new_group(signers=[holder, *keyed.join("Gus", "Hal")])
     recovery = keyed.request(target, type="Recovery", source_group_id=str(recovery_group.id))
 
-    def presented(software):
-        body = sync(holder, known=sorted(digests(*flood[:3])), software=software)
-        return [each["documents"]["intent"] for each in body["requests"]]
-
-    assert (presented("0.3.0"), full_nodes(recovery)) == ([recovery.intent], set())
-    # An older node has no reserved places.
-    assert (presented("0.2.0"), full_nodes(recovery)) == ([], {holder.node_id})
-    assert "Upgrade" in explain_request(recovery)["next"]
+    body = sync(holder, known=sorted(digests(*flood[:3])))
+    assert [each["documents"]["intent"] for each in body["requests"]] == [recovery.intent]
+    assert full_nodes(recovery) == set()
 
 
 @pytest.mark.story

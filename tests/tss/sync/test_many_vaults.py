@@ -253,24 +253,6 @@ def test_a_node_that_was_left_out_gets_the_certificate_with_its_next_sync(real_c
     assert carol.transport.answer.certificates == (bytes(ShareSet.objects.get(active=True).certificate),)
 
 
-def test_a_node_reports_in_full_to_a_coordinator_that_refuses_changes(real_coordinator):
-    alice = real_coordinator.nodes["Alice"]
-    settle(alice)
-    sync = alice.transport.sync
-
-    def older_coordinator(body, wait_ms):
-        if "changes" in body:
-            raise TransportError("refused_by_coordinator", "changes is not a known field", 400, "2006")
-        return sync(body | {"software": "0.2.0"}, wait_ms)
-
-    alice.transport.sync = older_coordinator
-    bodies = record_syncs(alice)
-    alice.deliver()
-    alice.sync_once(0)
-    assert ["changes" in body for body in bodies] == [True, False, False]
-    assert bodies[-1]["epochs"] == {str(main_group(real_coordinator).pk): 1}
-
-
 @pytest.mark.core
 def test_a_backup_is_reported_once_in_pages_and_again_to_a_restored_database(real_coordinator, monkeypatch):
     monkeypatch.setattr(backup_records, "MAX_BACKED_UP", 2)

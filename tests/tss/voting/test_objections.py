@@ -205,13 +205,12 @@ def test_r17_an_objection_ends_approval_by_code_but_undoes_no_earlier_approval(t
     assert run_with_consent(team.real, request).attempt == 1
 
 
-def test_only_the_new_nodes_of_a_request_are_sent_its_objections(team):
+def test_only_the_nodes_of_a_request_are_sent_its_objections(team):
     stranger, request = team.enrol(), ask_recovery(team)
     object_to(team, request)
-    Node.objects.filter(name="Erin").update(software="0.5.0")
     cursor = SyncCursor(frozenset([request.digest]), {}, {})
     sent = [build_sync_response(Node.objects.get(name=name), cursor) for name in ("Dave", "Erin", stranger)]
-    assert ["objections" in each.to_json() for each in sent] == [True, False, False]
+    assert ["objections" in each.to_json() for each in sent] == [True, True, False]
 
 
 def test_an_objection_after_the_end_is_shown_as_refused_and_is_not_sent_again(team):

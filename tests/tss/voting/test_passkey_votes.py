@@ -69,8 +69,7 @@ def test_an_approval_is_pushed_to_its_holders_node_and_wakes_no_other(coordinato
     vote = alice.passkey_vote(request).to_json()
     alice.submit_vote(vote)
     assert [signer for signer in coordinator.signers if signer.node_id in events] == [alice]
-    # Older nodes skip the vote in an event, and need `look` to fetch it.
-    assert json.loads(events[alice.node_id]) == {"passkeys": [vote], "look": True}
+    assert json.loads(events[alice.node_id]) == {"passkeys": [vote]}
 
 
 @pytest.mark.parametrize("passkey_first", [True, False])

@@ -23,11 +23,10 @@ from tests.tss.racing import racers
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner
 from tss.models import TssRequest
-from tss.services import request_first_key
 from vaults import policies
 from vaults import services as vaults
 from vaults.errors import ServiceError
-from vaults.models import Group, Holder, HolderStatus, Member, Node, Vault
+from vaults.models import Group, Holder, HolderStatus, Member, Vault
 
 ADDRESSES = ("ben@example.com", "cleo@example.com", "dan@example.com")
 
@@ -265,18 +264,6 @@ def test_a_cancelled_setup_requests_no_key(coordinator, ada):
     tasks.advance_plans_and_index()
     assert (groups().count(), TssRequest.objects.count()) == (0, 0)
     assert b"has ended" in ada.post(page).content
-
-
-def test_an_administrator_must_request_the_key_if_a_node_is_outdated(coordinator, ada):
-    nodes = [join(link).row for link in shown_links(submit(ada, coordinator, network="Bitcoin"))]
-    Node.objects.filter(pk=nodes[0].pk).update(software="0.2.0")
-    tasks.advance_plans_and_index()
-    assert "an administrator must request the key" in text_of(ada, "setup")
-    request = request_first_key(
-        actor=SYSTEM, organisation=coordinator.organisation, vault_name="Payroll", nodes=nodes, threshold=2
-    )
-    tasks.advance_plans_and_index()
-    assert (groups().get(), KeyPlan.objects.count()) == (request.target_group, 0)
 
 
 @pytest.mark.django_db(transaction=True)

@@ -82,11 +82,8 @@ def test_each_holder_is_told_what_to_do_next(keyed, recovery_group, ann):
 
     Node.objects.filter(pk=dora.node_id).update(last_seen_at=None, software="0.0.1")
     tasks = tasks_by_holder(progress_html(ann, request))
-    assert "has not joined the vault" in tasks["Dora"]
-    assert "not pinned on this node: Dora" in tasks["Holder A"]
-    assert re.search(
-        "not voted yet.*Start the node.*Upgrade the node.*must join the vault", tasks["Dora"], re.S
-    )
+    assert re.search("not voted yet.*Upgrade the node.*Meet the other holders", tasks["Dora"], re.S)
+    assert "Start the node" not in tasks["Dora"]
 
 
 def test_all_holders_who_could_complete_the_quorum_are_listed(keyed, ann):

@@ -5,6 +5,7 @@ from django.urls import reverse
 
 from tests.quorate.console.browsing import page, words
 from tests.tss.history.sides import stall
+from vaults.models import Node
 from vaults.services import HolderChoice
 
 
@@ -30,3 +31,10 @@ def test_a_waiting_change_names_the_missing_holder_and_the_ways_out(keyed, ada):
     assert "is waiting for Holder C" in words(shown)
     assert "name its replacement" in words(shown)
     assert reverse("admin:request", args=[ceremony.request_id]) in shown.text
+
+
+def test_the_console_says_why_the_holder_of_an_outdated_node_is_offline(keyed, ada):
+    urls = reverse("admin:nodes"), reverse("admin:vault_holders", args=[keyed.vault.pk])
+    assert not any("offline until" in ada.get(url).text for url in urls)
+    Node.objects.filter(pk=keyed.signers[0].node_id).update(software="0.6.0")
+    assert [ada.get(url).text.count("offline until") for url in urls] == [1, 1]
