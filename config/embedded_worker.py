@@ -12,15 +12,15 @@ from celery.signals import task_prerun
 from celery.worker import WorkController
 from celery.worker import state as worker_state
 
-from config.beat_scheduler import UpgradeAwareScheduler
 from config.celery import app
 from foundation.runtime import heartbeats
+from foundation.runtime.celery_heartbeats import HeartbeatScheduler
 
 _STOP_TIMEOUT_S = 10.0
 _queued_tasks: set[str] = set()
 
 
-class EmbeddedScheduler(UpgradeAwareScheduler):
+class EmbeddedScheduler(HeartbeatScheduler):
     """A scheduler that skips a task while its previous copy is still in the queue.
 
     On a slow machine, periodic tasks come faster than the single worker thread runs them. Ceremonies would

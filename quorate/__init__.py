@@ -11,8 +11,8 @@ from pathlib import Path
 # An installed package has the folders in `tree` (see pyproject.toml). In a checkout they are already on the
 # path.
 _TREE = Path(__file__).resolve().parent / "tree"
-# Programs written for 0.3.0 may import a module of their own with this name. Our package has no code of its
-# own, so its submodules can be attached to that module.
+# A program may have a module of its own with this name (docs/reference/public-interface.md). Our package has
+# no code of its own, so its submodules can be attached to that module.
 _SHARED = "foundation"
 
 

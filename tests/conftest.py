@@ -220,21 +220,3 @@ def template(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def during_upgrade(db: None) -> None:
     """Leave the database as `migrate` does while processes of the previous release may still run."""
     apps.get_model("vaults", "ReleaseUpgrade").objects.create(version=VERSION)
-
-
-@pytest.fixture
-def beside_0_6_0(during_upgrade: None) -> None:
-    """Leave the database as `migrate` does while processes of 0.6.0 may still run."""
-    apps.get_model("vaults", "ReleaseUpgrade").objects.create(version="0.7.0")
-
-
-@pytest.fixture
-def beside_0_4_0(during_upgrade: None) -> None:
-    """Leave the database as `migrate` does while processes of 0.4.0 may still run."""
-    apps.get_model("vaults", "ReleaseUpgrade").objects.create(version="0.5.0")
-
-
-@pytest.fixture
-def beside_0_3_0(beside_0_4_0: None) -> None:
-    """Leave the database as `migrate` does while processes of 0.3.0 may still run."""
-    apps.get_model("vaults", "Upgrade").objects.create(version="0.4.0")

@@ -12,7 +12,7 @@ from product import VERSION
 from quorate.payments.lifecycle import TRANSITIONS
 from quorate.setup.__main__ import setup
 from signers.store.engine.schema import STEPS
-from tests.campaigns.releases import RELEASES, TODAY, documented_downgrade_steps
+from tests.campaigns.releases import RELEASES
 from tss.responses import COMPATIBLE_STATUS
 from wire.node_api import node_api_limits
 
@@ -201,30 +201,6 @@ def test_the_settings_page_has_every_option_of_setup():
     assert set(re.findall(r"^\| `(--[\w-]+)", page, re.M)) == options
 
 
-# The newest migration of each app in each release, where it is not 0001.
-RELEASED_MIGRATIONS = {
-    "0.1.0": {"tss": "0002", "rpc": "zero", "cobo": "zero", "deposits": "zero", "payments": "zero"}
-    | {"bitcoin": "zero"},
-    "0.2.0": {"tss": "0014", "audit": "0003", "cobo": "zero", "deposits": "zero", "payments": "zero"}
-    | {"bitcoin": "zero"}
-    | dict.fromkeys(("accounts", "relay", "rpc", "vaults", "waas", "webhooks"), "0002"),
-}
-
-
-@pytest.mark.core
-def test_a_rollback_to_0_3_0_reverses_nothing() -> None:
-    assert documented_downgrade_steps("0.3.0") == []
-
-
-@pytest.mark.core
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
-def test_the_documented_downgrade_reverses_every_later_migration(version: str) -> None:
-    newest = {app: name[:4] for app, name in sorted(TODAY.migrations())}
-    released = dict.fromkeys(newest, "0001") | RELEASED_MIGRATIONS[version]
-    needed = {app: target for app, target in released.items() if target != newest[app]}
-    assert dict(documented_downgrade_steps(version)) == needed
-
-
 @pytest.mark.core
 @pytest.mark.parametrize("heading", ["Upgrade the coordinator", "Upgrade a signer node"])
 def test_the_upgrade_guide_stops_a_program_before_it_replaces_its_files(heading: str) -> None:
@@ -238,7 +214,7 @@ def test_the_upgrade_guide_stops_a_program_before_it_replaces_its_files(heading:
 
 
 @pytest.mark.core
-def test_every_release_can_open_a_nodes_store_as_the_rollback_guide_says() -> None:
+def test_the_previous_release_can_open_a_nodes_store_as_the_rollback_guide_says() -> None:
     assert all(step.only_adds for step in STEPS)
 
 
@@ -269,8 +245,8 @@ MAY_NAME_OLD_RELEASES = (
     "operators/rolling-upgrades.md",
     "operators/rollback.md",
 )
-# A flag's choices and a setting's default are values of the current release, and swtpm is another product.
-VERSIONS_AS_VALUES = r"swtpm [\d.]+|\[--back-to [\d.|]+\]|\| `MIN_SOFTWARE` \| `[\d.]+`"
+# A setting's default is a value of the current release, and swtpm is another product.
+VERSIONS_AS_VALUES = r"swtpm [\d.]+|\| `MIN_SOFTWARE` \| `[\d.]+`"
 SAFETY_STEPS = {
     "operators/upgrading.md": [
         "Run `quorate manage upgrade finish`",
@@ -288,9 +264,9 @@ SAFETY_STEPS = {
         "Remove empty filters",
         "needs a new `external_id`",
         "as 64-bit integers",
-        "older-releases/upgrading.md",
+        "the upgrade steps of each later release",
     ],
-    "older-releases/upgrading.md": [
+    "../CHANGELOG.md": [
         "negative unexplained balance",
         "the new `quorate_verify.py`",
         "If your settings replace `TEMPLATES`",

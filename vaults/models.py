@@ -453,10 +453,7 @@ class RowCount(models.Model):
 
 
 class Upgrade(models.Model):
-    """The coordinator's upgrade to 0.4.0. Only migrations and `vaults.upgrades` change this row.
-
-    Processes of 0.4.0 take any unfinished row for their own, so later releases use `ReleaseUpgrade`.
-    """
+    """The coordinator's upgrade to 0.4.0. Only migrations and `vaults.upgrades` change this row."""
 
     version = models.CharField(primary_key=True, max_length=32)
     finished_at = models.DateTimeField(null=True, blank=True)

@@ -34,7 +34,6 @@ RULES = (
     "spending",
     "calls",
 )
-OPTIONS_SINCE = "0.6.0"
 _DURATION_RULES = ("request_lifetime", "erase_grace")
 
 

@@ -1,7 +1,8 @@
-"""The state of a rolling upgrade, during which two releases share the database (docs/operators/upgrading.md).
+"""The state of a rolling upgrade, during which this release and the previous one share the database.
 
-A migration begins the upgrade, and the operator finishes it. In between, the coordinator writes nothing that
-the previous release would misread, so that release can keep running, or can be started again.
+A migration begins the upgrade, and the operator finishes it for good. In between, the coordinator writes
+nothing that the previous release would misread, so that release can keep running, or can be started again.
+Any older release must be stopped before `migrate` (docs/operators/upgrading.md).
 
 Each gate names the release that introduced its feature, so a later upgrade does not turn that feature off.
 """
@@ -9,63 +10,32 @@ Each gate names the release that introduced its feature, so a later upgrade does
 from collections import Counter
 
 from django.db import connection, transaction
-from django.db.models import Exists, Q
+from django.db.models import Exists, Q, QuerySet
 from django.utils import timezone
 
-from foundation.db import CompiledQuery
 from product import VERSION
 from vaults.actors import Actor
 from vaults.errors import wrong_state
-from vaults.models import ReleaseUpgrade, Upgrade, Vault
-from vaults.signals import upgrade_reopening
-from wire.intents.intent import PROVED_HISTORY_SINCE
+from vaults.models import ReleaseUpgrade, RootKey, Upgrade
+from vaults.withdrawals import changes
 from wire.software_version import parse_version
 
-# This is the oldest release that runs on the current schema, and its newest migration in each app. All later
-# migrations only add.
-ROLLING_SINCE = "0.3.0"
-_ITS_MIGRATIONS = {
+# This is the previous release's newest migration in each app. All later migrations only add.
+_PREVIOUS_MIGRATIONS = {
     "accounts": 4,
-    "audit": 4,
-    "dashboard": 5,
-    "payments": 2,
+    "audit": 5,
+    "bitcoin": 5,
+    "cobo": 3,
+    "dashboard": 8,
+    "deposits": 14,
+    "payments": 12,
     "relay": 2,
     "rpc": 5,
-    "tss": 27,
-    "vaults": 4,
-    "waas": 4,
-    "webhooks": 3,
+    "tss": 39,
+    "vaults": 17,
+    "waas": 7,
+    "webhooks": 5,
 }
-# These are the releases after `ROLLING_SINCE`, and the tables in which their migrations begin the upgrade.
-_TABLES: dict[str, type[Upgrade | ReleaseUpgrade]] = {
-    "0.4.0": Upgrade,
-    "0.5.0": ReleaseUpgrade,
-    "0.6.0": ReleaseUpgrade,
-    "0.7.0": ReleaseUpgrade,
-    "0.8.0": ReleaseUpgrade,
-}
-# A rollback to one of these releases reverses no migration. The last one is the previous release.
-ROLLBACK_TARGETS = (ROLLING_SINCE, *_TABLES)[:-1]
-# This is the release that introduced each periodic task, if that is newer than `ROLLING_SINCE`. Older workers
-# log an error for an unknown task, so beat sends it only after that upgrade (`config.beat_scheduler`).
-TASK_VERSIONS: dict[str, str] = {
-    "payments.tasks.advance_sweeps": "0.5.0",
-    "cobo.tasks.advance_orders": "0.5.0",
-    "bitcoin.tasks.follow": "0.6.0",
-    "tss.tasks.repeat_statements": "0.6.0",
-}
-# The query is compiled, because the creation of every Sign request runs it.
-_UNFINISHED = CompiledQuery(
-    lambda: (
-        Upgrade.objects.filter(finished_at=None)
-        .values_list("version", flat=True)
-        .union(ReleaseUpgrade.objects.filter(finished_at=None).values_list("version", flat=True), all=True)
-    )
-)
-# From this release on, `rpc.tasks.sweep` finds the work of these tasks, so beat sends them only until then.
-SUPERSEDED_TASKS = dict.fromkeys(
-    ("payments.tasks.advance_sweeps", "cobo.tasks.advance_orders", "bitcoin.tasks.follow"), "0.7.0"
-)
 REMINDER = (
     f"The upgrade to {VERSION} is not finished, so some features and security fixes are off. When all"
     " processes run the new version, run `quorate manage upgrade finish`."
@@ -80,20 +50,18 @@ _OTHER_SESSIONS = """
 """
 
 
-def is_finished(version: str) -> bool:
-    """Return whether the formats that release `version` introduced may be written.
+def _select_unfinished(version: str) -> "QuerySet[ReleaseUpgrade]":
+    return ReleaseUpgrade.objects.filter(version=version, finished_at=None)
 
-    This is so when the upgrades to that release and to all earlier releases are finished. The answer must not
-    be cached.
-    """
-    relevant = {each for each in _TABLES if parse_version(each) <= parse_version(version)}
-    return not relevant or relevant.isdisjoint(_UNFINISHED())
+
+def is_finished(version: str) -> bool:
+    """Return whether the formats that release `version` introduced may be written."""
+    return not _select_unfinished(version).exists()
 
 
 def match_if_finished(version: str) -> Q:
     """Return `is_finished(version)` as a condition of another query."""
-    relevant = (each for each in _TABLES if parse_version(each) <= parse_version(version))
-    return Q(*(~Exists(_TABLES[each].objects.filter(version=each, finished_at=None)) for each in relevant))
+    return Q(~Exists(_select_unfinished(version)))
 
 
 def require_finished(version: str, feature: str) -> None:
@@ -105,37 +73,33 @@ def require_finished(version: str, feature: str) -> None:
         )
 
 
+def list_skipped() -> list[Upgrade | ReleaseUpgrade]:
+    """Return the unfinished upgrades to earlier releases, whose predecessors cannot run beside this one."""
+    rows: list[Upgrade | ReleaseUpgrade] = [*Upgrade.objects.filter(finished_at=None)]
+    rows += ReleaseUpgrade.objects.filter(finished_at=None)
+    return [each for each in rows if parse_version(each.version) < parse_version(VERSION)]
+
+
+@transaction.atomic
 def finish(actor: Actor) -> None:
     """Allow all formats up to this release. The caller has checked that no older process runs."""
-    with transaction.atomic():
-        for version, table in _TABLES.items():
-            if table.objects.filter(version=version, finished_at=None).update(finished_at=timezone.now()):
-                actor.record_audit_event("upgrade.finished", f"upgrade:{version}", {"version": version})
-
-
-def reopen(actor: Actor, target: str) -> None:
-    """Stop writing what release `target` would misread, before a rollback. What has been written stays.
-
-    Raises ServiceError 2029 if the release would misread a proved history, or the rows of another app.
-    """
-    proved = Vault.objects.exclude(history_tip="").order_by("created_at").first()
-    if proved and parse_version(target) < parse_version(PROVED_HISTORY_SINCE):
-        raise wrong_state(
-            f"A rollback to {target} is not possible, because vault {proved.id} has a proved history, which "
-            f"releases before {PROVED_HISTORY_SINCE} cannot read."
-        )
-    with transaction.atomic():
-        upgrade_reopening.send(None, target=target)
-        for version, table in _TABLES.items():
-            is_open = table.objects.filter(version=version, finished_at=None).exists()
-            if parse_version(version) > parse_version(target) and not is_open:
-                table.objects.update_or_create(version=version, defaults={"finished_at": None})
-                actor.record_audit_event("upgrade.reopened", f"upgrade:{version}", {"version": version})
+    skipped = list_skipped()
+    rows: list[Upgrade | ReleaseUpgrade] = [*_select_unfinished(VERSION).select_for_update(), *skipped]
+    for row in rows:
+        row.finished_at = timezone.now()
+        row.save()
+        actor.record_audit_event("upgrade.finished", f"upgrade:{row.version}", {"version": row.version})
+    if skipped:
+        # Releases before 0.7.0 withdraw access without recording it, so a restore could revive it unnoticed.
+        changes.mark_gap()
+    if rows:
+        # Release 0.7.0 gives out a key's addresses without recording it (`tss.nodes.key_risk`).
+        RootKey.objects.filter(is_unused=True).update(is_unused=False)
 
 
 def needs_downtime(app: str, migration: str) -> bool:
-    """Return whether the migration is from before rolling upgrades, and so may remove or rewrite data."""
-    return app in _ITS_MIGRATIONS and int(migration[:4]) <= _ITS_MIGRATIONS[app]
+    """Return whether the previous release has the migration, so that a database without it is older."""
+    return int(migration[:4]) <= _PREVIOUS_MIGRATIONS.get(app, 0)
 
 
 def describe_other_releases() -> str:

@@ -150,7 +150,7 @@ CELERY_TASK_ROUTES = ("config.task_routes.route",)
 # These modules write the workers' heartbeats and keep a worker alive when it loses the broker.
 CELERY_IMPORTS = ("foundation.runtime.celery_heartbeats", "foundation.runtime.celery_broker_loss")
 # This scheduler writes beat's heartbeat. It needs no state file, because the schedule is defined below.
-CELERY_BEAT_SCHEDULER = "config.beat_scheduler:UpgradeAwareScheduler"
+CELERY_BEAT_SCHEDULER = "foundation.runtime.celery_heartbeats:HeartbeatScheduler"
 # Tasks are short and mostly wait for the database. Threads share one connection pool, whereas each forked
 # child would open its own connections.
 CELERY_WORKER_POOL = "threads"
@@ -175,9 +175,6 @@ CELERY_BEAT_SCHEDULE = {
     "webhooks": {"task": "webhooks.tasks.sweep", "schedule": 2.0},
     "wallets": {"task": "waas.tasks.sweep", "schedule": 30.0},
     "payments": {"task": "rpc.tasks.sweep", "schedule": 2.0},
-    "address_sweeps": {"task": "payments.tasks.advance_sweeps", "schedule": 2.0},
-    "bitcoin": {"task": "bitcoin.tasks.follow", "schedule": 2.0},
-    "cobo_orders": {"task": "cobo.tasks.advance_orders", "schedule": 2.0},
     "letters": {"task": "dashboard.tasks.write_letters", "schedule": 10.0},
     "search": {"task": "dashboard.tasks.index_requests", "schedule": 2.0},
 }

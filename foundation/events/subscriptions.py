@@ -26,7 +26,3 @@ def is_subscribed(type: str, subscriptions: Collection[str]) -> bool:
 def expand(subscriptions: Collection[str]) -> list[str]:
     """Return the event types that these subscriptions receive, in the order of the catalogue."""
     return [type for type in EVENT_TYPES if is_subscribed(type, subscriptions)]
-
-
-def has_pattern(subscriptions: Collection[str]) -> bool:
-    return any(name.endswith("*") for name in subscriptions)

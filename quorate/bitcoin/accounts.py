@@ -17,14 +17,11 @@ from quorate.bitcoin.provider import configured_networks, require_configured
 from quorate.bitcoin.scanning.deep_reorgs import ReorgUnverified
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import VaultRestore
-from vaults import upgrades
 from vaults.errors import wrong_state
 from vaults.models import Curve, Vault
 from vaults.services import lock_vault_shared
 
-SINCE, FOLLOW = "0.6.0", "bitcoin.tasks.follow"
-# Older releases know neither frozen coins nor orders without an amount.
-COIN_CONTROL_SINCE = "0.7.0"
+FOLLOW = "bitcoin.tasks.follow"
 # Coins are not selected from records that are older than this.
 MAX_SCAN_DELAY = timedelta(minutes=10)
 
@@ -48,7 +45,6 @@ def open_account(vault_id: UUID, network: str, identity: str = "") -> BitcoinAcc
 def get_account(vault: Vault, network: str) -> BitcoinAccount:
     """Return the account on a connected network. Raises ServiceError 2029."""
     require_configured(network)
-    upgrades.require_finished(SINCE, "Bitcoin")
     load_root(vault)
     account = open_account(vault.pk, network)
     account.vault = vault

@@ -5,13 +5,12 @@ class BitcoinConfig(AppConfig):
     name = "quorate.bitcoin"
 
     def ready(self) -> None:
-        from quorate.bitcoin import addresses, coins, freezes, rollback, statement
+        from quorate.bitcoin import addresses, coins, freezes, statement
         from quorate.bitcoin.models import FrozenCoin
         from quorate.bitcoin.scanning.recording import ledger_changed
         from quorate.bitcoin.transfers import driver, signing
         from quorate.payments import allocation, drivers
         from tss.signals import keys_generated, psbt_uploaded, sign_request_ended
-        from vaults.signals import upgrade_reopening
         from vaults.withdrawals import kinds
 
         drivers.register(driver.DRIVER)
@@ -19,7 +18,6 @@ class BitcoinConfig(AppConfig):
         keys_generated.connect(addresses.start_allocation)
         psbt_uploaded.connect(coins.reserve_uploaded)
         sign_request_ended.connect(signing.wake_network_of_request)
-        upgrade_reopening.connect(rollback.check_rollback)
         ledger_changed.connect(statement.drop_totals)
         kinds.APPLY[freezes.WITHDRAWAL] = freezes.freeze_again
         kinds.LIST["frozen_coins"] = lambda: FrozenCoin.objects.values("vault__name", "outpoint", "reason")

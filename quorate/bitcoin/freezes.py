@@ -8,7 +8,6 @@ import re
 
 from quorate.bitcoin import accounts, coins
 from quorate.bitcoin.models import BitcoinAccount, FrozenCoin
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, not_found, wrong_state
 from vaults.models import Vault
@@ -25,7 +24,6 @@ def freeze_coin(
     actor: Actor, account: BitcoinAccount, outpoint: str, reason: str, *, may_be_unknown: bool = False
 ) -> FrozenCoin:
     """Freeze an unspent coin. A repetition keeps the first reason. Raises ServiceError 2006, 2028 or 2029."""
-    upgrades.require_finished(accounts.COIN_CONTROL_SINCE, "Freezing a coin")
     outpoint, reason = _parse_outpoint(outpoint), check_text(reason, field="reason", max_length=MAX_REASON)
     with accounts.locked(account):
         if not may_be_unknown and not account.coins.filter(outpoint=outpoint, spent_by=None).exists():

@@ -10,7 +10,6 @@ from foundation.runtime.jobs import NOW, Job
 from foundation.runtime.leases import Lease
 from foundation.runtime.task_queue import Queue
 from quorate.bitcoin import addresses, statement
-from quorate.bitcoin.accounts import SINCE
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor
 from quorate.bitcoin.provider import MIN_RATE, REGTEST, BitcoinProvider, configured_networks
 from quorate.bitcoin.scanning import rescans, scanner
@@ -19,19 +18,18 @@ from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.models import OPEN_STATES
 from quorate.payments.restore import state
 from tss.errors import StaleRowError
-from vaults import upgrades
 
 # On regtest, a person has just mined the block and waits for it.
 _PAUSE, _REGTEST_PAUSE = timedelta(seconds=15), timedelta(seconds=1)
 
 
 def _select_cursors() -> "QuerySet[NetworkCursor]":
-    return NetworkCursor.objects.filter(upgrades.match_if_finished(SINCE), pk__in=configured_networks())
+    return NetworkCursor.objects.filter(pk__in=configured_networks())
 
 
 def _create_cursors() -> None:
     known = NetworkCursor.objects.filter(pk__in=configured_networks()).values_list("pk", flat=True)
-    if (missing := set(configured_networks()) - set(known)) and upgrades.is_finished(SINCE):
+    if missing := set(configured_networks()) - set(known):
         rows = [NetworkCursor(pk=network, look_at=db_clock.now()) for network in missing]
         NetworkCursor.objects.bulk_create(rows, ignore_conflicts=True)
 

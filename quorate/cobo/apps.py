@@ -8,13 +8,11 @@ class CoboConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        from quorate.cobo import publishing, restore, wallets
+        from quorate.cobo import publishing, restore
         from quorate.deposits.changes import deposits_changed
         from quorate.payments.lifecycle import transfer_changed
         from quorate.payments.restore.ending import restore_ending
-        from vaults.signals import upgrade_reopening
 
         deposits_changed.connect(publishing.publish_deposits)
         transfer_changed.connect(publishing.publish_transfer)
-        upgrade_reopening.connect(wallets.check_rollback)
         restore_ending.connect(restore.hold_orders)

@@ -16,12 +16,9 @@ from quorate.cobo.models import Entry, OptIn
 from quorate.cobo.statuses import AWAITING_CALLBACK, CANCELLED, Status
 from quorate.payments.errors import MissingGas
 from quorate.payments.models import TransferState
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 
-# A process of an older release would publish the other values.
-_SINCE = "0.6.0"
 # Workers find an order that waits for its callback by the stored status, so this name is only shown.
 _AUTHORIZING = "PendingAuthorization"
 _INVALID_FIELDS = {
@@ -49,9 +46,8 @@ def is_enabled(organisation_id: UUID) -> bool:
 
 @transaction.atomic
 def set_enabled(actor: Actor, organisation_id: UUID, *, enabled: bool) -> None:
-    """Choose the values of later transactions and errors. Raises ServiceError 2029 during the upgrade."""
+    """Choose the values of later transactions and errors."""
     if enabled:
-        upgrades.require_finished(_SINCE, "Choosing Cobo's values")
         OptIn.objects.get_or_create(pk=organisation_id)
     else:
         OptIn.objects.filter(pk=organisation_id).delete()

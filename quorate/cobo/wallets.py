@@ -7,17 +7,13 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from quorate.cobo.models import Wallet
-from quorate.cobo.networks.adapter import list_adapters
 from quorate.payments.evm import addresses
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault
 from vaults.text_validation import validate_name
 from wire.signing.cobo_ids import derive_wallet_id
-from wire.software_version import parse_version
 
-WALLETS_SINCE = "0.5.0"
 TYPE, SUBTYPE = "MPC", "Org-Controlled"
 P2WPKH = "ENCODING_BECH32"
 
@@ -25,8 +21,6 @@ P2WPKH = "ENCODING_BECH32"
 @transaction.atomic
 def create_wallet(*, actor: Actor, vault: Vault, name: str, lost_id: str = "") -> Wallet:
     """Create a wallet without addresses, or one that a restore has lost. Raises ServiceError 2006 or 2029."""
-    # An older worker would publish none of its transactions.
-    upgrades.require_finished(WALLETS_SINCE, "Creating a wallet")
     if vault.type != SUBTYPE:
         raise invalid("vault_id", f"names a {vault.type} vault, whose wallets are not supported")
     addresses.require_evm_key(vault)
@@ -54,16 +48,3 @@ def require_all(watched: "QuerySet[Any]", first: int, last: int) -> None:
 def record_wallet_event(actor: Actor, wallet: Wallet, action: str, **numbers: int) -> None:
     detail = {"wallet_id": str(wallet.pk), "name": wallet.name, **numbers}
     actor.record_audit_event(action, f"vault:{wallet.vault_id}", detail, wallet.vault.organisation_id)
-
-
-def check_rollback(target: str, **_: Any) -> None:
-    """Receive `vaults.signals.upgrade_reopening`. Raises ServiceError 2029."""
-    if parse_version(target) < parse_version(WALLETS_SINCE):
-        wallet: object = Wallet.objects.values_list("pk", flat=True).first()
-    else:
-        wallet = next(filter(None, (each.find_unsupported_wallet(target) for each in list_adapters())), None)
-    if wallet:
-        raise wrong_state(
-            f"A rollback to {target} is not possible, because wallet {wallet} of Cobo's API would miss its"
-            " deposits and the results of its payments."
-        )

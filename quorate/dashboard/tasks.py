@@ -60,7 +60,6 @@ def _index_batch() -> None:
 @shared_task(name="dashboard.tasks.prune")
 def prune_sessions_and_emails() -> None:
     """Delete expired login sessions and the records of old e-mails, and warn of an unfinished upgrade."""
-    # An upgrade script for an older release lacks the last step, and its alert rules do not notice that.
     if not upgrades.is_finished(VERSION):
         logger.warning(upgrades.REMINDER)
     retention.prune()

@@ -30,7 +30,6 @@ from tss.reports.summaries import summary_sentence
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.selectors import open_votes
-from vaults import upgrades
 from vaults.models import Node
 from vaults.untrusted_text import reveal
 from wire.codec.canonical_json import CanonicalError
@@ -82,8 +81,7 @@ def _queue_alerts() -> int:
     count = _queue_rows(list(alert_emails.list_due_for_freezes()))
     count += _queue_rows(list(alert_emails.list_due_for_deletions()))
     for kind in (LetterKind.NOTICE, LetterKind.OBJECTED):
-        # A worker of 0.5.0 would take these kinds for a call to vote.
-        if (due := alert_emails.list_due(kind)) and upgrades.is_finished("0.6.0"):
+        if due := alert_emails.list_due(kind):
             count += _queue_emails(kind, due)
     return count
 

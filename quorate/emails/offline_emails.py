@@ -19,7 +19,6 @@ from tss.models import Ceremony, CeremonyState, State, TssRequest, Voter
 from tss.reports.advice import advise
 from tss.reports.labels import request_title
 from tss.representation import request_url
-from vaults import upgrades
 from vaults.models import Member, Node, Role
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -37,8 +36,7 @@ def list_due() -> set[tuple[str, UUID]]:
     A member gets none while a request of which they were told recently is still waiting.
     """
     concerned = set(_list_concerned())
-    # A worker of 0.3.0 would take this kind of e-mail for a call to vote.
-    if not concerned or not upgrades.is_finished("0.4.0"):
+    if not concerned:
         return set()
     emails = Letter.objects.filter(kind=LetterKind.OFFLINE)
     told = emails.filter(request__in={request for request, _ in concerned}).values_list("request", "member")

@@ -9,8 +9,7 @@ class PaymentsConfig(AppConfig):
         from quorate.payments import drivers
         from quorate.payments.evm import addresses, token_decimals, wakeups
         from quorate.payments.evm.driver import DRIVER
-        from quorate.payments.evm.sweeps.rollback import check_rollback
-        from quorate.payments.restore import rollback, state
+        from quorate.payments.restore import state
         from tss.signals import (
             keys_generated,
             lost_commit_proved,
@@ -18,11 +17,8 @@ class PaymentsConfig(AppConfig):
             sign_request_starting,
             tokens_proposed,
         )
-        from vaults.signals import upgrade_reopening
 
         drivers.register(DRIVER)
-        upgrade_reopening.connect(check_rollback)
-        upgrade_reopening.connect(rollback.check_rollback)
         sign_request_ended.connect(wakeups.wake_accounts_of_request)
         keys_generated.connect(addresses.start_allocation)
         tokens_proposed.connect(token_decimals.check_proposed_tokens)

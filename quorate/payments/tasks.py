@@ -5,7 +5,6 @@ from celery import shared_task
 from foundation.runtime import jobs
 from foundation.runtime.task_queue import Queue
 from quorate.payments.evm import balance_cache
-from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.evm.tracking import worker
 from quorate.payments.evm.wakeups import TRACK
 from quorate.payments.restore import access, detection, ending, state
@@ -25,12 +24,6 @@ def refresh_balances(vault_id: str) -> None:
     """Refresh the cached balances of a vault, on each chain's own thread."""
     balance_cache.schedule_refresh(vault_id)
     balance_cache.JOB.dispatch_due()
-
-
-@shared_task(name="payments.tasks.advance_sweeps")
-def advance_sweeps() -> None:
-    """Advance the sweeps of addresses that are due, on each chain's own thread."""
-    sweep_worker.JOB.dispatch_due()
 
 
 # The task keeps the name that it had in release 0.2.0.

@@ -146,7 +146,7 @@ def _invite_holder(organisation: Organisation, name: str, url: str, echo: Echo) 
             link = recovery.recovery_link(url, fragment)
             if invitations.enrolment_code_in(fragment):
                 return link
-            # During an upgrade, an invitation has no code for the node.
+            # An invitation has no code for a second node.
             echo(f"The user {name} sets a password with this link: {link}")
     code = services.create_enrolment_code(actor=actor, organisation=organisation, name=name, owner=member)
     return invitations.node_link(url, code)

@@ -17,7 +17,7 @@ from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.selectors import list_replaced_nodes
 from tss.services import create_request
-from vaults import policies, upgrades
+from vaults import policies
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ServiceError, invalid, wrong_state
@@ -34,7 +34,6 @@ def plan_key(
     *, requester: Member, vault: Vault, holders: Sequence[Member], threshold: int, network: str | None
 ) -> KeyPlan:
     """Create or replace the vault's plan. The `network` None keeps the earlier one. Raises ServiceError."""
-    upgrades.require_finished("0.4.0", "Setting up a vault with this form")
     check_threshold(len(holders), threshold)
     with transaction.atomic():
         vaults.lock_vault(vault)

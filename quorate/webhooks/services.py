@@ -20,15 +20,12 @@ from foundation.runtime import db_clock, pubsub
 from quorate.webhooks import custom_headers, selectors, ssrf
 from quorate.webhooks.delivery_results import fail_pending_deliveries
 from quorate.webhooks.sample_events import sample_data
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import bad_status, invalid, missing, wrong_state
 from vaults.models import Organisation
 from vaults.text_validation import check_text
 from wire.user_input import normalize
 
-# Older releases would not send an endpoint's headers, nor any event for a pattern.
-OPTIONS_SINCE = "0.7.0"
 MAX_ENDPOINTS = 50
 MAX_OVERLAP_HOURS = 7 * 24
 MAX_RESENT = 10_000
@@ -65,7 +62,6 @@ def create_endpoint(
     detail: dict[str, Any] = {"host": host, "events": endpoint.subscribed_events}
     if headers:
         endpoint.sealed_headers = custom_headers.seal(endpoint, url, headers)
-        _require_headers_allowed()
         detail["headers"] = sorted(headers)
     with transaction.atomic():
         endpoint.save(force_insert=True)
@@ -116,8 +112,6 @@ def update_endpoint(
     sealed = custom_headers.seal(endpoint, changes.get("url", endpoint.url), headers)
     if sealed != endpoint.sealed_headers:
         changes["sealed_headers"], detail["headers"] = sealed, sorted(sealed)
-    if sealed and (is_enabled or "sealed_headers" in changes):
-        _require_headers_allowed()
     rows.update(**changes, updated_at=timezone.now())
     if status == EndpointStatus.INACTIVE:
         fail_pending_deliveries(endpoint)
@@ -286,12 +280,6 @@ def _check_events(names: Sequence[str]) -> None:
             )
     if len(set(names)) != len(names):
         raise invalid("subscribed_events", "must not list an event type twice")
-    if subscriptions.has_pattern(names):
-        upgrades.require_finished(OPTIONS_SINCE, "Subscribing to a pattern")
-
-
-def _require_headers_allowed() -> None:
-    upgrades.require_finished(OPTIONS_SINCE, "Sending an endpoint's own headers")
 
 
 def _check_endpoint_limit(organisation_id: Any) -> None:

@@ -3,7 +3,6 @@
 import importlib.util
 import json
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -119,15 +118,6 @@ class Program:
 
 
 TODAY = Program(VERSION, ROOT)
-
-
-def documented_downgrade_steps(version: str) -> list[tuple[str, str]]:
-    """Return the (app, target) of each `migrate` command that docs/older-releases/rollback.md lists for this
-    release.
-    """
-    guide = (ROOT / "docs" / "older-releases/rollback.md").read_text()
-    commands = guide.partition(f"# to {version}\n")[2].partition("```")[0]
-    return re.findall(r"^quorate manage migrate (\w+) (\w+)$", commands, re.MULTILINE)
 
 
 def extract_release(version: str, folder: Path) -> None:
@@ -249,17 +239,6 @@ class Installation:
         except urllib3.exceptions.HTTPError:
             return None
         return str(answer.json()["public_key"]) if answer.status == 200 else None
-
-    def take_migrations_back(self, before: Program, now: Program) -> None:
-        """Run the commands of docs/older-releases/rollback.md for the way back to `before`, and check the
-        result.
-        """
-        for app, target in documented_downgrade_steps(before.version):
-            self.run_on_coordinator(now, "manage.py", "migrate", app, target)
-        applied = set(self.sql("SELECT app, name FROM django_migrations")) & now.migrations()
-        # Releases from 0.3.0 on run on every later schema.
-        expected = (now if parse_version(before.version) >= parse_version("0.3.0") else before).migrations()
-        assert applied == expected, sorted(applied ^ expected)
 
     def dump(self) -> Path:
         file = self.folder / "quorate.dump"

@@ -1,11 +1,10 @@
-"""Tests the upgrade from each release to the current version, and the downgrade, with real processes of both.
+"""Tests the upgrade from each release to the current version, with real processes of both.
 
-A coordinator and three nodes of the release generate a key on Postgres. Then the coordinator is upgraded
-first and the nodes follow one by one, as docs/operators/upgrading.md says. Every mixed state generates keys,
-refreshes them and signs with every scheme. New features are used and the requests are compacted. Everything
-is downgraded with the guide's commands, and then upgraded again and switched to a proved history. Finally,
-the current version opens the state folder of the released demo, and recovers a vault whose Main group is lost
-from backups of the release, before and after the switch. It also restores a dump of the release.
+A coordinator and three nodes of the release generate a key on Postgres, and the coordinator is upgraded. The
+previous release's nodes and client keep working, and its coordinator can return until `upgrade finish`. Older
+nodes can only freeze, reject and withdraw. Then the nodes are upgraded, new features are used, and the
+requests are compacted. Finally, the current version opens the state folder of the released demo, restores a
+dump of the release, and recovers a vault whose Main group is lost from backups of the release.
 
 Exits with status 0 on success, 1 if a step failed, and 2 if the release is unavailable.
 """
@@ -26,7 +25,7 @@ from typing import Any
 
 import pytest
 
-from mpc.signing import SIGN_ECDSA
+from product import PREVIOUS_VERSION
 from quickstart.private_files import write_atomically
 from quickstart.processes import ProcessDied
 from tests.campaigns.released_backups import recover_from_backups
@@ -44,9 +43,8 @@ from tests.services import ServiceError
 from wire.software_version import parse_version
 
 HOLDERS = ("alice", "bob", "carol")
-OLD_ECDSA = "sign-ecdsa/1"
 _DAY_MS = 86_400_000
-_REQUESTER_RULES = """version = {version}
+_REQUESTER_RULES = """version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
@@ -90,25 +88,17 @@ class Upgrade:
 
     def __init__(self, before: Program, at: Installation, say: Callable[[str], None]) -> None:
         self._before, self._at, self._say = before, at, say
-        # The ECDSA protocol of a quorum in which a released node may sign.
-        self._released_ecdsa = OLD_ECDSA if before.version == "0.1.0" else SIGN_ECDSA
-        self._is_previous = before.version == max(RELEASES, key=parse_version)
         self._policy_changes, self._nonces = 0, count()
         self._records: dict[str, list[Any]] = {}
 
     def run(self) -> None:
+        is_previous = self._before.version == PREVIOUS_VERSION
         for step in (
             self.everything_is_released,
-            self.upgrade_the_coordinator_first,
-            self.the_nodes_follow,
-            self.older_nodes_are_left_out,
+            self.both_releases_work_together if is_previous else self.older_nodes_can_only_say_no,
+            self.everything_is_upgraded,
             self.new_features_are_used,
             self.requests_are_compacted,
-            self.a_node_goes_back,
-            self.roll_back_the_coordinator,
-            *[self.the_nodes_go_first] * self._is_previous,
-            self.everything_is_upgraded_again,
-            self.histories_are_proved,
         ):
             began = time.monotonic()
             step()
@@ -125,55 +115,64 @@ class Upgrade:
         self._root_keys = at.root_keys(self._vault_id)
         self._creators = at.api.get(f"/vaults/{self._vault_id}/policy")["policy"]["creators"]
         at.sign(self._vault_id)
-        if parse_version(self._before.version) >= parse_version("0.3.0"):
-            self._pay_as_listed_requester(TODAY)
 
-    def upgrade_the_coordinator_first(self) -> None:
-        """today's coordinator, old nodes, old client: new key, PolicyChange, Refresh, signatures"""
+    def both_releases_work_together(self) -> None:
+        """today's coordinator with released and mixed nodes, then a rollback: everything works"""
         at = self._at
         at.start_coordinator(TODAY, client=self._before)
-        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
-        self._all_of_it("old nodes", self._released_ecdsa)
-        # Old nodes parse strictly, so they must not be sent the signed request that this field brings.
-        at.sign(self._vault_id, schemes=("ed25519",), external_id="with old nodes")
-        if parse_version(self._before.version) < parse_version("0.3.0"):
-            with pytest.raises(Exception, match="software_too_old"):
-                at.ask(self._vault_id, "PolicyChange", policy=self._policy_with_erase())
-        else:
-            self._pay_as_listed_requester(TODAY)
-
-    def the_nodes_follow(self) -> None:
-        """alice's node new, then bob's: the same with mixed quorums"""
+        self._use_everything("released nodes")
+        self._pay_as_listed_requester(self._before)
         self._start(TODAY, "alice")
         # This uses the pairwise secrets that both nodes made before the upgrade.
-        self._sign(self._released_ecdsa, "alice", "bob")
-        self._all_of_it("one new node", self._released_ecdsa)
-        self._sign(self._released_ecdsa, "alice", "bob")
-        self._at.sign(self._vault_id, ("alice", "bob"), ("ed25519",), external_id="with mixed nodes")
-        self._start(TODAY, "bob")
-        self._sign(SIGN_ECDSA, "alice", "bob")
-        self._sign(self._released_ecdsa, "bob", "carol")
+        at.sign(self._vault_id, ("alice", "bob"))
+        self._use_everything("mixed nodes")
+        at.start_coordinator(self._before)
+        self._read_every_request()
+        at.run_on_coordinator(self._before, "manage.py", "audit", "verify")
+        at.sign(self._vault_id, ("alice", "bob"))
+        self._start(self._before, "alice")
+        self._use_everything("rolled back")
+        at.start_coordinator(TODAY)
+        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
+        self._use_everything("finished")
 
-    def older_nodes_are_left_out(self) -> None:
-        """MIN_SOFTWARE: who is needed and too old is named, the others sign"""
-        at, newest = self._at, TODAY.version
-        at.start_coordinator(TODAY, MIN_SOFTWARE=newest)
-        self._sign(SIGN_ECDSA)
-        named = rf"software_too_old: .* {newest} .* carol \({self._before.version}\)\.$"
-        with pytest.raises(Exception, match=named):
-            at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
-        self._start(TODAY, "carol")
-        # A new key would now have a proved history, which rules out a rollback to 0.4.0 or older.
-        self._change_and_sign(SIGN_ECDSA)
+    def older_nodes_can_only_say_no(self) -> None:
+        """`migrate` demands a stop; the nodes are told to upgrade, but withdraw, reject and freeze"""
+        at, before = self._at, self._before
+        request_id = at.ask(self._vault_id, "PolicyChange", policy={"erase_grace": 1})
+        at.approve("alice", request_id)
+        at.wait_for("bob's node", lambda: request_id in at.signer(before, "bob", "requests"))
+        with pytest.raises(AssertionError, match="Nothing was migrated"):
+            at.run_on_coordinator(TODAY, "manage.py", "migrate")
+        at.stop_coordinator()
+        assert f"carol ({before.version})" in at.run_on_coordinator(TODAY, "manage.py", "migrate")
+        assert "is finished" in at.run_on_coordinator(TODAY, "manage.py", "upgrade", "status")
+        at.start_coordinator(TODAY)
+        log = at.processes.children["node-carol"].log
+        at.wait_for("the advice", lambda: "Upgrade this node" in log.read_text())
+        with pytest.raises(Exception, match="software_too_old"):
+            at.sign(self._vault_id)
+        for name, decision in (("alice", "withdraw"), ("bob", "reject")):
+            at.signer(before, name, decision, request_id, "--reason", "No.")
+            query = "SELECT 1 FROM tss_approval WHERE node_id = %s AND decision = %s"
+            at.wait_for(f"{name}'s decision", partial(at.sql, query, at.node_id(name), decision))
+        if before.version != "0.1.0":  # That release cannot freeze.
+            at.signer(before, "carol", "freeze", self._vault_id, "--yes")
+            at.wait_for("the freeze", lambda: at.sql("SELECT 1 FROM tss_freeze"))
+
+    def everything_is_upgraded(self) -> None:
+        """today's nodes: the switch if it is needed, a new key, PolicyChange, Refresh, signatures"""
+        self._start(TODAY, *HOLDERS)
+        self._read_every_request()
+        if not self._before.proves_histories:
+            self._at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], prove_history=True)
+        self._use_everything("upgraded")
 
     def new_features_are_used(self) -> None:
         """a signed request and an Erase; then Erase is taken out of the policy and the rules again"""
         at, vault_id, voters = self._at, self._vault_id, HOLDERS[:2]
-        at.start_coordinator(TODAY)
         at.sign(vault_id, schemes=("ed25519",), external_id="with new nodes")
-        self._pay_as_listed_requester(TODAY, version=4)
-        if parse_version(self._before.version) >= parse_version("0.3.0"):
-            self._pay_as_listed_requester(self._before)
+        self._pay_as_listed_requester(TODAY)
         group_id = at.group(vault_id, "SigningGroup", HOLDERS[1:], 2)
         at.succeed(vault_id, "KeyGenFromKeyGroup", source_group_id=self._group_id, target_group_id=group_id)
         for name in HOLDERS:
@@ -198,96 +197,22 @@ class Upgrade:
         assert at.sql(f"{signs} AND archive = ''") == []
         self._check_records()
         assert "event=compacted" in TODAY.run("-c", _COMPACT_NODE, str(at.folder / "nodes" / "alice"))
-        self._sign(SIGN_ECDSA, "alice", "bob")
+        at.sign(self._vault_id, ("alice", "bob"))
 
-    def a_node_goes_back(self) -> None:
-        """a store that today's node has used: the released node lists its requests and signs"""
+    def _use_everything(self, name: str) -> None:
         at = self._at
-        self._start(self._before, "alice")
-        at.signer(self._before, "alice", "requests", "--all")
-        if self._released_ecdsa == SIGN_ECDSA:
-            self._sign(SIGN_ECDSA, "alice", "bob")
-            return
-        at.sign(self._vault_id, ("alice", "bob"), ("bip340", "ed25519"))
-        self._sign(SIGN_ECDSA, "bob", "carol")
-        # bob's node has run the newer protocol with alice's, and cannot tell this from a downgrade attack.
-        request_id = at.ask(
-            self._vault_id,
-            "Sign",
-            sign={"scheme": "ecdsa", "hash": "sha256", "items": [{"message": "6869", "path": "m/0/7"}]},
-            source_node_ids=[at.node_id("alice"), at.node_id("bob")],
-        )
-        refusals = at.wait_for(
-            "a refusal", lambda: at.api.get(f"/requests/{request_id}/approvals")["refusals"]
-        )
-        assert [each["code"] for each in refusals] == ["protocol_downgrade"], refusals
-        at.api.post(f"/requests/{request_id}/cancel")
-
-    def roll_back_the_coordinator(self) -> None:
-        """all nodes released again, the database rolled back: every request is shown, all of it works"""
-        at = self._at
-        target = max(self._before.version, "0.3.0", key=parse_version)
-        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen", "--back-to", target)
-        at.start_nodes(self._before, "bob", "carol")
-        at.take_migrations_back(self._before, TODAY)
-        at.start_coordinator(self._before)
-        self._read_every_request()
-        at.run_on_coordinator(self._before, "manage.py", "audit", "verify")
-        self._all_of_it("gone back", self._released_ecdsa)
-
-    def the_nodes_go_first(self) -> None:
-        """today's nodes, the previous release's coordinator: new key, PolicyChange, Refresh, payments"""
-        self._start(TODAY, *HOLDERS)
-        self._all_of_it("new nodes", SIGN_ECDSA)
-        self._pay_as_listed_requester(self._before, version=4)
-
-    def everything_is_upgraded_again(self) -> None:
-        """today's coordinator and nodes once more: Refresh, signatures"""
-        self._at.start_coordinator(TODAY)
-        self._at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
-        self._start(TODAY, *HOLDERS)
-        self._read_every_request()
-        self._check_records()
-        self._at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
-        self._sign(SIGN_ECDSA)
-
-    def histories_are_proved(self) -> None:
-        """the switch to a proved history and a new, proved key; then a rollback to 0.4.0 is refused"""
-        at = self._at
-        if not self._before.proves_histories:
-            at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], prove_history=True)
-        self._all_of_it("proved", SIGN_ECDSA)
-        # The earlier steps have made three more vaults, or four if the nodes have also gone first.
-        proved = 5 + self._is_previous if self._before.proves_histories else 2
-        for name in HOLDERS:
-            assert at.signer(TODAY, name, "changes", "list").count("history: proved") == proved
-        with pytest.raises(AssertionError, match="proved"):
-            at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen", "--back-to", "0.4.0")
-
-    def _all_of_it(self, name: str, ecdsa: str) -> None:
-        # A proved key has `erase_after_backup`, which release 0.5.0 cannot read.
-        if self._before.version != "0.5.0":
-            self._at.key_gen(name, HOLDERS, 2)
-        self._change_and_sign(ecdsa)
-
-    def _change_and_sign(self, ecdsa: str) -> None:
-        at = self._at
+        at.key_gen(name, HOLDERS, 2)
         self._policy_changes += 1
         change = {"request_lifetime": _DAY_MS - self._policy_changes}
         at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], policy=change)
         at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
         assert at.root_keys(self._vault_id) == self._root_keys
-        self._sign(ecdsa)
+        at.sign(self._vault_id)
 
-    def _sign(self, ecdsa: str, *signers: str) -> None:
-        """Sign with every scheme, and check that ECDSA used the protocol `ecdsa`, which all signers know."""
-        protocols = self._at.sign(self._vault_id, signers)
-        assert protocols[0] == ecdsa, protocols
-
-    def _pay_as_listed_requester(self, client: Program, version: int = 3) -> None:
+    def _pay_as_listed_requester(self, client: Program) -> None:
         """Pay, speed up and cancel with this version's client, under rules that approve only its API key."""
         at = self._at
-        rules = _REQUESTER_RULES.format(version=version, key=at.setup["api_public_key"])
+        rules = _REQUESTER_RULES.format(key=at.setup["api_public_key"])
         for name in HOLDERS:
             write_atomically(at.folder / "nodes" / name / "policy.toml", rules)
         payment = _PAYMENT | {"nonce": next(self._nonces)}
@@ -444,7 +369,7 @@ def main() -> int:
             save_state(checkout_release(options.release), options.save_state)
             return 0
         for before in map(checkout_release, [options.release] if options.release else RELEASES):
-            say(f"From {before.version} ({RELEASES[before.version][:7]}) to today's, and back:")
+            say(f"From {before.version} ({RELEASES[before.version][:7]}) to today's:")
             with tempfile.TemporaryDirectory(prefix="quorate-upgrade-") as folder:
                 with production_installation(Path(folder, "production")) as at:
                     Upgrade(before, at, say).run()

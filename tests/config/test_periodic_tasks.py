@@ -6,18 +6,14 @@ from unittest.mock import Mock
 
 import pytest
 from celery import Celery
-from celery.utils.imports import symbol_by_name
 
 from config.celery import app
 from config.embedded_worker import EmbeddedScheduler
 from foundation.runtime import celery_scheduler, task_queue
 from foundation.runtime.celery_heartbeats import HeartbeatScheduler, trigger_heartbeat
-from product import VERSION
-from vaults import upgrades
-from vaults.actors import Actor
 
-# Celery's own, and what each worker sends to itself.
-OTHERS = ("celery.", "runtime.pulse.")
+# Celery's own, what each worker sends to itself, and wake-ups that `rpc.tasks.sweep` makes up for.
+OTHERS = ("celery.", "runtime.pulse.", "bitcoin.tasks.follow", "cobo.tasks.advance_orders")
 
 
 def test_the_beat_schedule_lists_exactly_the_tasks_without_parameters() -> None:
@@ -65,19 +61,6 @@ def test_beat_stops_enqueuing_while_the_queue_is_full(monkeypatch: pytest.Monkey
         finally:
             app.set_current()
     assert sent == [True, True, True, False, False, True]
-
-
-@pytest.mark.core
-@pytest.mark.django_db(transaction=True)
-@pytest.mark.usefixtures("during_upgrade")
-def test_beat_sends_a_new_task_only_after_its_upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(upgrades, "TASK_VERSIONS", {"older": "0.4.0", "new": VERSION})
-    monkeypatch.setattr(HeartbeatScheduler, "apply_async", lambda _, entry: entry.task)
-    scheduler = symbol_by_name(app.conf.beat_scheduler)(app, lazy=True)
-    entries = [scheduler.Entry(task=task, schedule=2.0, app=app) for task in ("oldest", "older", "new")]
-    assert [scheduler.apply_async(entry) for entry in entries] == ["oldest", "older", None]
-    upgrades.finish(Actor.system("test"))
-    assert [scheduler.apply_async(entry) for entry in entries] == ["oldest", "older", "new"]
 
 
 @pytest.mark.core

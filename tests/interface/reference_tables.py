@@ -75,7 +75,6 @@ EVENTS = """\
 
 def render_jobs():
     from foundation.runtime.jobs import list_kinds
-    from vaults.upgrades import SUPERSEDED_TASKS
 
     app.loader.import_default_modules()
     intervals = {entry["task"]: entry["schedule"] for entry in app.conf.beat_schedule.values()}
@@ -85,8 +84,6 @@ def render_jobs():
             continue
         summary = " ".join(inspect.getdoc(task.run).partition("\n\n")[0].split())
         job = f"{summary} See `{task.run.__name__}` in `{task.__module__.replace('.', '/')}.py`."
-        if name in SUPERSEDED_TASKS:
-            job += " Beat sends it only during a rolling upgrade."
         job = f"{f'`{queue}`' if (queue := find_queue(name)) else ''} | {job}"
         if name in intervals:
             periodic.append(f"| `{name}` | {intervals[name]:g} s | {job} |")

@@ -20,7 +20,6 @@ from tests.due_jobs import list_due, run_due
 from tests.jobs.scenarios import SCENARIOS
 from tests.jobs.waiting import PATIENCE_S, wait_until
 from tests.quorate.cobo.conftest import backend, bitcoin, pipeline, receiver
-from vaults.upgrades import SUPERSEDED_TASKS
 
 __all__ = ["backend", "bitcoin", "pipeline", "receiver"]
 
@@ -202,7 +201,7 @@ def test_the_periodic_tasks_of_its_own_queue_make_up_for_a_lost_wake_up(work, mo
     monkeypatch.setattr(work.job, "dispatch", work.job.run_next)
     monkeypatch.setattr(task_queue, "enqueue", lambda name, *args: queued.append((name, args)))
     periodic = [each["task"] for each in app.conf.beat_schedule.values() if each["schedule"] <= 2]
-    queued = [(name, ()) for name in periodic if name not in SUPERSEDED_TASKS]
+    queued = [(name, ()) for name in periodic]
     for name, args in queued:
         if find_queue(name) == work.job.queue:
             app.tasks[name](*args)

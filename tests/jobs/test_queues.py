@@ -5,18 +5,15 @@ from unittest.mock import Mock
 import pytest
 import urllib3
 from celery import Celery
-from celery.utils.imports import symbol_by_name
 
 from config.celery import app
 from config.environment import InvalidSetting, read_choices
 from foundation.runtime import task_queue
-from foundation.runtime.celery_heartbeats import HeartbeatScheduler, WorkerHeartbeatStep
+from foundation.runtime.celery_heartbeats import WorkerHeartbeatStep
 from foundation.runtime.task_queue import Queue
 from quickstart.processes import python_command
 from tests.live.stack import Stack
 from tests.quorate.webhooks.receiver import Receiver
-from vaults import upgrades
-from vaults.actors import Actor
 
 
 def find_queues():
@@ -59,23 +56,6 @@ def test_a_full_queue_does_not_stop_the_periodic_tasks_of_another(monkeypatch):
             assert (task_queue.is_full("stopped"), task_queue.is_full("other")) == (True, False)
         finally:
             app.set_current()
-
-
-@pytest.mark.django_db(transaction=True)
-@pytest.mark.usefixtures("beside_0_6_0")
-def test_beat_sends_the_tasks_that_only_older_workers_need_until_the_upgrade_is_finished(monkeypatch):
-    monkeypatch.setattr(HeartbeatScheduler, "apply_async", lambda _, entry: entry.task)
-    scheduler = symbol_by_name(app.conf.beat_scheduler)(app, lazy=True)
-    names = {each["task"] for each in app.conf.beat_schedule.values()}
-
-    def find_skipped():
-        return names - {
-            scheduler.apply_async(scheduler.Entry(task=each, schedule=2.0, app=app)) for each in names
-        }
-
-    assert not find_skipped()
-    upgrades.finish(Actor.system("test"))
-    assert find_skipped() == upgrades.SUPERSEDED_TASKS.keys()
 
 
 @pytest.mark.story

@@ -24,7 +24,6 @@ from tests.foundation.db.query_plans import MANY, analyse, copy_row, count_queri
 from tests.jobs.waiting import PATIENCE_S, wait_until
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, bitcoin, pipeline
 from tss.models import TssRequest
-from vaults.upgrades import SUPERSEDED_TASKS
 
 __all__ = ["bitcoin", "pipeline"]
 
@@ -136,7 +135,7 @@ def test_the_periodic_tasks_of_an_idle_installation_make_few_queries(pipeline, m
     names = {each["task"] for each in app.conf.beat_schedule.values() if each["schedule"] <= 2}
     for _ in range(3):
         with CaptureQueriesContext(connection) as queries:
-            for name in sorted(names - SUPERSEDED_TASKS.keys()):
+            for name in sorted(names):
                 app.tasks[name]()
     assert len(queries) <= 9
 
@@ -144,7 +143,7 @@ def test_the_periodic_tasks_of_an_idle_installation_make_few_queries(pipeline, m
 @pytest.mark.paired
 def test_the_periodic_tasks_of_an_idle_installation_scan_no_long_history(pipeline, monkeypatch):
     def poll_all():
-        for name in sorted(names - SUPERSEDED_TASKS.keys()):
+        for name in sorted(names):
             app.tasks[name]()
 
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {})

@@ -1,14 +1,16 @@
-"""An earlier release keeps running while its database is migrated.
+"""The previous release keeps running while its database is migrated, and an older release must stop.
 
 `bin/campaign failover` upgrades under load.
 """
 
 import json
+import re
 
 import psycopg
 import pytest
 
 from config.celery import app
+from product import PREVIOUS_VERSION
 from quickstart.processes import ROOT
 from tests.campaigns.releases import (
     TODAY,
@@ -17,14 +19,15 @@ from tests.campaigns.releases import (
     extract_release,
     production_installation,
 )
+from tests.campaigns.upgrade import Upgrade
 from tests.live.differential.anvil import anvil
-from vaults.upgrades import ROLLBACK_TARGETS, ROLLING_SINCE, TASK_VERSIONS, needs_downtime
-from wire.software_version import parse_version
+from vaults.upgrades import needs_downtime
 
 pytestmark = [pytest.mark.story, pytest.mark.timeout(1200), pytest.mark.released]
 
 HOLDERS = ("alice", "bob")
-RECIPIENT = "0x52908400098527886E0F7030069857D2E4169EE7"
+# The previous release knows these tasks, but sends none of them once its own upgrade is finished.
+UNSENT_TASKS = {"payments.tasks.advance_sweeps", "tss.tasks.run_job"}
 
 
 def released(version, tmp_path):
@@ -38,23 +41,30 @@ def released(version, tmp_path):
     return Program(version, folder)
 
 
-def test_only_migrations_up_to_the_oldest_rolling_release_need_downtime(tmp_path):
-    oldest = released(ROLLING_SINCE, tmp_path)
-    assert {key for key in TODAY.migrations() if needs_downtime(*key)} == oldest.migrations()
+def test_only_the_migrations_of_the_previous_release_need_downtime(tmp_path):
+    previous = released(PREVIOUS_VERSION, tmp_path)
+    assert {key for key in TODAY.migrations() if needs_downtime(*key)} == previous.migrations()
 
 
-@pytest.mark.parametrize("version", ROLLBACK_TARGETS)
-def test_a_task_waits_for_the_upgrade_exactly_if_older_workers_do_not_know_it(version, tmp_path):
+def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sends(tmp_path):
     app.loader.import_default_modules()
-    known = (released(version, tmp_path).root / "tests/interface/snapshot.txt").read_text().splitlines()
-    ours = [name for name in app.tasks if not name.startswith(("celery.", "tests."))]
-    gated = {name for name, since in TASK_VERSIONS.items() if parse_version(since) > parse_version(version)}
-    assert ours
-    assert {name for name in ours if f"task {name}" not in known} == gated
+    snapshot = released(PREVIOUS_VERSION, tmp_path).root / "tests/interface/snapshot.txt"
+    known = set(re.findall(r"^task (\S+)$", snapshot.read_text(), re.MULTILINE))
+    ours = {name for name in app.tasks if not name.startswith(("celery.", "tests."))}
+    assert ours <= known
+    assert known - ours == UNSENT_TASKS
+
+
+def test_an_older_release_is_stopped_and_migrated_and_its_nodes_can_only_say_no(tmp_path):
+    with production_installation(tmp_path) as at:
+        upgrade = Upgrade(released("0.6.0", tmp_path), at, print)
+        upgrade.everything_is_released()
+        upgrade.older_nodes_can_only_say_no()
+        upgrade.everything_is_upgraded()
 
 
 def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_a_rollback(tmp_path):
-    previous, addresses = released(ROLLBACK_TARGETS[-1], tmp_path), []
+    previous, addresses = released(PREVIOUS_VERSION, tmp_path), []
 
     def confirmed():
         return [each["to"] for each in at.api.get("/deposits", state="Confirmed", limit="50")["data"]]
@@ -83,7 +93,7 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
         at.start_coordinator(previous)
         at.make_nodes(previous, HOLDERS)
         at.start_nodes(previous, *HOLDERS)
-        assert "upgrade finish" in at.run_on_coordinator(TODAY, "manage.py", "migrate")
+        migrate_behind_a_long_transaction(at)
         vault_id, _ = at.key_gen("Treasury", HOLDERS, 2)
         at.sign(vault_id, schemes=("ed25519",))
         receive_deposit()
@@ -137,38 +147,11 @@ def test_a_recovery_succeeds_from_a_group_that_0_7_0_has_deleted(tmp_path):
         at.sign(vault_id, schemes=("ed25519",))
 
 
-def test_the_oldest_rolling_release_creates_keys_signs_and_pays_on_the_new_schema(tmp_path):
-    previous = released(ROLLING_SINCE, tmp_path)
-    with production_installation(tmp_path) as at:
-        at.make_coordinator(previous)
-        at.start_coordinator(previous)
-        migrate_behind_a_long_transaction(at)
-        at.make_nodes(previous, HOLDERS)
-        at.start_nodes(previous, *HOLDERS)
-        vault_id, _ = at.key_gen("Treasury", HOLDERS, 2)
-        at.sign(vault_id, schemes=("ed25519",))
-        body = {
-            "chain_id": 1,
-            "from": at.api.vault(vault_id).address("eth").address,
-            "to": RECIPIENT,
-            "asset": "ETH",
-            "amount": "0.01",
-            "external_id": "rent",
-            "nonce": 0,
-            "max_fee_per_gas": str(30 * 10**9),
-            "max_priority_fee_per_gas": str(10**9),
-        }
-        path = f"/transfers/{at.api.post(f'/vaults/{vault_id}/transfers', body)['transfer_id']}"
-        at.wait_for("the signed transfer", lambda: at.api.get(path)["state"] == "Signed")
-        with pytest.raises(AssertionError, match="may belong to another release"):
-            at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
-
-
 def migrate_behind_a_long_transaction(at):
-    """Migrate while a transaction has written to a table that gets a foreign key."""
+    """Migrate while a transaction has written to a table that gets a column."""
     with psycopg.connect(at.environment["DATABASE_URL"]) as writer:
         writer.execute("SET idle_in_transaction_session_timeout = 0")
-        writer.execute("LOCK vaults_vault IN ROW EXCLUSIVE MODE")
+        writer.execute("LOCK vaults_rootkey IN ROW EXCLUSIVE MODE")
         migration = at.processes.start("migrate", TODAY.argv("-u", "manage.py", "migrate"), at.environment)
         at.wait_for("a retry", lambda: "Trying again" in migration.log.read_text() or not migration.running)
         at.api.post("/wallets/mpc/vaults", {"name": "Meanwhile", "vault_type": "Org-Controlled"})

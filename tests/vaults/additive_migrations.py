@@ -11,14 +11,8 @@ _NEVER_DELETED = {
     *(f"payments.{name}" for name in ("account", "transfer", "attempt")),
     "tss.tssrequest",
 }
-# These functions of RunPython write only to new tables, or to a new column of a few rows.
-_FILL_NEW_TABLES = {
-    "begin_upgrade",
-    "copy_bans",
-    "mark_replaced_holders",
-    "exclude_replaced_voters",
-    "mark_existing_installation",
-}
+# These functions of RunPython write only rows that the previous release does not read.
+_FILL_NEW_TABLES = {"begin_upgrade"}
 
 
 def find_breaking(steps):

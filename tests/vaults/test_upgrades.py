@@ -1,6 +1,5 @@
 """The commands of a rolling upgrade, and the rule that migrations only add."""
 
-import re
 from contextlib import contextmanager
 from io import StringIO
 
@@ -12,15 +11,13 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from foundation.audit.sequencer import current_rows
-from product import VERSION
-from quorate.accounts.services import recovery
+from product import PREVIOUS_VERSION, VERSION
 from quorate.dashboard import tasks
-from quorate.setup.initial_accounts import invite_holders
 from tests.campaigns.releases import RELEASES, TODAY
+from tests.tss.simulation import SimulatedCoordinator
 from tests.vaults.additive_migrations import find_breaking
-from vaults import metrics, services, upgrades
-from vaults.actors import Actor
-from vaults.models import ReleaseUpgrade, Upgrade
+from vaults import metrics, upgrades
+from vaults.models import AccessChange, Node, ReleaseUpgrade, Upgrade
 
 
 def manage(*arguments):
@@ -56,36 +53,45 @@ def test_a_process_of_another_release_prevents_the_last_step(during_upgrade, nam
         assert "is finished" in manage("upgrade", "finish", "--ignore-sessions")
 
 
-def test_upgrade_finish_and_reopen_are_idempotent(during_upgrade):
+def test_upgrade_finish_is_idempotent_and_final(during_upgrade):
     with session(f"quorate {VERSION}"), session("psql"):
-        for act in ("finish", "finish", "reopen", "reopen"):
+        for act in ("status", "finish", "finish"):
             manage("upgrade", act)
             gauge = next(each for each in metrics.collect() if each.name == "quorate_upgrade_unfinished")
-            assert gauge.samples[0].value == (act == "reopen")
-    acts = current_rows().filter(act__startswith="upgrade.").values_list("act", flat=True)
-    assert sorted(acts) == ["upgrade.finished", "upgrade.reopened"]
+            assert gauge.samples[0].value == (act == "status")
+    with pytest.raises(CommandError, match="invalid choice"):
+        manage("upgrade", "reopen")
+    assert current_rows().filter(act__startswith="upgrade.").count() == 1
+    # A rolling upgrade leaves the record of withdrawn access complete.
+    assert not AccessChange.objects.exists()
 
 
-def open_gates():
-    return [version for version in (*upgrades.ROLLBACK_TARGETS, VERSION) if upgrades.is_finished(version)]
+@pytest.fixture
+def skipped_migrations(monkeypatch):
+    """Django's own command would lock the settings of the database role, which parallel tests share."""
+    monkeypatch.setattr("django.core.management.commands.migrate.Command.handle", lambda *_, **__: None)
 
 
-def test_each_gate_waits_for_its_own_upgrade_and_for_earlier_ones(beside_0_3_0):
-    assert open_gates() == ["0.3.0"]
-    manage("upgrade", "finish", "--ignore-sessions")
-    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]
-    manage("upgrade", "reopen")
-    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"]
-    manage("upgrade", "reopen", "--back-to", "0.5.0")
-    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0"]
-    manage("upgrade", "reopen", "--back-to", "0.4.0")
-    assert open_gates() == ["0.3.0", "0.4.0"]
-    # This is the query of release 0.4.0.
-    assert not Upgrade.objects.filter(finished_at=None).exists()
-    manage("upgrade", "reopen", "--back-to", "0.3.0")
-    assert open_gates() == ["0.3.0"]
-    ReleaseUpgrade.objects.all().delete()
-    assert open_gates() == ["0.3.0"]
+@pytest.mark.security
+@pytest.mark.parametrize(("table", "version"), [(Upgrade, "0.4.0"), (ReleaseUpgrade, PREVIOUS_VERSION)])
+def test_an_earlier_unfinished_upgrade_needs_a_stopped_coordinator_and_is_then_finished(
+    during_upgrade, skipped_migrations, table, version
+):
+    table.objects.create(version=version)
+    with session("quorate 0.6.0"), pytest.raises(CommandError, match="Nothing was migrated"):
+        manage("migrate")
+    assert not upgrades.is_finished(VERSION)
+    for _ in range(2):
+        assert manage("migrate", "--ignore-sessions") == ""
+    assert (upgrades.is_finished(VERSION), upgrades.list_skipped()) == (True, [])
+    assert AccessChange.objects.get().entry.startswith("marker ")
+
+
+def test_migrate_names_the_nodes_that_must_be_upgraded(db, skipped_migrations):
+    alice, *_ = SimulatedCoordinator.make().signers
+    Node.objects.update(software=PREVIOUS_VERSION)
+    Node.objects.filter(pk=alice.node_id).update(software="0.6.0")
+    assert manage("migrate").endswith(f"{PREVIOUS_VERSION} or newer: {alice.name} (0.6.0).\n")
 
 
 @pytest.mark.parametrize("table", [Upgrade, ReleaseUpgrade])
@@ -95,31 +101,20 @@ def test_the_upgrade_to_a_later_release_is_neither_read_nor_finished(during_upgr
     assert table.objects.get(version="0.10.0").finished_at is None
 
 
-def test_every_release_since_rolling_upgrades_began_has_a_gate():
-    assert ("0.1.0", "0.2.0", *upgrades.ROLLBACK_TARGETS) == tuple(
-        each for each in RELEASES if each != VERSION
-    )
+def test_the_previous_version_is_the_last_release_before_this_one():
+    assert [each for each in RELEASES if each != VERSION][-1] == PREVIOUS_VERSION
 
 
 @pytest.mark.core
-def test_a_quiet_migration_and_the_workers_name_the_missing_last_step(during_upgrade, caplog, monkeypatch):
-    # Django's own command would lock the settings of the database role, which parallel tests share.
-    monkeypatch.setattr("django.core.management.commands.migrate.Command.handle", lambda *_, **__: None)
+def test_a_quiet_migration_and_the_workers_name_the_missing_last_step(
+    during_upgrade, skipped_migrations, caplog
+):
     assert "upgrade finish" in manage("migrate", "--verbosity", "0")
     tasks.prune_sessions_and_emails()
     manage("upgrade", "finish", "--ignore-sessions")
     tasks.prune_sessions_and_emails()
     assert caplog.text.count("upgrade finish") == 1
     assert manage("migrate", "--verbosity", "0") == ""
-
-
-@pytest.mark.core
-def test_the_setup_prints_a_holders_invitation_during_an_upgrade(beside_0_3_0):
-    organisation, lines = services.create_organisation(actor=Actor.system("test"), name="Example"), []
-    invite_holders(organisation, ["ben"], "https://example.com", lines.append)
-    (code,) = re.findall(r"/account/recover#([\w-]+)$", "\n".join(lines), re.MULTILINE)
-    assert recovery.check_code(code=code, address="127.0.0.1").user.username == "ben"
-    assert "/#node=" in lines[-1]
 
 
 def test_a_session_with_a_custom_application_name_blocks_finishing_the_upgrade(during_upgrade):
@@ -130,15 +125,15 @@ def test_a_session_with_a_custom_application_name_blocks_finishing_the_upgrade(d
 
 @pytest.mark.core
 @pytest.mark.django_db
-def test_a_migration_that_rewrites_does_not_begin_beside_an_old_process():
-    MigrationRecorder(connection).migration_qs.filter(app="audit", name__gte="0004").delete()
-    with session(""), pytest.raises(CommandError, match=r"Nothing was migrated.*audit\.0004"):
+def test_no_migration_begins_beside_a_release_before_the_previous_one():
+    MigrationRecorder(connection).migration_qs.filter(app="payments", name__gte="0012").delete()
+    with session("quorate 0.6.0"), pytest.raises(CommandError, match="Nothing was migrated"):
         manage("migrate")
     with pytest.raises(CommandError, match="not migrated"):
         manage("upgrade", "finish")
 
 
-def test_the_migrations_since_the_oldest_rolling_release_only_add():
+def test_the_migrations_since_the_previous_release_only_add():
     later = sorted(key for key in TODAY.migrations() if not upgrades.needs_downtime(*key))
     nodes = MigrationLoader(None).graph.nodes
     assert later

@@ -16,7 +16,6 @@ from tss.nodes import backup_status
 from vaults.errors import wrong_state
 from vaults.models import Holder, HolderStatus, RootKey, Vault
 from vaults.selectors import groups_in_use
-from wire.software_version import parse_version
 
 
 @dataclass(frozen=True)
@@ -88,9 +87,3 @@ def release_addresses(vault: Vault) -> None:
     """Record that the vault's addresses are given out from now on. Raises ServiceError 2029 instead."""
     if reason := try_release_addresses(vault):
         raise wrong_state(reason)
-
-
-def forget_unused(target: str, **_: object) -> None:
-    """Receive `upgrade_reopening`. Releases before 0.8.0 give out addresses without recording it."""
-    if parse_version(target) < parse_version("0.8.0"):
-        RootKey.objects.filter(is_unused=True).update(is_unused=False)

@@ -9,9 +9,13 @@ class Migration(migrations.Migration):
     ]
 
     operations = [
-        migrations.AlterField(
-            model_name="vault",
-            name="backup_choice",
-            field=models.CharField(blank=True, db_default="", default="", max_length=8),
+        migrations.SeparateDatabaseAndState(
+            state_operations=[
+                migrations.AlterField(
+                    model_name="vault",
+                    name="backup_choice",
+                    field=models.CharField(blank=True, db_default="", default="", max_length=8),
+                )
+            ]
         ),
     ]

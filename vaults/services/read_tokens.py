@@ -9,7 +9,6 @@ from hashlib import sha256
 from django.db import transaction
 from django.utils import timezone
 
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Member, ReadToken, Vault
@@ -43,7 +42,6 @@ def create_read_token(
         raise invalid("member", "is disabled")
     if any(vault.organisation_id != member.organisation_id for vault in vaults):
         raise invalid("vaults", "must belong to the member's organisation")
-    upgrades.require_finished("0.6.0", "Creating a read-only token")
     secret = f"quorate_read_{secrets.token_hex(32)}"
     with transaction.atomic():
         token = ReadToken.objects.create(

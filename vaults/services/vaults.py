@@ -2,7 +2,6 @@
 
 import uuid
 from collections.abc import Mapping
-from dataclasses import replace
 
 from django.db import IntegrityError, connection, transaction
 from django.db.models import F
@@ -10,13 +9,13 @@ from django.utils import timezone
 
 from foundation.db import RawSql, execute_batch
 from foundation.events import outbox
-from vaults import policies, representation, row_counts, selectors, upgrades
+from vaults import policies, representation, row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, duplicate, invalid, wrong_state
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
 from vaults.text_validation import validate_name
 from wire.holders.manifest import MAX_PARTICIPANTS
-from wire.policy.vault_policy import OPTIONS, VaultPolicy
+from wire.policy.vault_policy import VaultPolicy
 
 _MAX_PROJECT_NAME = 100
 _MAX_VAULT_NAME = 30
@@ -68,8 +67,6 @@ def create_vault(
         )
     vault_id = uuid.uuid4()
     policy = policies.initial_policy(str(vault_id))
-    if not upgrades.is_finished(policies.OPTIONS_SINCE):
-        policy = replace(policy, erase_after_backup=False)  # Processes of 0.5.0 could not read the vault.
     with transaction.atomic():
         try:
             with transaction.atomic():
@@ -161,9 +158,7 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
 
 
 def store_first_policy(actor: Actor, vault: Vault, policy: VaultPolicy) -> None:
-    """Store the policy of a locked vault that has no key yet. Raises ServiceError 2029."""
-    for name in (name for name in OPTIONS if getattr(policy, name)):
-        upgrades.require_finished(policies.OPTIONS_SINCE, f"The option `{name}`")
+    """Store the policy of a locked vault that has no key yet."""
     with transaction.atomic():
         vault.policy = policy.encode().decode()
         vault.save(update_fields=["policy"])

@@ -5,6 +5,7 @@ import time
 from collections.abc import Mapping
 from contextlib import suppress
 from contextvars import ContextVar
+from uuid import uuid4
 
 from django.contrib.auth.models import User
 from django.core.exceptions import ValidationError
@@ -17,6 +18,8 @@ from vaults.withdrawals import kinds, record
 
 logger = logging.getLogger(__name__)
 
+# Entries with this prefix show since when the record is complete (`quorate.payments.restore.access`).
+MARKER = "marker "
 UNRECORDED = (
     "The change of access is in force, but it could not be recorded outside the database. Ask the operator to"
     " check Redis. If the database is restored from a backup before that is repaired, make the change again."
@@ -42,6 +45,11 @@ def note(kind: str, subject: object, value: str = kinds.NOTHING) -> None:
             request_warnings.get(set()).add(UNRECORDED)
 
     transaction.on_commit(lambda: copy(), robust=True)
+
+
+def mark_gap() -> None:
+    """Note that the record may lack withdrawals from before this moment."""
+    note(MARKER.strip(), uuid4())
 
 
 def store(entries: Mapping[str, int]) -> None:

@@ -18,7 +18,6 @@ from foundation.runtime.encryption import secret_box
 from quorate.accounts.models import Delivery, Invitation, RecoveryCode
 from quorate.accounts.services import recovery
 from vaults import services as vaults
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
 from vaults.models import EnrolmentCode, Member, Organisation
@@ -58,8 +57,7 @@ def invite(*, actor: Actor, member: Member, by_email: bool, may_add_node: bool) 
         # A new row ensures that a worker that is still sending the old e-mail cannot change the new one.
         Invitation.objects.filter(member=member).delete()
         row, code = recovery.issue_code(user, LIFETIME)
-        # A web process of 0.3.0 refuses a link with two codes.
-        if may_add_node and lacks_first_node(member) and upgrades.is_finished("0.4.0"):
+        if may_add_node and lacks_first_node(member):
             code += f"&{_NODE_FIELD}{replace_enrolment_code(actor, member)}"
         invitation = Invitation.objects.create(
             member=member,

@@ -17,7 +17,6 @@ from quorate.bitcoin.scanning.deep_reorgs import store_parent
 from quorate.bitcoin.scanning.recording import BlockRecorder, drop_unverified_coins
 from quorate.payments.errors import ProviderUnavailable
 from tss.models import State
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault
@@ -81,7 +80,6 @@ def _give_up(account: BitcoinAccount) -> int | None:
 
     Returns the first block with a deposit that waits for the rescan (`BlockRecorder._may_lack_coins`).
     """
-    upgrades.require_finished("0.7.0", "Cancelling a rescan or moving it to a later block")
     if account.unwatched or account.first_block is None:
         raise wrong_state("The coordinator is still adding addresses to the scan. Try again in a minute.")
     if account.earlier_first_block is None:

@@ -13,7 +13,6 @@ from quorate.bitcoin.transfers.funding import CoinSelector, Funding, Insufficien
 from quorate.payments import external_ids, lifecycle
 from quorate.payments.restore.held import release_repeated
 from quorate.payments.restore.state import require_not_restored
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Vault
@@ -106,10 +105,8 @@ class BitcoinOrder:
         terms = self.terms
         require_not_restored(self.vault.pk)
         check_text(terms.description, field="description", max_length=_MAX_DESCRIPTION)
-        if terms.kind:
-            upgrades.require_finished(accounts.COIN_CONTROL_SINCE, "A Bitcoin transfer without an amount")
         if terms.output_ids:
-            output_ids.check_usable(self.vault, terms.output_ids)
+            output_ids.check_usable(terms.output_ids)
         transfer = BitcoinTransfer(
             id=self.transfer_id or uuid4(),
             organisation_id=self.vault.organisation_id,

@@ -7,9 +7,7 @@ from django.db.models import Q
 from quorate.bitcoin.models import BitcoinTransfer, OutputId
 from quorate.payments import external_ids
 from quorate.payments.models import BaseTransfer
-from vaults import upgrades
 from vaults.errors import ErrorCode, ServiceError, invalid
-from vaults.models import Vault
 from wire.signing.bitcoin_request import BitcoinTransferRequest
 
 # The ids must fit into the note that nodes keep for a restore (`tss.notes`), however badly they compress.
@@ -23,9 +21,8 @@ def match_ids(ids: Sequence[str]) -> Q:
     return Q(pk__in=own.union(OutputId.objects.filter(external_id__in=ids).values("transfer")))
 
 
-def check_usable(vault: Vault, ids: Sequence[str]) -> None:
-    """Raise ServiceError 2006 or 2029 unless a new transfer can have these ids for its outputs."""
-    upgrades.require_finished("0.7.0", "An external id for an output")
+def check_usable(ids: Sequence[str]) -> None:
+    """Raise ServiceError 2006 unless a new transfer can have these ids for its outputs."""
     if sum(map(len, ids)) > MAX_TOTAL_LENGTH:
         raise invalid("outputs", f"must have external ids of at most {MAX_TOTAL_LENGTH:,} characters in all")
 

@@ -98,10 +98,6 @@ class CoboAdapter(ABC):
     def lock_scan(self, deposit: Any) -> Q:
         """Take the lock under which a deposit changes, and return the condition for all deposits under it."""
 
-    def find_unsupported_wallet(self, release: str) -> object:
-        """Return the id of a wallet that has addresses which a release does not know."""
-        return None
-
 
 def list_adapters() -> list[CoboAdapter]:
     return [import_string(x.driver.cobo_adapter)(x) for x in list_readers() if x.driver.cobo_adapter]

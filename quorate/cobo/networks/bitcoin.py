@@ -37,7 +37,6 @@ from vaults.errors import invalid, wrong_state
 from vaults.models import Organisation
 from wire.policy.address_book import NamedToken
 from wire.signing.cobo_ids import BITCOIN_NAMES
-from wire.software_version import parse_version
 
 BITCOIN_NETWORKS = {name: network for network, name in BITCOIN_NAMES.items()}
 
@@ -156,10 +155,6 @@ class BitcoinCoboAdapter(CoboAdapter):
     def lock_scan(self, deposit: BitcoinDeposit) -> Q:
         NetworkCursor.objects.select_for_update().filter(pk=deposit.network).first()
         return Q(network=deposit.network)
-
-    def find_unsupported_wallet(self, release: str) -> object:
-        pools = BitcoinAddress.objects.exclude(pool="").values_list("pool", flat=True)
-        return pools.first() if parse_version(release) < parse_version(accounts.SINCE) else None
 
 
 def get_network(name: str, field: str = "chain_id") -> str:

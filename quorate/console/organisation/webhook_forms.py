@@ -12,7 +12,6 @@ from foundation.events.models import WebhookEndpoint
 from quorate.webhooks import custom_headers, services
 from quorate.webhooks.signing import MASK
 from tss.reports.labels import as_sentence, humanize_sentence
-from vaults import upgrades
 from vaults.errors import ServiceError
 
 # Each section has the patterns of its groups of event types, with their titles.
@@ -70,7 +69,6 @@ class EndpointForm(forms.Form):
     def __init__(self, data: Mapping[str, Any] | None, endpoint: WebhookEndpoint | None = None) -> None:
         names = ("url", "description", "subscribed_events")
         super().__init__(data, initial={name: getattr(endpoint, name) for name in names if endpoint})
-        self.is_upgraded = upgrades.is_finished(services.OPTIONS_SINCE)
         self._stored = sorted(endpoint.sealed_headers) if endpoint else []
         for row in range(custom_headers.MAX_HEADERS):
             name = self._stored[row] if row < len(self._stored) else ""
@@ -116,8 +114,6 @@ class EndpointForm(forms.Form):
             elif value:
                 self.add_error(name_field.name, "Enter the name of this header.")
         events, stored = values.get("subscribed_events", []), self.initial.get("subscribed_events", [])
-        if not self.is_upgraded:
-            events = subscriptions.expand(events)
         return values | {
             "headers": headers,
             "subscribed_events": stored if {*events} == {*stored} else events,

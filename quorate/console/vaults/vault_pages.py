@@ -85,11 +85,6 @@ def vault_list(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
 
 def overview(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndContext:
     """Show a vault's health, balances, open requests and latest transactions."""
-    # Up to release 0.2.0 a vault had one page, whose query parameters now belong to other tabs.
-    if "gone" in request.GET:
-        return recovery(request, viewer, vault_id)
-    if _asks_for_addresses(request):
-        return receive(request, viewer, vault_id)
     vault = get_vault_or_404(viewer, vault_id)
     address = request.GET.get("address", "")
     query = f"?{urlencode({'address': address})}" if address else ""

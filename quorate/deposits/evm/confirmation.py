@@ -25,10 +25,7 @@ from quorate.deposits.models import (
     HoldReason,
     Outflow,
 )
-from vaults import upgrades
 
-# A worker of an older release would confirm held deposits, so none is held until this upgrade is finished.
-HOLDS_SINCE = "0.5.0"
 # A surplus could hide a wrong amount, so this many readings of the block must then agree.
 SIGHTINGS_WITH_SURPLUS = 3
 # A missing balance or block is reported only after this many retries, because most failures are brief.
@@ -83,10 +80,8 @@ def reread_skipped(chain_id: int, last: int) -> None:
     rows = Deposit.objects.filter(
         chain_id=chain_id, block_number__lte=last, state=DepositState.MINED, is_final=False
     )
-    rows.update(reread_at=db_clock.now_for_write())
-    if upgrades.is_finished(HOLDS_SINCE):
-        # The doubt keeps the balance alone from confirming them, and the final reading removes it.
-        rows.update(is_final=True, doubt=HoldReason.UNREADABLE)
+    # The doubt keeps the balance alone from confirming them, and the final reading removes it.
+    rows.update(reread_at=db_clock.now_for_write(), is_final=True, doubt=HoldReason.UNREADABLE)
 
 
 def _load_readings(holding: Holding, first: int, last: int) -> list[BalanceReading]:

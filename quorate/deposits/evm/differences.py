@@ -25,12 +25,9 @@ from quorate.deposits.models import (
     VaultScan,
 )
 from quorate.payments.evm.queue import COIN
-from vaults import upgrades
 
 # A balance keeps this many of its newest readings apart, by which `search.py` recognises a rebasing token.
 KEPT_DIFFERENCES = 32
-# A worker of an older release changes the ledger without updating `unrecorded` or the cached sums.
-STATEMENTS_SINCE = "0.6.0"
 
 
 def search_delay(searches: int) -> timedelta:
@@ -99,7 +96,7 @@ def update_unrecorded(opening: BalanceReading, reading: BalanceReading) -> None:
     vault_id = reading.address.vault_id
     if reading.mined_at and (amount or reading.unrecorded):
         drop_day_totals(vault_id, reading.chain_id, reading.mined_at)
-    is_done = (reading.mined_at or not amount) and upgrades.is_finished(STATEMENTS_SINCE)
+    is_done = reading.mined_at or not amount
     reading.unrecorded, reading.is_first, reading.vault_id = amount, is_first, vault_id if is_done else None
     reading.save(update_fields=["unrecorded", "is_first", "vault_id", "mined_at"])
 

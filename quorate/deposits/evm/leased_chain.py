@@ -22,7 +22,6 @@ from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm.provider import RpcProvider
 from quorate.payments.evm.queue import COIN
 from quorate.payments.pacing import Pacer
-from vaults import upgrades
 
 logger = logging.getLogger("quorate.deposits")
 
@@ -33,8 +32,6 @@ R = TypeVar("R")
 _MAX_REQUESTS = 8
 # A request for a balance that fails after this long has timed out repeatedly.
 _SLOW_FAILURE_S = 10.0
-# A worker of an older release would never trace the blocks that the selective reading has passed.
-_SELECTIVE_SINCE = "0.5.0"
 # After this time, a selective pass checks again whether any watched address has code.
 _DELEGATION_VALID = timedelta(minutes=10)
 
@@ -63,7 +60,7 @@ class LeasedChain:
         if self.has_delegation():
             return False
         # Reading each balance singly in every pass would cost more than the traces that it replaces.
-        return is_chosen and upgrades.is_finished(_SELECTIVE_SINCE) and self.batch_size > 0
+        return is_chosen and self.batch_size > 0
 
     def has_delegation(self) -> bool:
         return self.cursor.full_until is not None and self.cursor.full_until > db_clock.now()

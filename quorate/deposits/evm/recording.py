@@ -11,7 +11,7 @@ from uuid import UUID
 from quorate.deposits.changes import ROWS_PER_WRITE
 from quorate.deposits.evm import differences
 from quorate.deposits.evm.changes import DepositChanges
-from quorate.deposits.evm.confirmation import HOLDS_SINCE, judge_deposits
+from quorate.deposits.evm.confirmation import judge_deposits
 from quorate.deposits.evm.evidence import map_block_hashes
 from quorate.deposits.evm.holding import Holding
 from quorate.deposits.evm.ledger import Ledger
@@ -25,7 +25,6 @@ from quorate.deposits.models import (
     Outflow,
 )
 from quorate.payments.evm.queue import COIN
-from vaults import upgrades
 
 # A transaction that is mined again may do something else, and the address book may have been corrected.
 _READ_COLUMNS = (
@@ -66,17 +65,10 @@ class Recorder:
         for holding in touched | self._ledger.list_holdings() | set(map(Holding.of, readings)):
             differences.update_differences(holding, min(self._hashes), max(self._hashes))
         if self._is_final and touched:
-            self._confirm(mined, touched)
-        self._changes.emit_events()
-
-    def _confirm(self, mined: Sequence[Deposit], touched: set[Holding]) -> None:
-        if upgrades.is_finished(HOLDS_SINCE):
             for holding in sorted(touched):
                 judge_deposits(holding, min(self._blocks), max(self._blocks), self._changes)
-        else:
-            for deposit in mined:
-                self._changes.set_state(deposit, DepositState.CONFIRMED)
-        self._changes.save()
+            self._changes.save()
+        self._changes.emit_events()
 
     def _record_deposits(self, found: Sequence[Deposit]) -> list[Deposit]:
         """Bring the blocks' deposits in line with this reading, and return those that are `Mined` now."""

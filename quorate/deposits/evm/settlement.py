@@ -6,7 +6,7 @@ from django.db import transaction
 from django.db.models import Min
 
 from quorate.deposits.evm.changes import DepositChanges
-from quorate.deposits.evm.confirmation import HOLDS_SINCE, judge_deposits
+from quorate.deposits.evm.confirmation import judge_deposits
 from quorate.deposits.evm.differences import update_differences
 from quorate.deposits.evm.holding import Holding
 from quorate.deposits.evm.ledger import Ledger, drop_day_totals, emit_balance_event
@@ -23,7 +23,6 @@ from quorate.deposits.models import (
 from quorate.deposits.representation import format_signed
 from quorate.payments.evm.settlement import require_administrator
 from quorate.payments.restore.state import require_not_restored
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 
@@ -117,9 +116,7 @@ def find_obstacle(balance: AddressBalance) -> str:
 def _lock_chain(actor: Actor, organisation_id: UUID, chain_id: int, action: str) -> ChainCursor:
     """Check the actor, and take the lock that the chain's worker takes for each of its writes."""
     require_administrator(actor, organisation_id, action)
-    cursor = ChainCursor.objects.select_for_update().get(chain_id=chain_id)
-    upgrades.require_finished(HOLDS_SINCE, "This decision")
-    return cursor
+    return ChainCursor.objects.select_for_update().get(chain_id=chain_id)
 
 
 def _explain(cursor: ChainCursor, source: AssetAtAddress, amount: int) -> AddressBalance:

@@ -23,7 +23,6 @@ from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm import addresses
 from quorate.payments.models import WatchedAddress
 from quorate.payments.restore.state import notice_evidence
-from vaults import upgrades
 from vaults.models import Curve, RootKey
 
 _PAUSE, _MAX_PAUSE = timedelta(seconds=1), timedelta(seconds=10)
@@ -50,8 +49,7 @@ def create_cursors() -> None:
 
 
 def _select_cursors() -> "QuerySet[ChainCursor]":
-    # The event stream of 0.3.0 would skip the scan's events. The scan catches up afterwards.
-    return ChainCursor.objects.filter(upgrades.match_if_finished("0.4.0"), chain_id__in=followed_chains())
+    return ChainCursor.objects.filter(chain_id__in=followed_chains())
 
 
 def _follow(lease: Lease[ChainCursor]) -> datetime:

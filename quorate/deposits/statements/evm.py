@@ -13,7 +13,6 @@ from django.db.models import BigIntegerField, Case, F, OuterRef, Q, Subquery, Wh
 
 from chains.addresses import evm_checksum_address
 from chains.evm_networks import NETWORKS, evm_chain
-from quorate.deposits.evm.differences import STATEMENTS_SINCE
 from quorate.deposits.evm.selectors import IS_HELD
 from quorate.deposits.models import (
     AddressBalance,
@@ -32,7 +31,7 @@ from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, nam
 from quorate.payments.evm import addresses
 from quorate.payments.evm.balances import list_balance_assets
 from quorate.payments.models import Transfer
-from vaults import policies, upgrades
+from vaults import policies
 
 
 class EvmSource(CachedSource):
@@ -46,10 +45,6 @@ class EvmSource(CachedSource):
         self._readings = BalanceReading.objects.filter(self._own).exclude(unrecorded=0)
 
     def find_obstacle(self) -> str:
-        if not upgrades.is_finished(STATEMENTS_SINCE):
-            return (
-                "Statements need a finished upgrade. Ask the operator to run `quorate manage upgrade finish`."
-            )
         undated = Q(chain_id=self.chain_id, vault_id=None, address__vault=self._scan.vault_id)
         if Outflow.objects.filter(undated).exists() or BalanceReading.objects.filter(undated).exists():
             return (

@@ -6,25 +6,23 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from time import monotonic
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from django.db.models import Exists, OuterRef, QuerySet
 
 from foundation.runtime import db_clock
-from quorate.deposits.evm.differences import STATEMENTS_SINCE, find_opening, update_unrecorded
+from quorate.deposits.evm.differences import find_opening, update_unrecorded
 from quorate.deposits.evm.holding import Holding
 from quorate.deposits.evm.leased_chain import LeasedChain
 from quorate.deposits.evm.ledger import drop_day_totals
 from quorate.deposits.evm.matching import Matcher
 from quorate.deposits.evm.reading.blocks import BlockContents, read_transactions
 from quorate.deposits.evm.reading.logs import LogReader
-from quorate.deposits.models import BalanceReading, ChainCursor, DayTotals, Outflow, VaultScan
+from quorate.deposits.models import BalanceReading, Outflow, VaultScan
 from quorate.deposits.statements.evm import EvmSource
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm.queue import COIN
 from quorate.payments.models import Transfer
-from vaults import upgrades
-from wire.software_version import parse_version
 
 logger = logging.getLogger("quorate.deposits")
 
@@ -40,8 +38,6 @@ _Row = TypeVar("_Row", Outflow, BalanceReading)
 
 def run_step(chain: LeasedChain) -> bool:
     """Do some of the chain's work, and return whether more is due."""
-    if not upgrades.is_finished(STATEMENTS_SINCE):
-        return False
     has_more = False
     for step in (_date_outflows, _date_readings):
         key = chain.chain_id, step.__name__
@@ -153,12 +149,3 @@ def _date_readings(chain: LeasedChain) -> bool:
         with chain.writing():
             update_unrecorded(find_opening(row), row)
     return bool(rows)
-
-
-def prepare_rollback(target: str, **_: Any) -> None:
-    """Receive `vaults.signals.upgrade_reopening`, and discard what an older release would not update."""
-    if parse_version(target) < parse_version(STATEMENTS_SINCE):
-        list(ChainCursor.objects.select_for_update().order_by("pk"))
-        DayTotals.objects.all().delete()
-        BalanceReading.objects.exclude(vault_id=None).update(vault_id=None)
-        VaultScan.objects.update(sum_at=db_clock.now_for_write())

@@ -19,7 +19,6 @@ from quorate.payments.allocation import (
 from quorate.payments.evm import accounts
 from quorate.payments.models import AddressCounter, WatchedAddress
 from quorate.payments.restore import detection, state
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Curve, Vault
@@ -65,7 +64,6 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
     counter = lock_counter(vault)
     address = select_allocated(vault).filter(external_id=external_id).first()
     if address is None:
-        upgrades.require_finished("0.4.0", "Allocating an address")
         if problem := read_state(vault).problem:
             raise wrong_state(
                 f"{problem} An administrator must state the first free index on the vault's Receive tab."

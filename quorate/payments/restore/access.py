@@ -15,13 +15,12 @@ from django.db.models import QuerySet
 from quorate.payments import restore_guard
 from quorate.payments.models import AccessCheck, VaultRestore
 from quorate.payments.restore import detection
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import AccessChange, Organisation
 from vaults.withdrawals import changes, record
 
-_ACTOR, _MARKER = Actor.system("restore"), "marker "
+_ACTOR = Actor.system("restore")
 # Every restore changes the first column: a dump creates new tables, and restored files need a start of the
 # server. The second column says whether a load is unfinished.
 _INSTANCE = f"""concat_ws(
@@ -86,15 +85,13 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
         server, recorded = record.name_server(), record.read()
     except record.RecordUnavailable:
         AccessCheck.objects.update_or_create(pk=1, defaults={"instance": ""})
-        mark_gap()
+        changes.mark_gap()
         return [], False
     # Only the commit mark can show that the record has not gone back together with the database's files.
     is_current = restore_guard.read_mark(counter.key) >= counter.count + (not is_copy and not _is_copy())
     since = _find_marker_time(recorded)
     covers_backup = since is not None and since <= counter.counted_at.timestamp() * 10**6
-    # Processes of older releases record nothing.
-    is_complete = is_current and covers_backup and upgrades.is_finished("0.7.0")
-    is_complete = is_complete and not _was_interrupted(server, recorded)
+    is_complete = is_current and covers_backup and not _was_interrupted(server, recorded)
     return _catch_up(server, recorded, has_gap=not is_complete), is_complete
 
 
@@ -103,9 +100,9 @@ def _catch_up(server: str, recorded: dict[str, int], *, has_gap: bool) -> list[s
     # The migration creates the row in a database whose earlier withdrawals were not recorded.
     _, is_new = AccessCheck.objects.select_for_update().get_or_create(pk=1)
     if is_new and not has_gap and not _select_markers().exists():
-        changes.store({f"{_MARKER}{uuid4()} -": 1})
+        changes.store({f"{changes.MARKER}{uuid4()} -": 1})
     elif has_gap or not _select_markers().exists():
-        mark_gap()
+        changes.mark_gap()
     # This reaches the record in one step with the entries that the record has missed.
     changes.store({server: 1})
     withdrawn = changes.catch_up(_ACTOR, recorded)
@@ -113,15 +110,10 @@ def _catch_up(server: str, recorded: dict[str, int], *, has_gap: bool) -> list[s
     return withdrawn
 
 
-def mark_gap() -> None:
-    """Note that the record may lack withdrawals from before this moment."""
-    changes.note(_MARKER.strip(), uuid4())
-
-
 def _find_marker_time(recorded: dict[str, int]) -> int | None:
     """Return the time of the database's newest marker, if that is the record's newest too."""
     own = _select_markers().order_by("time").last()
-    newest = max((time for entry, time in recorded.items() if entry.startswith(_MARKER)), default=0)
+    newest = max((time for entry, time in recorded.items() if entry.startswith(changes.MARKER)), default=0)
     return newest if own and recorded.get(own.entry) == newest else None
 
 
@@ -156,7 +148,7 @@ def select_unreviewed() -> "QuerySet[VaultRestore]":
 
 
 def _select_markers() -> "QuerySet[AccessChange]":
-    return AccessChange.objects.filter(entry__startswith=_MARKER)
+    return AccessChange.objects.filter(entry__startswith=changes.MARKER)
 
 
 def _read_status() -> tuple[Any, ...]:

@@ -18,7 +18,6 @@ from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
 from vaults.actors import Actor
-from vaults.models import ReleaseUpgrade
 
 RECEIPT, RECEIPTS, LOGS = "eth_getTransactionReceipt", "eth_getBlockReceipts", "eth_getLogs"
 BLOCK, TRACE = "eth_getBlockByNumber", TRACE_METHODS[0]
@@ -256,14 +255,12 @@ def test_a_rate_limit_selects_no_costlier_method(exchange, monkeypatch, method):
     assert not exchange.calls.keys() & {RECEIPTS, TRACE, "eth_getBalance"}
 
 
-@pytest.mark.parametrize("reason", ["setting", "cursor of 0.4.0", "unfinished upgrade", "no batches"])
+@pytest.mark.parametrize("reason", ["setting", "cursor of 0.4.0", "no batches"])
 def test_every_block_is_read_in_full_where_the_selective_reading_is_off(exchange, monkeypatch, reason):
     if reason == "setting":
         monkeypatch.setitem(settings.QUORATE, "DEPOSIT_SCAN_MODES", {1: "full"})
     elif reason == "cursor of 0.4.0":
         ChainCursor.objects.update(is_selective=ChainCursor._meta.get_field("is_selective").db_default)
-    elif reason == "unfinished upgrade":
-        ReleaseUpgrade.objects.create(version="0.5.0")
     else:
         limit_batches(exchange, 0)
     mine_traffic(exchange, 1)

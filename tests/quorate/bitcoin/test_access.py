@@ -3,7 +3,6 @@
 import pytest
 
 from config.environment import InvalidSetting, read_bitcoin_confirmations, read_bitcoin_nodes
-from quorate.bitcoin import accounts, tasks, worker
 from quorate.payments.models import AddressCounter, RestoreCause
 from quorate.payments.restore import state
 from tests.quorate.bitcoin.conftest import NETWORK, connect_network
@@ -11,9 +10,6 @@ from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.tss.simulation import SYSTEM
 from tests.vaults.api.tokens import Reader
 from tss.signals import keys_generated
-from vaults import upgrades
-from vaults.errors import ServiceError
-from vaults.models import Vault
 from vaults.services import create_organisation, create_vault
 
 
@@ -47,20 +43,6 @@ def test_a_malformed_setting_is_refused_without_its_password(monkeypatch, read, 
     with pytest.raises(InvalidSetting, match="SETTING must") as caught:
         read("SETTING")
     assert "secret" not in str(caught.value)
-
-
-@pytest.mark.django_db(transaction=True)
-def test_bitcoin_waits_until_the_upgrade_is_finished(monkeypatch):
-    upgrades.reopen(SYSTEM, "0.5.0")
-    connect_network(monkeypatch, SimulatedNode())
-    monkeypatch.setattr(worker.JOB, "dispatch", (started := []).append)
-    with pytest.raises(ServiceError, match="upgrade"):
-        accounts.get_account(Vault(), NETWORK)
-    tasks.follow_networks()
-    assert not started
-    upgrades.finish(SYSTEM)
-    tasks.follow_networks()
-    assert started == [NETWORK]
 
 
 @pytest.mark.django_db

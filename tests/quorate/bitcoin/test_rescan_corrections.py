@@ -12,7 +12,6 @@ from tests.bitcoin_nodes import RpcError
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.tss.simulation import SYSTEM
-from vaults import upgrades
 
 pytestmark = pytest.mark.paired
 PERIOD = f"first_day=2000-01-01&last_day=2999-01-01&network={NETWORK}"
@@ -155,9 +154,3 @@ def test_a_rescan_that_a_restore_needs_is_neither_cancelled_nor_shortened(old):
     # Release 0.6.0 has not recorded the reason of its rescan.
     BitcoinAccount.objects.update(rescan_next=1, earlier_first_block=None)
     assert "a restore needs" in rescan(old, "/cancel").json["error_message"]
-
-
-def test_no_rescan_is_cancelled_while_processes_of_0_6_may_run(old):
-    rescan(old, from_block=1)
-    upgrades.reopen(SYSTEM, "0.6.0")
-    assert "upgrade" in rescan(old, "/cancel").json["error_message"]

@@ -6,7 +6,7 @@ import pytest
 from django.db import connection
 
 from chains.bitcoin.transaction import TxOutput
-from quorate.bitcoin import provider, rollback
+from quorate.bitcoin import provider
 from quorate.bitcoin.transfers import signing
 from quorate.bitcoin.transfers.funding import CoinSelector, encode_psbt
 from tests.bitcoin_nodes import RpcError
@@ -37,8 +37,6 @@ def test_a_transfer_pays_once_and_its_change_is_spent_only_when_final(bitcoin):
     bitcoin.node.mine_only()
     bitcoin.follow()
     assert f"transfer {transfer.pk}" in message(bitcoin.post(amount="0.1"))
-    with pytest.raises(ServiceError, match="is open"):
-        rollback.check_rollback("0.5.0")
     bitcoin.mine(1)
     assert (
         "not final yet" in bitcoin.post("transfers/estimate", amount="0.1").json["refusal"]["error_message"]

@@ -6,7 +6,7 @@ from decimal import Decimal
 import pytest
 from django.core.management import CommandError, call_command
 
-from quorate.cobo import opt_in, wallets
+from quorate.cobo import opt_in
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, RULES, Bitcoin, outside_address
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.cobo.backend import Backend, adopt, succeeded
@@ -14,7 +14,6 @@ from tests.quorate.cobo.guide import CHAIN
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 from tests.tss.simulation import SYSTEM
 from tests.wire.cobo_bodies import output, source
-from vaults.errors import ServiceError
 
 pytestmark = pytest.mark.paired
 FEE = {"fee_type": "UTXO", "token_id": CHAIN}
@@ -56,10 +55,7 @@ def test_bitcoin_is_listed_only_for_those_who_ask(backend, bitcoin):
         assert read(backend, path, column, f"{column}s={CHAIN}") == [CHAIN]
     opt_in.set_enabled(SYSTEM, backend.vault.organisation_id, enabled=True)
     assert CHAIN in read(backend, "chains", "chain_id")
-    wallets.check_rollback("0.5.0")
     first, second = fund(backend, bitcoin, 2)
-    with pytest.raises(ServiceError, match=backend.wallet):
-        wallets.check_rollback("0.5.0")
     path, cursor = f"{backend.wallet}/addresses", ""
     for side, expected in (
         ("after", [backend.address, first]),

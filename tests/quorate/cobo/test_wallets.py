@@ -8,18 +8,14 @@ from quorate.cobo.models import Order
 from quorate.deposits.models import Deposit
 from quorate.payments.evm import addresses
 from quorate.payments.models import Transfer
-from tests.quorate.cobo.backend import KINDS, Backend, adopt, succeeded
+from tests.quorate.cobo.backend import KINDS, adopt, succeeded
 from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.deposits.sweeping import Customers
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import TOKEN
 from tests.tss.request_helpers import create_member
-from tests.tss.simulation import SYSTEM
 from tests.vaults.conftest import make_tenant
 from tests.wire.cobo_bodies import fee, group
-from vaults import upgrades
-from vaults.errors import ServiceError
-from vaults.models import Vault
 from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
 
 pytestmark = pytest.mark.paired
@@ -102,17 +98,6 @@ def test_an_endpoint_gets_transaction_events_only_if_it_asks(backend, pipeline, 
     assert sorted(Delivery.objects.values_list("type", "endpoint__subscribed_events")) == [
         (each, [each]) for each in types
     ]
-
-
-def test_a_wallet_waits_for_the_upgrade_and_then_prevents_a_rollback(pipeline):
-    Vault.objects.update(history_tip="")
-    upgrades.reopen(SYSTEM, "0.4.0")
-    with pytest.raises(AssertionError, match="upgrade finish"):
-        Backend(pipeline)
-    upgrades.finish(SYSTEM)
-    wallet = Backend(pipeline).wallet
-    with pytest.raises(ServiceError, match=wallet):
-        upgrades.reopen(SYSTEM, "0.4.0")
 
 
 def test_every_route_with_every_role_and_another_organisation(backend, pipeline):

@@ -16,7 +16,6 @@ from quorate.deposits.evm import worker
 from quorate.deposits.evm.matching import deposit_id
 from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
-from quorate.payments import tasks
 from quorate.payments.evm import accounts, addresses
 from quorate.payments.evm.provider import RpcProvider
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, deposit, imitate, record_block
@@ -24,9 +23,7 @@ from tests.quorate.payments.conftest import BOOK, RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.tss.request_helpers import overwrite_policy
 from tests.tss.simulation import SYSTEM
-from vaults import upgrades
 from vaults.errors import ServiceError
-from vaults.models import Vault
 
 pytestmark = [pytest.mark.embedded, pytest.mark.paired]
 
@@ -147,32 +144,6 @@ def test_moving_a_rescan_that_a_restore_needs_asks_the_provider_outside_a_transa
     form = {"chain_id": 1, "from_block": 11}
     assert "read 10 blocks" in rescan_forms._describe_size(Mock(actor=SYSTEM), vault, "", form)
     assert VaultScan.objects.get().rescan_next == 5
-
-
-@pytest.mark.core
-def test_no_chain_is_scanned_and_no_address_allocated_during_an_upgrade_from_0_3_0(pipeline, monkeypatch):
-    dispatched = []
-    monkeypatch.setattr(worker.JOB, "dispatch", dispatched.append)
-    monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_DEPOSITS", (5,))
-    Vault.objects.update(history_tip="")  # No vault has a proved history during that upgrade.
-    upgrades.reopen(SYSTEM, "0.3.0")
-    tasks.poll_due_chains()
-    assert (dispatched, ChainCursor.objects.count()) == ([], 1)
-    assert (
-        "upgrade"
-        in pipeline.api.post(f"{pipeline.path}/addresses", {"external_id": "a"}).json["error_message"]
-    )
-    upgrades.finish(SYSTEM)
-    tasks.poll_due_chains()
-    assert dispatched == [1]
-
-
-def test_deposits_keep_running_during_a_later_upgrade(pipeline, during_upgrade, monkeypatch):
-    dispatched = []
-    monkeypatch.setattr(worker.JOB, "dispatch", dispatched.append)
-    tasks.poll_due_chains()
-    assert sorted(dispatched) == [1, 5]
-    assert "address" in pipeline.api.post(f"{pipeline.path}/addresses", {"external_id": "a"}).json
 
 
 def test_of_two_vaults_with_one_key_only_one_allocates(vault):

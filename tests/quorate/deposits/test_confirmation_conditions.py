@@ -173,13 +173,6 @@ def test_only_the_open_deposits_of_skipped_blocks_are_doubted_and_read_again(row
     assert {stored(each, "doubt", "reread_at") for each in others} == {("", None)}
 
 
-def test_during_the_upgrade_a_skipped_deposit_is_only_read_again(rows, beside_0_4_0):
-    deposit = rows.deposit(5, is_final=False)
-    reread_skipped(CHAIN, 5)
-    assert stored(deposit, "is_final", "doubt") == (False, "")
-    assert stored(deposit, "reread_at")
-
-
 def test_after_a_restore_only_an_internal_deposit_waits_for_its_transfer(rows):
     rows.enter_restored_state()
     rows.reading(5, 200)

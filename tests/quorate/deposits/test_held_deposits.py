@@ -14,11 +14,9 @@ from quorate.deposits.evm.reading.networks import RULES
 from quorate.deposits.evm.settlement import settle_deposit
 from quorate.deposits.models import AddressBalance, Adjustment, ChainCursor, Deposit, TraceGap
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text
-from tests.tss.simulation import SYSTEM
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import ApiKey, Vault
+from vaults.models import ApiKey
 
 
 @pytest.fixture
@@ -118,18 +116,3 @@ def test_money_that_was_booked_as_an_adjustment_covers_no_later_deposit(vault):
         **Holding.of(first)._asdict(), vault=vault, decimals=6, amount=7, block_number=6
     )
     assert deposit(first.address.address, 7, number=8).hold_reason == "balance_too_low"
-
-
-def test_nothing_is_held_while_a_worker_of_the_previous_release_may_run(vault):
-    Vault.objects.update(history_tip="")
-    upgrades.reopen(SYSTEM, "0.4.0")
-    assert deposit(allocate(vault, "customer"), arrives=False).state == "Confirmed"
-
-
-def test_a_held_or_voided_deposit_rules_out_a_rollback(ada, held):
-    Vault.objects.update(history_tip="")
-    with pytest.raises(ServiceError, match="is held"):
-        upgrades.reopen(SYSTEM, "0.4.0")
-    settle(ada, held, "void")
-    with pytest.raises(ServiceError, match="was voided"):
-        upgrades.reopen(SYSTEM, "0.4.0")

@@ -50,16 +50,6 @@ def test_a_deposit_that_is_first_seen_in_a_final_block_is_announced_once(rows):
     assert (events(), announced) == (["confirmed"], [deposit.pk])
 
 
-@pytest.mark.core
-def test_during_the_upgrade_finality_alone_confirms_a_deposit_that_was_not_reorged(rows, beside_0_4_0):
-    deposit = rows.new_deposit(5)
-    record(deposit)
-    assert outcomes(deposit) == ["Mined"]
-    orphan = rows.deposit(5, block_hash=ORPHANED)
-    record(rows.new_deposit(5, id=deposit.pk), is_final=True)
-    assert outcomes(deposit, orphan) == ["Confirmed", "Reorged"]
-
-
 def test_a_deposit_that_a_reading_lacks_is_held_once_and_only_if_its_block_is_final(rows):
     deposit = rows.deposit(5, is_final=False)
     record(readings=[rows.new_reading(5, 100)])

@@ -49,12 +49,10 @@ def test_a_settlement_checks_the_deposit_as_it_is_under_the_lock(rows, meanwhile
         settle(deposit, arrived=True)
 
 
-def test_a_settlement_needs_an_administrator_and_a_finished_upgrade(rows, beside_0_4_0):
+def test_a_settlement_needs_an_administrator(rows):
     deposit = rows.deposit(5, hold_reason="unreadable")
     with pytest.raises(ServiceError, match="Only an administrator"):
         settle(deposit, arrived=True, role="operator")
-    with pytest.raises(ServiceError, match="upgrade finish"):
-        settle(deposit, arrived=True)
 
 
 @pytest.mark.core

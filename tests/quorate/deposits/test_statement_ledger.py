@@ -20,8 +20,6 @@ from quorate.payments.models import Account, Transfer, WatchedAddress
 from tests.foundation.db.query_plans import analyse, copy_row, count_rows_read
 from tests.quorate.deposits.books import OUTSIDE, Books, at
 from tests.quorate.deposits.rows import CHAIN, block_hash
-from tests.tss.simulation import SYSTEM
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Member, Vault
@@ -99,10 +97,13 @@ def test_merging_the_readings_of_a_rebasing_balance_keeps_each_days_closing_bala
 
 @pytest.mark.core
 @pytest.mark.released
-def test_what_an_older_release_wrote_after_a_rollback_is_dated_from_its_transfers(books, rows):
+def test_what_an_older_release_wrote_is_dated_from_its_transfers(books, rows):
     books.balances[OWN] -= 103
     books.pay("01-12", OUTSIDE, OWN, 0)
-    upgrades.reopen(SYSTEM, "0.5.0")
+    # These are the columns and tables that releases before 0.6.0 lack.
+    DayTotals.objects.all().delete()
+    BalanceReading.objects.update(vault_id=None)
+    VaultScan.objects.update(sum_at=at("01-12"))
     rows.outflow(2, 103, first_nonce=0, last_nonce=0)
     account = Account.objects.create(vault=rows.vault, chain_id=CHAIN, address=OWN, path=[])
     Transfer.objects.create(
@@ -120,9 +121,8 @@ def test_what_an_older_release_wrote_after_a_rollback_is_dated_from_its_transfer
         block_hash=block_hash(2),
         mined_at=at("01-12"),
     )
-    with pytest.raises(ServiceError, match="upgrade finish"):
+    with pytest.raises(ServiceError, match="still being read"):
         books.figures()
-    upgrades.finish(SYSTEM)
     # This chain has no provider to ask.
     chain = SimpleNamespace(
         chain_id=CHAIN, writing=nullcontext, map=map, cursor=SimpleNamespace(final_number=9)

@@ -23,9 +23,7 @@ from tests.tss.simulation import SYSTEM
 from tss.documents import parse_intent
 from tss.models import TssRequest
 from tss.services import replace_request
-from vaults import upgrades
-from vaults.errors import ServiceError
-from vaults.models import ApiKey, Vault
+from vaults.models import ApiKey
 from wire.signing.signed_request import verify
 
 pytestmark = pytest.mark.paired
@@ -276,19 +274,6 @@ def test_an_invalid_sweep_is_refused_at_once(customers, pipeline, monkeypatch):
     monkeypatch.setattr(sweep_senders, "followed_chains", list)
     assert customers.post().error == (400, 2029, "senders")
     assert not Sweep.objects.exists()
-
-
-@pytest.mark.core
-def test_a_sweep_waits_for_the_upgrade_and_then_prevents_a_rollback(customers):
-    Vault.objects.update(history_tip="")
-    upgrades.reopen(SYSTEM, "0.4.0")
-    assert "upgrade finish" in customers.post().json["error_message"]
-    upgrades.finish(SYSTEM)
-    customers.post()
-    for reason in ("runs", "has requested gas"):
-        with pytest.raises(ServiceError, match=reason):
-            upgrades.reopen(SYSTEM, "0.4.0")
-        advance()
 
 
 @pytest.mark.embedded

@@ -75,7 +75,3 @@ def test_a_backlog_of_waiting_requests_does_not_flood_the_mailboxes(keyed, payme
     assert count_after_sweeps() == 2
     Letter.objects.update(created_at=F("created_at") - timedelta(hours=5))
     assert count_after_sweeps() == 3
-
-
-def test_no_offline_email_is_queued_during_an_upgrade(payment, beside_0_3_0):
-    assert approver_emails.queue_due_emails() == 0

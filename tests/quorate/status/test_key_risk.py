@@ -30,7 +30,7 @@ from tss.models import ShareBackup, ShareSet
 from tss.nodes import backup_status, key_risk
 from vaults import representation, services, upgrades
 from vaults.errors import ServiceError
-from vaults.models import Holder, HolderStatus, Node, ReleaseUpgrade, RootKey, Vault
+from vaults.models import Holder, HolderStatus, Node, RootKey, Vault
 from vaults.scopes import ALL_SCOPES, WALLET_SCOPES
 from wire.address_list import AddressQuery
 
@@ -241,11 +241,10 @@ def test_a_deposit_to_an_address_from_the_root_key_raises_the_alert(entrances):
 
 
 @pytest.mark.security
-def test_a_new_key_waits_for_backups_during_an_upgrade_and_goes_on_after_a_rollback(db):
-    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
+def test_a_new_key_waits_for_backups_until_the_upgrade_is_finished(during_upgrade):
+    """A process of 0.7.0 may have given out its addresses, so it then counts as a key in use."""
     SimulatedCoordinator.with_key(2, 2)
     assert withheld()
-    upgrades.reopen(SYSTEM, "0.7.0")
     upgrades.finish(SYSTEM)
     assert (health().label, alerts(), withheld()) == ("Key at risk", 1, "")
 

@@ -12,9 +12,7 @@ from quorate.webhooks.custom_headers import MAX_HEADERS, MAX_NAME, MAX_VALUE, Ec
 from tests.quorate.console.browsing import database_snapshot
 from tests.quorate.webhooks.conftest import deliver, emit
 from tests.quorate.webhooks.receiver import ReceiverReply, running_receivers
-from tests.vaults.conftest import ACTOR, VAULT_CREATED
-from vaults import upgrades
-from vaults.errors import ServiceError
+from tests.vaults.conftest import VAULT_CREATED
 from vaults.models import SignedRequest
 
 pytestmark = pytest.mark.embedded
@@ -162,14 +160,3 @@ def test_an_escaped_or_partial_echo_is_masked():
     echoes = (value[6:], value[:12], value.upper(), in_json, in_json.replace("/", "\\/"), html.escape(value))
     for echo in (*echoes, quote(value), quote(value, safe=""), "ann:hunter2", "hunter2", "abc"):
         assert mask.apply(f"got ({echo})", 100) == "got ([secret])", echo
-
-
-def test_headers_stop_a_rollback_and_wait_for_the_upgrade(tenant):
-    endpoint_id = create(tenant).json["endpoint_id"]
-    with pytest.raises(ServiceError, match=endpoint_id):
-        upgrades.reopen(ACTOR, "0.6.0")
-    change(tenant, status="STATUS_INACTIVE")
-    upgrades.reopen(ACTOR, "0.6.0")
-    for reply in (create(tenant), change(tenant, status="STATUS_ACTIVE"), change(tenant, headers={"A": "1"})):
-        assert reply.error == (400, 2029, "")
-    assert change(tenant, status="STATUS_ACTIVE", headers={}).status == 200

@@ -10,11 +10,10 @@ from django.utils import timezone
 
 from foundation.events import subscriptions
 from foundation.events.catalogue import EVENT_TYPES
-from foundation.events.models import Delivery, WebhookEndpoint
+from foundation.events.models import Delivery
 from quorate.webhooks import services
 from tests.quorate.webhooks.conftest import add_endpoint, emit
 from tests.vaults.conftest import ACTOR, VAULT_CREATED
-from vaults import upgrades
 
 pytestmark = pytest.mark.embedded
 
@@ -96,15 +95,3 @@ def test_the_command_creates_updates_and_tests_an_endpoint(tenant, tmp_path):
     file.write_text("{}")
     changed = run("update", chosen, f"--headers-file={file}", "--status=STATUS_INACTIVE")
     assert (changed["headers"], changed["status"], changed["url"]) == ({}, "STATUS_INACTIVE", URL)
-
-
-def test_a_rollback_turns_patterns_into_types_and_new_patterns_wait_for_the_upgrade(tenant):
-    endpoint = add_endpoint(tenant, URL, KEY_REQUESTS, VAULT_CREATED)
-    upgrades.reopen(ACTOR, "0.6.0")
-    assert WebhookEndpoint.objects.get().subscribed_events == [*KEY_REQUEST_TYPES, VAULT_CREATED]
-    assert create(tenant, KEY_REQUESTS).error == (400, 2029, "")
-    path, body = f"/webhooks/endpoints/{endpoint.pk}", {"subscribed_events": [KEY_REQUESTS]}
-    assert tenant.client.put(path, body).error == (400, 2029, "")
-    assert create(tenant, VAULT_CREATED).status == 201
-    upgrades.finish(ACTOR)
-    assert tenant.client.put(path, body).json["subscribed_events"] == [KEY_REQUESTS]

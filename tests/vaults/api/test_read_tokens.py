@@ -11,14 +11,13 @@ from django.urls import get_resolver
 
 from foundation.audit.sequencer import current_rows
 from product import VERSION
-from tests.tss.simulation import skip_backup_default
 from tests.vaults.api.callers import exhaust_limit
 from tests.vaults.api.endpoints import UNKNOWN, ids_of, patterns
 from tests.vaults.api.tokens import Reader, send_bearer
 from tests.vaults.client import send
 from tests.vaults.conftest import ACTOR, enrol
 from tests.vaults.openapi_conformance import document, resolve_reference
-from vaults import scopes, services, upgrades
+from vaults import scopes, services
 from vaults.api import read_tokens
 from vaults.errors import ServiceError
 from vaults.models import ReadToken, Vault
@@ -188,10 +187,7 @@ def test_an_unusable_token_is_not_created(tenant, other_tenant):
 
     refuse("from 1 to 365", days=0)
     refuse("from 1 to 365", days=366)
-    refuse("must belong", vaults=[foreign := Vault.objects.get(pk=other_tenant.vault())])
-    skip_backup_default(foreign)
-    upgrades.reopen(ACTOR, "0.5.0")
-    refuse("upgrade finish")
+    refuse("must belong", vaults=[Vault.objects.get(pk=other_tenant.vault())])
     services.set_enabled(actor=ACTOR, user=member.user, enabled=False)
     refuse("is disabled")
     assert ReadToken.objects.count() == 1

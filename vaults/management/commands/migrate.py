@@ -11,10 +11,14 @@ from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.recorder import MigrationRecorder
 
-from product import VERSION
+from product import PREVIOUS_VERSION, VERSION
 from vaults import upgrades
+from vaults.actors import Actor
 from vaults.late_locking import late_locking
 from vaults.migration_executor import fast_migrations
+from vaults.models import Node
+from vaults.representation import is_outdated
+from vaults.selectors import retired_nodes
 
 # Requests queue behind a migration that waits for a lock. The limit is well below Postgres's deadlock_timeout
 # of one second, so in a deadlock the migration gives way, and the request does not fail.
@@ -24,7 +28,7 @@ _MAX_TRIES, _PAUSE_S = 100, 1.0
 
 
 class Command(migrate.Command):
-    help = "Update the database schema. A coordinator of 0.3.0 or newer may keep running meanwhile."
+    help = f"Update the database schema. Only a coordinator of {PREVIOUS_VERSION} may keep running meanwhile."
     # `QuorateCommand` explains why the other checks are left out.
     requires_system_checks = (Tags.database, Tags.models)
 
@@ -33,7 +37,7 @@ class Command(migrate.Command):
         parser.add_argument(
             "--ignore-sessions",
             action="store_true",
-            help="upgrade from 0.1.0 or 0.2.0 although some database sessions may belong to that release",
+            help="upgrade from an older release although some database sessions may belong to that release",
         )
 
     @fast_migrations()
@@ -41,18 +45,26 @@ class Command(migrate.Command):
         only_reads = options["plan"] or options["check_unapplied"]
         if only_reads or connection.vendor != "postgresql" or not MigrationRecorder(connection).has_table():
             super().handle(*args, **options)
-        elif options["migration_name"]:
-            # This is a step of a rollback, for which the coordinator is stopped.
-            super().handle(*args, **options)
-        elif blocking := [key for key in list_unapplied() if upgrades.needs_downtime(*key)]:
+        elif any(upgrades.needs_downtime(*key) for key in list_unapplied()) or upgrades.list_skipped():
             if not options["ignore_sessions"]:
-                _require_stopped(blocking)
+                _require_stopped()
+            super().handle(*args, **options)
+        elif options["migration_name"]:
             super().handle(*args, **options)
         else:
             self._migrate_between_requests(*args, **options)
-        # `quorate setup` and upgrade scripts migrate with verbosity 0, and their operator must know too.
-        if not only_reads and not list_unapplied() and not upgrades.is_finished(VERSION):
+        if only_reads or list_unapplied():
+            return
+        if upgrades.list_skipped():
+            # No older process runs, and none can be started again, so nothing has to wait.
+            upgrades.finish(Actor.system("upgrade"))
+        elif not upgrades.is_finished(VERSION):
+            # `quorate setup` and upgrade scripts migrate with verbosity 0, and their operator must know too.
             self.stdout.write(upgrades.REMINDER)
+        if outdated := _describe_outdated_nodes():
+            self.stdout.write(
+                f"These nodes stay offline until they run {PREVIOUS_VERSION} or newer: {outdated}."
+            )
 
     def _migrate_between_requests(self, *args: Any, **options: Any) -> None:
         """Apply each migration as soon as it gets its locks without holding up other transactions."""
@@ -83,13 +95,18 @@ def list_unapplied() -> list[tuple[str, str]]:
     return [(migration.app_label, migration.name) for migration, _ in plan]
 
 
-def _require_stopped(blocking: list[tuple[str, str]]) -> None:
+def _require_stopped() -> None:
     if others := upgrades.describe_other_releases():
         raise CommandError(
-            f"Nothing was migrated. A release before {upgrades.ROLLING_SINCE} must not run during these"
-            f" migrations: {', '.join(map('.'.join, blocking))}. {others} Stop the coordinator on every"
-            " machine, and run this command again. If it is stopped, add --ignore-sessions."
+            f"Nothing was migrated. Only {PREVIOUS_VERSION} can keep running during this upgrade, and only"
+            f" after its own `upgrade finish`. {others} Stop the coordinator on every machine, back up the"
+            " database, and run this command again. If it is stopped, add --ignore-sessions."
         )
+
+
+def _describe_outdated_nodes() -> str:
+    nodes = Node.objects.exclude(pk__in=retired_nodes()).only("name", "software").order_by("name")
+    return ", ".join(f"{each.name} ({each.software})" for each in nodes if is_outdated(each))
 
 
 def _limit_lock_wait(

@@ -1,4 +1,4 @@
-"""The command `manage.py upgrade (status | finish | reopen)`."""
+"""The command `manage.py upgrade (status | finish)`."""
 
 from typing import Any
 
@@ -8,7 +8,6 @@ from foundation.runtime.commands import QuorateCommand
 from product import VERSION
 from vaults import upgrades
 from vaults.actors import Actor
-from vaults.management.command_helpers import as_command_errors
 from vaults.management.commands.migrate import list_unapplied
 
 
@@ -18,33 +17,25 @@ class Command(QuorateCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         subcommands = parser.add_subparsers(dest="act", required=True)
         subcommands.add_parser("status", help="show the state of the upgrade, and sessions of other releases")
-        finish = subcommands.add_parser("finish", help="turn on what the previous release cannot read")
+        finish = subcommands.add_parser(
+            "finish", help="turn on what the previous release cannot read, which rules out a rollback"
+        )
         finish.add_argument(
             "--ignore-sessions",
             action="store_true",
             help="finish although some database sessions may belong to another release",
         )
-        reopen = subcommands.add_parser("reopen", help="stop writing the new formats, to prepare a rollback")
-        reopen.add_argument(
-            "--back-to",
-            choices=upgrades.ROLLBACK_TARGETS,
-            default=upgrades.ROLLBACK_TARGETS[-1],
-            help="the release that must be able to read what is written (default: the previous release)",
-        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         if list_unapplied():
             raise CommandError(f"The database is not migrated to {VERSION}. Run `quorate manage migrate`.")
-        actor, others = Actor.system("upgrade"), upgrades.describe_other_releases()
+        others = upgrades.describe_other_releases()
         if options["act"] == "finish":
             if others and not options["ignore_sessions"] and not upgrades.is_finished(VERSION):
                 raise CommandError(
                     f"{others} Upgrade or stop these processes, and run this command again. If none of them"
                     " is an older coordinator, add --ignore-sessions."
                 )
-            upgrades.finish(actor)
-        elif options["act"] == "reopen":
-            with as_command_errors():
-                upgrades.reopen(actor, options["back_to"])
+            upgrades.finish(Actor.system("upgrade"))
         state = "finished" if upgrades.is_finished(VERSION) else "not finished"
         self.stdout.write(f"The upgrade to {VERSION} is {state}. {others}".strip())

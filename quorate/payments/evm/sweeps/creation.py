@@ -14,7 +14,6 @@ from quorate.payments.evm.accounts import Sender
 from quorate.payments.evm.provider import has_provider
 from quorate.payments.models import RestoreFinding, Sweep, SweepSender, WatchedAddress
 from quorate.payments.restore.state import require_not_restored
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Vault
@@ -22,7 +21,6 @@ from wire.signing.signed_request import SignedHttpRequest
 from wire.signing.sweep_request import MAX_SENDERS, SweepRequest
 from wire.signing.transfer_request import build_transfer_call
 
-SWEEPS_SINCE = "0.5.0"
 # The recorded balances belong to `quorate.deposits`, which this package may not import.
 SenderFinder = Callable[[Vault, SweepRequest], Sequence[Sender]]
 
@@ -46,7 +44,6 @@ def plan_sweep(vault: Vault, order: SweepRequest, actor: Actor, find_senders: Se
     """Check an order, outside any transaction. Raises ServiceError like `create_request`, and 2040."""
     if _find_existing(vault, order):
         return SweepPlan(vault, order)
-    upgrades.require_finished(SWEEPS_SINCE, "A sweep")
     require_not_restored(vault.pk)
     # The exclusion lets SQLite use the partial index.
     lost = vault.tss_requests.filter(external_id=order.external_id).exclude(external_id="")

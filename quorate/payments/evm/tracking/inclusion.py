@@ -280,7 +280,7 @@ class BlockTracker:
             lifecycle.change_transfer(
                 transfer,
                 outcome=str(verdict.outcome),
-                amount_received=outcomes.amount_before_finality(verdict),
+                amount_received=verdict.amount_received,
                 reason=outcomes.describe_before_finality(
                     transfer, verdict, receipt.transaction_hash, block.number
                 ),

@@ -15,7 +15,6 @@ from quorate.payments.evm.tracking import evidence
 from quorate.payments.evm.tracking.evidence import Verdict
 from quorate.payments.evm.tracking.payment_events import record_payment_event
 from quorate.payments.models import Account, Attempt, Transfer, TransferState
-from vaults import upgrades
 from wire.signing.transfer_request import format_amount
 
 # A pass asks again about at most this many transfers without evidence. It asks about each in every pass at
@@ -67,15 +66,6 @@ def describe_before_finality(transfer: Transfer, verdict: Verdict, transaction_h
     return f"{reason} Block {block} is not final yet." if reason and is_known else reason
 
 
-def amount_before_finality(verdict: Verdict) -> int | None:
-    """Return the `amount_received` to store while a reorg is still possible.
-
-    A worker of 0.3.0 does not clear it after a reorg, so it would count as evidence about another block.
-    """
-    amount = verdict.amount_received
-    return amount if amount is None or upgrades.is_finished("0.4.0") else None
-
-
 def report_outcome(attempt: Attempt, outcome: str, block: int | None) -> None:
     """Emit `quorate.payment.mined` or `failed` for the mined attempt, unless its outcome is unknown."""
     if outcome != TransferState.MINED:
@@ -112,7 +102,7 @@ def record_verdict(transfer: Transfer, verdict: Verdict, *, is_final: bool) -> N
         reason=reason,
         rows=partial(report_new_outcome if is_new else _report_final_refusal, transfer),
         outcome=str(verdict.outcome),
-        amount_received=verdict.amount_received if is_final else amount_before_finality(verdict),
+        amount_received=verdict.amount_received,
     )
 
 

@@ -11,7 +11,6 @@ from django.test import Client as Browser
 from django.urls import reverse
 
 from product import VERSION
-from quorate.accounts.services import invitations
 from quorate.dashboard import tasks
 from quorate.dashboard.models import KeyPlan
 from quorate.vault_setup import key_plans
@@ -125,19 +124,6 @@ def test_wrong_input_creates_nothing(coordinator, ada, changes, message):
     response = submit(ada, coordinator, **changes)
     assert (response.status_code, message in response.content.decode()) == (400, True)
     assert database_snapshot() == before
-
-
-def test_during_an_upgrade_the_form_creates_nothing(coordinator, ada, beside_0_3_0):
-    before = database_snapshot()
-    assert "upgrade finish" in submit(ada, coordinator).content.decode()
-    assert database_snapshot() == before
-
-
-def test_during_an_upgrade_an_invitation_has_only_the_accounts_code(coordinator, beside_0_3_0):
-    member = create_member(coordinator, "ben", "approver")
-    _, fragment = invitations.invite(actor=SYSTEM, member=member, by_email=False, may_add_node=True)
-    assert "&" not in fragment
-    assert invitations.may_add_own_node(member)
 
 
 @pytest.mark.core

@@ -108,12 +108,6 @@ def test_a_test_event_goes_only_to_the_endpoint_of_the_page(tenant):
     assert "Nothing was changed" in words(submit_form(operator, "webhook", first.pk, act="x"), 400)
 
 
-def test_a_group_is_saved_as_its_types_during_an_upgrade(tenant, beside_0_6_0):
-    form = {"url": URL, "subscribed_events": ["mpc_vaults.*"]}
-    submit_form(member(tenant, "operator"), "new_webhook", tenant.organisation.pk, **form)
-    assert WebhookEndpoint.objects.get().subscribed_events == subscriptions.expand(["mpc_vaults.*"])
-
-
 def test_the_period_of_a_resend_is_in_the_current_time_zone():
     with timezone.override(ZoneInfo("Asia/Tokyo")):
         form = ResendForm({"since": "2026-03-01T09:00"})

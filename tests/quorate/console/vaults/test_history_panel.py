@@ -13,7 +13,6 @@ from tests.tss.simulation import SYSTEM, reload_request
 from tss import metrics
 from tss.models import TssRequest
 from tss.services import freeze_vault
-from vaults import upgrades
 from vaults.models import Node
 from wire.votes.freeze import SignedFreeze
 
@@ -50,10 +49,6 @@ def test_a_vault_without_a_key_has_no_history(coordinator, ann):
 
 def test_the_panel_says_what_is_missing_for_the_switch(keyed, unproved, ann, olga):
     assert "ask an operator or an administrator" in overview(ann, keyed)
-    upgrades.reopen(SYSTEM, "0.4.0")
-    assert "quorate manage upgrade finish" in overview(olga, keyed)
-    assert "Switch to a proved history" not in overview(olga, keyed)
-    upgrades.finish(SYSTEM)
     report_version("0.4.0", keyed.signers[1])
     assert "upgrade their nodes to 0.5.0 or newer: Holder B (0.4.0)." in overview(olga, keyed)
     assert "Switch to a proved history" not in overview(olga, keyed)

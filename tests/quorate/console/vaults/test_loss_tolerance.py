@@ -73,11 +73,11 @@ def test_the_vault_page_shows_whether_the_key_survives_the_loss_of_chosen_holder
     assert "With all current holders, the key can be used" in page
     a, b, c = (signer.node_id for signer in keyed.signers)
     query = f"?gone={a}&gone={b}&gone=quoNobody"
-    page = " ".join(read_page(ann, "vault", str(keyed.vault.id), query=query).split())
+    page = " ".join(read_page(ann, "vault_recovery", str(keyed.vault.id), query=query).split())
     assert "With 2 holders lost, no group can sign, but the Recovery group can recover the key." in page
     assert page.count("assumed lost") == 3
     erin = next(each for each in keyed.others if each.name == "Erin").node_id
-    page = read_page(ann, "vault", str(keyed.vault.id), query=f"{query}&gone={c}&gone={erin}")
+    page = read_page(ann, "vault_recovery", str(keyed.vault.id), query=f"{query}&gone={c}&gone={erin}")
     assert "the key is lost unless holders come back" in page
 
 

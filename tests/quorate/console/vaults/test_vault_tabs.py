@@ -65,21 +65,6 @@ def test_after_a_recovery_the_tabs_show_the_replacement(keyed, recovery_group, a
 
 
 @pytest.mark.core
-def test_old_vault_urls_still_show_addresses_and_the_loss_simulation(keyed, ann):
-    address, lost = "m/84/0/0/0/5", "With 1 holder lost"
-    gone = keyed.signers[0].node_id
-    overview = words(page(ann, "vault", keyed.vault.id))
-    assert "m/" not in overview
-    assert "quorate-signer" not in overview
-    assert address in words(page(ann, "vault", keyed.vault.id, **{"from": 5}))
-    assert "m/44/501/0" in words(page(ann, "vault", keyed.vault.id, addresses="sol/ed25519"))
-    assert lost in words(page(ann, "vault", keyed.vault.id, gone=gone))
-    both = words(page(ann, "vault", keyed.vault.id, gone=gone, **{"from": 5}))
-    assert address in both
-    assert lost in both
-
-
-@pytest.mark.core
 def test_the_policy_is_stated_in_plain_words(keyed, ann):
     payees = [
         {"name": f"Supplier {n}", "chain": "chain 1", "address": evm_checksum_address(bytes([n]) * 20)}

@@ -8,8 +8,6 @@ from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.payments.conftest import read_gauge
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
-from vaults import upgrades
-from vaults.errors import ServiceError
 
 pytestmark = pytest.mark.paired
 
@@ -52,8 +50,6 @@ def test_an_administrator_ends_the_state_and_an_operator_decides(site):
     assert read_gauge("quorate_transfers_held")["1"] == 2
     assert "Resume or cancel" in read("admin:transfer", lost.pk)
     assert "external id lost" in read("desk:held_transfer", lost.pk)
-    with pytest.raises(ServiceError, match="after a restore"):
-        upgrades.reopen(SYSTEM, "0.5.0")
     rebuilt = site.pipeline.newest_request(lost)
     assert "Held" in read("admin:request", rebuilt.pk)
     for path in ("", "/explain", "/timeline"):

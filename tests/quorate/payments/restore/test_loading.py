@@ -34,7 +34,7 @@ from tests.tss.simulation import SYSTEM
 from tests.waiting import wait_for
 from vaults import services, upgrades
 from vaults.errors import ServiceError
-from vaults.models import ApiKey, Organisation
+from vaults.models import ApiKey, Organisation, ReleaseUpgrade
 from vaults.withdrawals import record
 
 
@@ -168,7 +168,7 @@ def test_a_redis_that_refuses_info_still_keeps_the_record(database, monkeypatch)
     assert database.load()["withdrawn_again"] == ["api_key: leaked"]
 
 
-def test_a_move_keeps_event_numbers_allocation_and_the_rollback(database, monkeypatch):
+def test_a_move_keeps_event_numbers_and_allocation(database, monkeypatch):
     database.lose_everything(monkeypatch)
     assert database.load("--move")["next_steps"] == ["Start the coordinator."]
     state.notice_evidence()
@@ -180,12 +180,22 @@ def test_a_move_keeps_event_numbers_allocation_and_the_rollback(database, monkey
     detection.count_on_commit()
     database.back_up()
     assert "access" not in database.load(), "the move has refilled the record"
-    database.lose_everything(monkeypatch)
-    database.load("--move")
-    upgrades.reopen(SYSTEM, "0.5.0")
-    assert "access" in database.load(), "older releases record nothing"
-    with pytest.raises(ServiceError, match="restored access"):
-        upgrades.reopen(SYSTEM, "0.6.0")
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("is_finished_later", [False, True])
+def test_a_backup_from_beside_a_release_that_recorded_no_withdrawals_needs_a_review(
+    database, is_finished_later
+):
+    detection.count_on_commit()
+    database.back_up()
+    assert "access" not in database.load()
+    ReleaseUpgrade.objects.create(version="0.7.0")
+    detection.count_on_commit()
+    database.back_up()
+    if is_finished_later:
+        upgrades.finish(SYSTEM)
+    assert "access" in database.load()
 
 
 @pytest.mark.security

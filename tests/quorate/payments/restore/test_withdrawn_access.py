@@ -32,7 +32,7 @@ from vaults import services
 from vaults.models import AccessChange, ApiKey, EnrolmentCode, Member, Node, ReadToken
 from vaults.scopes import ALL_SCOPES
 from vaults.services.nodes import expire_enrolment_codes
-from vaults.withdrawals import kinds, record
+from vaults.withdrawals import changes, kinds, record
 
 pytestmark = [pytest.mark.security, pytest.mark.embedded]
 PASSWORD, ISSUER = "correct horse battery", "https://sso.example.com"
@@ -287,7 +287,7 @@ def test_nobody_is_warned_about_an_unrecorded_grant_or_gap(team, monkeypatch, ca
     WITHDRAWALS["enabled code"](team)
     stop_record(monkeypatch)
     services.set_enabled(actor=SYSTEM, user=team.user, enabled=True)
-    access.mark_gap()
+    changes.mark_gap()
     assert "make the change again" not in caplog.text
 
 
@@ -353,7 +353,7 @@ def test_the_record_is_complete_for_a_dump_unless_it_may_have_missed_something(
     if flaw == "older processes":
         monkeypatch.setattr(access.upgrades, "is_finished", lambda _: False)
     elif flaw:
-        access.mark_gap()
+        changes.mark_gap()
         CommitCounter.objects.update(counted_at=timezone.now() - timedelta(hours=1))
     if not is_stated:
         CommitCounter.objects.update(database_identity="another")

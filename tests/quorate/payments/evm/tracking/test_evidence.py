@@ -82,14 +82,6 @@ def test_logs_that_vanish_do_not_undo_a_payment(pipeline):
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
 
 
-def test_during_an_upgrade_only_final_evidence_is_stored(pipeline, beside_0_3_0):
-    transfer = pipeline.broadcast(asset="USDC")
-    mine(pipeline)
-    assert summary(pipeline, transfer) == ("Mined", "Confirmed", None)
-    pipeline.settle()
-    assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
-
-
 def test_the_warning_returns_after_an_older_worker_has_cleared_it(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     change_receipts(pipeline, logs=[])
