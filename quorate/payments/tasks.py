@@ -5,12 +5,13 @@ from celery import shared_task
 from foundation.runtime import jobs
 from foundation.runtime.task_queue import Queue
 from quorate.payments.evm import balance_cache
+from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.evm.tracking import worker
 from quorate.payments.evm.wakeups import TRACK
 from quorate.payments.restore import access, detection, ending, state
 
 # Importing a job registers it.
-__all__ = ["ending"]
+__all__ = ["ending", "sweep_worker"]
 
 
 @shared_task(name=TRACK)

@@ -1,5 +1,7 @@
 """Requests, chains and deliveries can have their own Celery workers."""
 
+import subprocess
+import sys
 from unittest.mock import Mock
 
 import pytest
@@ -11,6 +13,7 @@ from config.environment import InvalidSetting, read_choices
 from foundation.runtime import task_queue
 from foundation.runtime.celery_heartbeats import WorkerHeartbeatStep
 from foundation.runtime.task_queue import Queue
+from product import ROOT
 from quickstart.processes import python_command
 from tests.live.stack import Stack
 from tests.quorate.webhooks.receiver import Receiver
@@ -89,3 +92,19 @@ def test_a_key_is_generated_while_the_workers_for_chains_and_deliveries_are_stop
     finally:
         receiver.close()
         stack.stop()
+
+
+@pytest.mark.core
+def test_a_new_worker_registers_every_kind_of_job():
+    """A job that only a web page imports would be known in the tests, but never run in production."""
+    program = """
+import django; django.setup()
+from foundation.runtime.jobs import list_kinds
+from pathlib import Path
+known = list_kinds()
+for file in (*Path("quorate").rglob("*.py"), *Path("tss").rglob("*.py")):
+    if "Job(" in file.read_text():
+        __import__(".".join(file.with_suffix("").parts))
+assert known == list_kinds(), {each.name for each in list_kinds() if each not in known}
+"""
+    subprocess.run([sys.executable, "-c", program], cwd=ROOT, check=True)
