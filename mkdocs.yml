@@ -150,7 +150,6 @@ nav:
       - reference/glossary.md
   - Older releases:
       - older-releases/unproved-vaults.md
-      - older-releases/policy-versions.md
   - Specification for auditors:
       - specification/reviewing.md
       - specification/trust-rules.md

@@ -13,15 +13,19 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 import venv
+from collections.abc import Iterator
 from contextlib import suppress
 from importlib.metadata import distributions
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 
 from bin._bootstrap import BootstrapError, find_lock, find_pip_wheel, run_pip
 from bin._debian import DebianError, print_progress
 from product import INSTALL_MARKER, ROOT, VERSION
+from signers.platforms.systemd_quoting import parse_exec_start
 
 # The command, the source folder and the lock of each program.
 _PROGRAMS = {"coordinator": ("quorate", ".", "run"), "node": ("quorate-signer", "signers", "signer")}
@@ -31,6 +35,8 @@ _PIPX_METADATA = "pipx_metadata.json"
 # This file of an environment names the interpreter that QUORATE_PYTHON chose.
 _CHOSEN_PYTHON = "quorate-python.txt"
 _UNIT_FOLDERS = ("/etc/systemd/system", "~/.config/systemd/user")
+# This is `LocalPolicy.LATEST`, which cannot be imported before the node's dependencies are installed.
+_RULES_VERSION = 7
 
 
 def main(arguments: list[str]) -> int:
@@ -50,6 +56,11 @@ def main(arguments: list[str]) -> int:
         help="use PREFIX/bin and PREFIX/lib (default: the existing installation, or else /usr/local for root"
         " and ~/.local for other users)",
     )
+    parser.add_argument(
+        "--accept-pause",
+        action="store_true",
+        help="install although a node's outdated policy.toml will approve no payment until you update it",
+    )
     options = parser.parse_args(arguments)
     name = _PROGRAMS[options.program][0]
     command = options.prefix.resolve() / "bin" / name if options.prefix else find_command(name)
@@ -57,6 +68,8 @@ def main(arguments: list[str]) -> int:
         if not os.environ.get("QUORATE_PYTHON") and (python := _find_chosen_python(command)):
             script = str(ROOT / "bin/install")
             os.execve(script, [script, *arguments], os.environ | {"QUORATE_PYTHON": python})  # noqa: S606
+        if not options.accept_pause:
+            check_rules_files(name)
         install(options.program, command, set(options.extra))
     except KeyboardInterrupt:
         print_progress("The installation was interrupted. Run the same command again to complete it.")
@@ -80,6 +93,71 @@ def find_command(name: str) -> Path:
     # pipx uses the personal folder for root too, and that folder is often not on PATH.
     paths = (default, personal, shutil.which(name))
     return next((Path(path).absolute() for path in paths if path and os.path.lexists(path)), default)
+
+
+def check_rules_files(name: str) -> None:
+    """Raise BootstrapError if a node that the program `name` runs would stop approving payments by itself."""
+    problems = []
+    for folder in dict.fromkeys(_find_node_folders(name)):
+        # Another user's node is private, and a node refuses everything with an invalid file anyway.
+        with suppress(OSError, ValueError, TypeError, KeyError):
+            path = Path(folder, "policy.toml")
+            if edits := list_rule_edits(tomllib.loads(path.read_text("utf-8-sig"))):
+                problems += [f"{path} is outdated:", *(f"  * {edit}" for edit in edits)]
+    if problems:
+        advice = (
+            "Make these edits (docs/operators/upgrading.md), and run this command again. Or add"
+            " --accept-pause, and afterwards run the node's command `policy --upgrade`."
+        )
+        heading = f"nothing was changed, because with {VERSION} a node would approve no payment by itself."
+        raise BootstrapError("\n".join([heading, *problems, advice]))
+
+
+def list_rule_edits(policy: dict[str, Any]) -> list[str]:
+    """Return the edits that keep a policy.toml from being paused (`LocalPolicy.is_paused`)."""
+    signing = {at: rule for at, rule in enumerate(policy.get("rule", ())) if "Sign" in rule["types"]}
+    is_unattended = any(rule["action"] in ("auto", "passkey") for rule in signing.values())
+    is_outdated = policy["version"] < _RULES_VERSION and not policy.get("demo")
+    if not (is_outdated and (is_unattended or "Sign" in policy.get("passkey_alone", ()))):
+        return []
+    edits = []
+    for position, rule in signing.items():
+        if rule["action"] == "auto" and "requesters" not in rule:
+            edits.append(f"In rule[{position}], list your API keys in `requesters`.")
+        if rule["action"] == "auto" and not ({"per_day", "logins"} & {*rule} or rule.get("texts_only")):
+            edits.append(f"In rule[{position}], set `per_day`, `logins` or `texts_only = true`.")
+        if rule["action"] == "passkey" and "*" in rule["to"]:
+            edits.append(f'In rule[{position}], list the recipients in `to` instead of "*".')
+    return [*edits, f"Check what the rules will cover, and write version = {_RULES_VERSION}."]
+
+
+def _find_node_folders(name: str) -> Iterator[str]:
+    """Yield the folders that the environment and systemd's units name for nodes, and the default folder."""
+    yield os.environ.get("QUORATE_NODE_STATE") or os.path.expanduser("~/.quorate/node")
+    yield from filter(None, [os.environ.get("SERVICE_SIGNER_STATE")])
+    for _, text in _read_units():
+        line = re.search(r"^ExecStart=(.*)$", text, re.MULTILINE)
+        with suppress(ValueError, IndexError):
+            words = parse_exec_start(line[1]) if line else []
+            if Path(words[0]).name != name:
+                continue
+            settings = [text]
+            for file in re.findall(r"^EnvironmentFile=-?(.*)$", text, re.MULTILINE):
+                with suppress(OSError):
+                    settings.append(Path(file).read_text(errors="replace"))
+            yield from re.findall(
+                r"""(?:SERVICE_SIGNER|QUORATE_NODE)_STATE=["']?([^\s"']+)""", "\n".join(settings)
+            )
+            yield words[words.index("--state") + 1]
+
+
+def _read_units() -> Iterator[tuple[Path, str]]:
+    """Yield the path and the text of each systemd service."""
+    for folder in _UNIT_FOLDERS:
+        for unit in sorted(Path(os.path.expanduser(folder)).glob("*.service")):
+            # Another program's unit may be private, or a broken link.
+            with suppress(OSError):
+                yield unit, unit.read_text(errors="replace")
 
 
 def install(program: str, command: Path, extras: set[str]) -> None:
@@ -156,16 +234,12 @@ def _find_chosen_python(command: Path) -> str | None:
 def _warn_about_other_installations(command: Path) -> None:
     """Name each systemd unit that runs another copy of the program, which a restart would not upgrade."""
     pattern = re.compile(rf'^ExecStart="?(/.*?/{command.name})"? ', re.MULTILINE)
-    for folder in _UNIT_FOLDERS:
-        for unit in sorted(Path(os.path.expanduser(folder)).glob("*.service")):
-            # Another program's unit may be private, or a broken link.
-            with suppress(OSError):
-                match = pattern.search(unit.read_text(errors="replace"))
-                if match and Path(match[1]).resolve() != command.resolve():
-                    print_progress(
-                        f"Warning: {unit} runs {match[1]}, which was not upgraded. See"
-                        " docs/operators/packages.md."
-                    )
+    for unit, text in _read_units():
+        match = pattern.search(text)
+        if match and os.path.realpath(match[1]) != os.path.realpath(command):
+            print_progress(
+                f"Warning: {unit} runs {match[1]}, which was not upgraded. See docs/operators/packages.md."
+            )
 
 
 def _build(program: str, folder: Path, extras: set[str]) -> None:

@@ -253,7 +253,6 @@ SAFETY_STEPS = {
         "`quorate manage restored enter`",
         "Compare the output of `changes list` among the holders",
         "unproved-vaults.md#switching-an-older-vault",
-        "write `version = 6`",
         "write `version = 7`",
         "read the policy",
         "set up the second store",

@@ -2,7 +2,7 @@
 
 import uuid
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import chain
@@ -109,6 +109,7 @@ LEAVERS = Health(
     *_HOLDERS_TAB,
 )
 GROUP_DELETED = Health("warn", "Group deleted", "The vault can sign.", *_HOLDERS_TAB)
+RULES_OUTDATED = Health("warn", "Automatic payments paused", "", *_HOLDERS_TAB)
 NO_BACKUPS = Health(
     "warn", "Backups missing", "The vault can sign, but too few holders have a backup.", *_RECOVERY_TAB
 )
@@ -165,6 +166,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     signing = load_readiness(vaults, Holder.IS_COUNTED)
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
     holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
+    holders = holders.annotate(outdated_rules=F("node__setup__outdated_rules"))
     for holder in holders.select_related("group", "node").defer("group__manifest", "node__holder_card"):
         groups[holder.group.vault_id][holder.group_id].append(holder)
     requesters = Requesters(vaults)
@@ -213,7 +215,21 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     deleted = defaultdict(list)
     for vault_id, type in deleted_groups().filter(vault__in=vaults).values_list("vault", "type").distinct():
         deleted[vault_id].append(label_for(type))
-    return {vault.pk: _add_deletions(assess_one(vault), deleted[vault.pk]) for vault in vaults}
+    healths = {vault.pk: _add_deletions(assess_one(vault), deleted[vault.pk]) for vault in vaults}
+    return {
+        key: _add_outdated_rules(health, chain(*groups[key].values()), signing.get(key, ()))
+        for key, health in healths.items()
+    }
+
+
+def _add_outdated_rules(health: Health, holders: Iterable[Any], signers: Sequence[GroupReadiness]) -> Health:
+    """Name the signing holders whose rules are paused, even if something else is more urgent."""
+    types = {group.type for group in signers}
+    names = sorted({each.name for each in holders if each.outdated_rules and each.group.type in types})
+    if not names:
+        return health
+    sentence = "These holders must update their rules before their nodes approve payments by themselves"
+    return _add_sentences(RULES_OUTDATED if health == READY else health, f"{sentence}: {', '.join(names)}.")
 
 
 def _add_deletions(health: Health, kinds: Sequence[str]) -> Health:

@@ -122,7 +122,7 @@ def take_snapshot(
         rule_input=_load_rule_input(store, request, rules, payment.requester, now),
         decided_payment=payment.doubt,
         seen_book=load_seen_book(store, vault_id, request.policy.book)
-        if intent.sign and rules.is_strict and not rules.demo
+        if intent.sign and not rules.demo
         else None,
         restored=request_warnings.is_restored(store, now),
         load_warnings=lambda: [
@@ -151,7 +151,7 @@ def _load_rule_input(
     decision = store.requests.own_decision(digest, card.node_id)
     spent = []
     if intent.sign is not None and any(rule.per_day is not None or rule.fees_per_day for rule in rules.rules):
-        keys = {key for each in rules.view(RuleInput(intent)).slots for key in each}
+        keys = {key for each in RuleInput(intent).slots for key in each}
         spent = store.payments.sum_last_24_hours(intent.vault_id, now, digest, keys)
     return RuleInput(
         intent,

@@ -143,7 +143,7 @@ class RequestChecks:
                 return
             # The first entry that allows a call decides its amounts, so the matching rule's come first.
             calls = (*(rule.calls or () if rule else ()), *policy.calls, *request.policy.calls)
-            spending = policy.view(RuleInput(intent, request.policy.book, store.now())).with_calls(calls)
+            spending = RuleInput(intent, request.policy.book, store.now()).with_calls(calls)
             # A move to a collection address costs only its fees, also if the holder has approved it.
             if any(each.collects(spending) and each.applies_to(intent) for each in policy.rules):
                 spending = replace(spending, fees_only=True)

@@ -17,11 +17,10 @@ from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.proved_history import check_link
 from signers.checks.node_snapshot import NodeSnapshot
 from signers.checks.payments.repetition_rules import BEFORE_RECORDS
-from signers.checks.request_warnings import RESTORED, UNREAD
+from signers.checks.request_warnings import RESTORED
 from signers.checks.rules.local_policy import (
     ASK,
     AUTO,
-    BOUNDED_VERSION,
     BY_PASSKEY,
     BY_STRICTNESS,
     ON_NODE,
@@ -36,6 +35,7 @@ from wire.codec.fields import WireError
 from wire.holders.holder_card import BOTH, PASSKEY
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
+from wire.node_api.setup_report import OUTDATED_RULES
 from wire.policy.required_approvals import check_can_be_changed, check_enough_holders, keeps_policy
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
@@ -79,6 +79,12 @@ def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
         # An approval would make this node a signer, and the other holders would no longer be asked.
         if known.signing_obstacle is not None:
             raise known.signing_obstacle
+        if intent.sign is not None and known.card.kind == "service" and known.rules.is_paused:
+            raise RefusalError(
+                OUTDATED_RULES,
+                "policy.toml is outdated, and a service signer has nobody to ask: review and update the file"
+                " with `policy --upgrade`",
+            )
         _check_no_lockout(request, known)
         _check_returning_nodes(request, known)
         rules = _find_rules(request, known)
@@ -135,7 +141,7 @@ def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
 def _check_returning_nodes(request: CheckedRequest, known: NodeSnapshot) -> None:
     """Refuse a roster that could give the key to the coordinator's operator and former holders (R38)."""
     # The demo has few nodes, which programs that try out the API move from group to group.
-    if not known.returning or known.rules.version < BOUNDED_VERSION or known.rules.demo:
+    if not known.returning or known.rules.demo:
         return
     services = {card.node_id for card in request.manifest.holders if card.kind == "service"}
     if len({*services, *known.returning}) >= request.manifest.threshold:
@@ -176,6 +182,8 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     trusts_external_id = not all(rule.for_any_requester for rule in rules) and known.card.kind != "service"
     if silent := _find_silent_nodes(known, rules) if request.intent.sign else ():
         reason = "a holder in `not_frozen_by` has not recently stated that the vault is not frozen"
+    elif request.intent.sign and known.rules.is_outdated and (unattended or passkey_alone):
+        reason = "your policy.toml is outdated, and approves no payment by itself until you update it"
     elif action == ON_NODE or known.card.method == BOTH or known.quarantine is not None:
         reason = _BY_RULES
     elif _gives_share_without_proof(request.intent, known):
@@ -246,20 +254,15 @@ def _explain_node_only(request: CheckedRequest, known: NodeSnapshot, warnings: S
         intent, request.manifest, request.source_manifest, request.policy, request.new_policy, known.context
     )
     effects = [effect for decoded in intent.decoded_payloads for effect in decoded.effects]
-    if any(row.alarm and (known.rules.is_strict or not row.is_advisory) for row in list_changes(documents)):
+    if any(row.alarm for row in list_changes(documents)):
         return "the request weakens the vault's protection"
     if intent.type in ON_NODE_ONLY:
         return _BY_RULES
     # The coordinator chooses the form of a PolicyChange, and needs the older form only for older nodes.
-    if intent.type == POLICY_CHANGE and not intent.names_freezes and known.rules.version >= 4:
+    if intent.type == POLICY_CHANGE and not intent.names_freezes:
         return "the request also lifts freezes that your node has not seen"
     # An objection is not a veto, so it does not undo an approval that came before it.
-    ignored = (
-        RESTORED,
-        BEFORE_RECORDS,
-        *[OBJECTION] * bool(request.attempt),
-        *[UNREAD] * (not known.rules.is_strict),
-    )
+    ignored = (RESTORED, BEFORE_RECORDS, *[OBJECTION] * bool(request.attempt))
     if not all(each.startswith(ignored) for each in (*warnings, known.decided_payment) if each):
         return "your node has a warning about the request"
     if any(isinstance(effect, OwnerChangeEffect) for effect in effects):

@@ -8,8 +8,9 @@ from pathlib import Path
 import click
 
 from signers import __version__
-from signers.checks.rules.local_policy import POLICY_FILE, LocalRule, load_policy
+from signers.checks.rules.local_policy import POLICY_FILE, LocalPolicy, LocalRule
 from signers.checks.rules.rule_advice import (
+    describe_upgrade,
     find_address_book,
     list_file_warnings,
     list_overlap_warnings,
@@ -25,6 +26,7 @@ from signers.store.store import NodeStore, clock
 from signers.workflow.history.policy_description import describe_names
 from signers.workflow.machine_binding import allow_move
 from signers.workflow.node import create_node
+from signers.workflow.rule_file import RuleFile
 from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
 
@@ -90,28 +92,46 @@ def log(context: CliContext) -> None:
 
 
 @click.command()
+@click.option(
+    "--upgrade",
+    is_flag=True,
+    help="Show what an outdated file would approve in the current version, and update it if you agree.",
+)
 @pass_context
-def policy(context: CliContext) -> None:
+def policy(context: CliContext, upgrade: bool) -> None:
     """Validate DIR/policy.toml and show what it allows.
 
     Needs no password.
     """
     with context.open_node_store() as store:
-        local_policy = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
+        file = RuleFile(context.state / POLICY_FILE, store.setting("coordinator"))
+    if not upgrade or file.policy.version == LocalPolicy.LATEST:
+        _print_policy(context, file.policy)
+        if upgrade:
+            click.echo("policy.toml is up to date.")
+        return
+    text, upgraded = file.draft_upgrade()
+    click.echo(f"policy.toml has version {file.policy.version}. In version {upgraded.version}, it means:")
+    _print_policy(context, upgraded)
+    for form in describe_upgrade(file.policy):
+        click.echo(f"NEW: Within their limits, your Sign rules also cover {form}.")
+    click.confirm(f"Write version = {upgraded.version}, so that these rules apply?", abort=True)
+    with context.open_node_store() as store:
+        file.save(text)
+        store.log("rules_upgraded", f"policy.toml now has version {upgraded.version}")
+    click.echo("Updated policy.toml. Requests that already wait for you still need your decision.")
+
+
+def _print_policy(context: CliContext, local_policy: LocalPolicy) -> None:
+    with context.open_node_store() as store:
         unreachable = local_policy.find_unreachable_rules(store.setting("organisation_id"))
         anchors = [record.anchor for record in store.anchors.all()]
         vault_books = {anchor.vault_id: find_address_book(store, anchor) for anchor in anchors}
         overlaps = [[*list_overlap_warnings(store, local_policy, rule)] for rule in local_policy.rules]
         names = [[*_describe_names(store, rule, vault_books)] for rule in local_policy.rules]
     known_vaults = {"*", *vault_books}
-    if local_policy.version == 1 and local_policy.rules:
-        click.echo(
-            "WARNING: With version = 1, no rule limits payments, and automatic rules also sign messages that"
-            " cannot be decoded (blind signing). Use version = 7, in which rules can have `requesters`, `to`,"
-            " `most`, `per_day`, `fee` and `hours`."
-        )
     for warning in list_file_warnings(local_policy):
-        click.echo(f"NOTE: With these rules, {warning}.")
+        click.echo(f"WARNING: {warning}.")
     if local_policy.demo:
         click.echo("DEMO POLICY: This node automatically approves requests that a person should review.")
     for position, rule in enumerate(local_policy.rules):

@@ -47,7 +47,7 @@ def show(context: CliContext, vault: str | None) -> None:
 def confirm(context: CliContext, vault: str, yes: bool) -> None:
     """Show the policy of VAULT, and confirm that you have read it.
 
-    With version 7 of policy.toml, your rules use only the address book entries that you have read.
+    Your rules use only the address book entries that you have read.
     """
     with context.unlock_node() as node:
         _print(description := describe_policy(node.store, node.anchor(vault)))

@@ -28,8 +28,7 @@ def authorize_ceremony(
     is_sign = order.operation is WalletOperation.SIGN
     right = signing_right(order_chain(order), formatted=order.formatted) if is_sign else order.operation
     require_right(right, environment_rules)
-    if rules.is_strict:
-        _check_layout(order, environment_rules)
+    _check_layout(order, environment_rules)
     if sha256(request.message.encode()).hexdigest() != order.message_hash and order.message_hash:
         raise RefusalError("message_differs", "the message does not match the message hash in the order")
     if order.share_set:

@@ -1,7 +1,6 @@
 """The wallet signer's rules in DIR/wallets.toml, which its operator writes. Everything else is denied.
 
-- `version`: 1 or 2. Version 2 requires the operation export for a layout in which the user's shares
-  reach the threshold.
+- `version`: 2. Version 1 is read in the same way, which only refuses more.
 - `second_store`: the absolute path of the folder that `wallet-store init` has prepared.
 - `[[environment]]`: an application for whose wallets this signer holds shares.
     - `id`: the environment's ID.
@@ -13,9 +12,7 @@
       `public_key` (PEM) and optionally `audience`. Issuers are never taken from the coordinator.
 """
 
-import logging
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
 from typing import Annotated
 
@@ -51,11 +48,6 @@ class WalletRules(TomlTable):
     environments: Annotated[tuple[EnvironmentRules, ...], table_list(EnvironmentRules, "environment")] = ()
     second_store: Annotated[str, text()] = ""
 
-    @property
-    def is_strict(self) -> bool:
-        """Return whether the refusals of version 2 apply."""
-        return self.version >= 2
-
 
 def load_rules(path: Path) -> WalletRules:
     """Load the rules. A missing file gives no rules.
@@ -69,8 +61,6 @@ def load_rules(path: Path) -> WalletRules:
     for environment_id in ids:
         if ids.count(environment_id) > 1:
             raise NodeError("bad_policy", f"environment: {environment_id} is listed twice")
-    if not rules.is_strict:
-        _warn_about_version_1(path)
     return rules
 
 
@@ -78,15 +68,6 @@ def find_second_store(rules_path: Path) -> Path | None:
     """Return the folder of the second store, if the rules name one."""
     folder = load_rules(rules_path).second_store
     return Path(folder) if folder else None
-
-
-@cache
-def _warn_about_version_1(path: Path) -> None:
-    logging.getLogger("quorate.wallets").warning(
-        "event=old_rules detail=%s has version 1, so users can get their private key through a 2-of-3 layout"
-        " even if export is denied. Set version = 2 to refuse that.",
-        path,
-    )
 
 
 def rules_for(rules: WalletRules, environment_id: str) -> EnvironmentRules:

@@ -8,6 +8,7 @@ from signers.checks.request_warnings import is_restored
 from signers.checks.share_sets.retired_shares import list_retired, map_alerts
 from signers.errors import NodeError
 from signers.store.store import NodeStore, clock
+from signers.workflow.node import SignerNode
 
 
 def is_clock_behind(store: NodeStore) -> bool:
@@ -18,9 +19,9 @@ def is_clock_behind(store: NodeStore) -> bool:
     return False
 
 
-def list_alerts(store: NodeStore) -> list[tuple[str, str, str]]:
+def list_alerts(node: SignerNode) -> list[tuple[str, str, str]]:
     """Return the text of each banner, with the name and the path of its link."""
-    alerts = []
+    alerts, store = [], node.store
     for freeze in store.freezes.all_active():
         text, link = f"FROZEN. {describe_freeze(freeze, store)}", ("How to lift the freeze", "/vaults")
         if store.freezes.is_unsent(freeze):
@@ -38,6 +39,9 @@ def list_alerts(store: NodeStore) -> list[tuple[str, str, str]]:
     if is_restored(store, clock()):
         text = "Your node was restored, and approves nothing by itself until you resume its rules."
         alerts.append((text, "Repairs", "/repairs"))
+    if node.has_paused_rules():
+        text = "Your rules are outdated, so your node approves no payment by itself."
+        alerts.append((text, "Review and update them", "/rules/upgrade"))
     for vault_id, text in map_alerts(store, list_retired(store)).items():
         alerts.append((text, "Old key shares", f"/erasures/{quote(vault_id, safe='')}"))
     # One banner is enough for a node with many vaults. The next one follows when this policy is read.

@@ -119,7 +119,7 @@ class PageApp:
                 session = self._sessions.find(session_name, request.headers["Cookie"])
                 if session is None:
                     return self._login_page("/" if request.method == "POST" else target)
-                renderer = replace(self._make_renderer(session), alerts=list_alerts(self._node.store))
+                renderer = replace(self._make_renderer(session), alerts=list_alerts(self._node))
                 return self._route(session, renderer, request, target)
         except NodeError as error:  # For example a full disk, a wrong clock or an unreachable coordinator.
             if error.code == NO_ANSWER_YET and request.method == "GET":

@@ -63,7 +63,7 @@ class RepairPages:
             rules = repairs.describe_suspended_rules(self._node) if is_restored(store, clock()) else ""
         except NodeError as unreadable:
             error = error or unreadable.message
-        return replace(self._renderer, alerts=list_alerts(store)).render(
+        return replace(self._renderer, alerts=list_alerts(self._node)).render(
             "repairs.html",
             409 if error else 200,
             done=done,

@@ -7,7 +7,7 @@ from chains.amounts import MAX_DECIMALS, format_decimal
 from signers.checks.rules.local_policy import AUTO, BY_PASSKEY
 from signers.checks.rules.spending_limits import ANYBODY
 from signers.errors import NodeError
-from signers.web.rule_file import RuleTable
+from signers.workflow.rule_file import RuleTable
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
 from wire.typed_input import normalize_name, parse_amount, parse_symbol

@@ -9,13 +9,13 @@ from mpc.xpub import path_text
 from signers.checks.rules.local_policy import (
     ASK,
     AUTO,
-    BOUNDED_VERSION,
     BY_PASSKEY,
     ON_NODE,
     LocalPolicy,
     LocalRule,
 )
 from signers.checks.rules.rule_advice import (
+    describe_upgrade,
     find_address_book,
     list_file_warnings,
     list_overlap_warnings,
@@ -25,9 +25,9 @@ from signers.errors import NodeError
 from signers.web import rule_assets, rule_form
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.web.rule_file import RuleFile
 from signers.workflow.history.policy_description import describe_names
 from signers.workflow.node import SignerNode
+from signers.workflow.rule_file import RuleFile
 from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
@@ -64,7 +64,10 @@ class RulePages:
                     rules=rules,
                     passkey_alone=file.policy.passkey_alone,
                     warnings=list_file_warnings(file.policy),
+                    can_upgrade=file.policy.version < LocalPolicy.LATEST,
                 )
+            case _, "/rules/upgrade":
+                return self._review_or_upgrade(file, form, saves=method == "POST")
             case _, "/rules/form":
                 return self._form_page(file, form)
             case "POST", "/rules/change":
@@ -78,6 +81,35 @@ class RulePages:
                         raise
                     return self._form_page(file, form, error.message)
         return None
+
+    def _review_or_upgrade(self, file: RuleFile, form: Mapping[str, str], *, saves: bool) -> PageResponse:
+        """Show what the file would approve in the current version, or save the version that was shown."""
+        if file.policy.version == LocalPolicy.LATEST:
+            return self._renderer.redirect("/rules")
+        try:
+            text, policy = file.draft_upgrade()
+        except NodeError as error:
+            return self._renderer.render("rule_upgrade.html", 409, error=error.message)
+        if saves:
+            if form.get("shown") != content_hash(file.text):
+                raise stale_page_error()
+            file.save(text)
+            self._store.log("rules_upgraded", f"policy.toml now has version {policy.version}")
+            return self._renderer.redirect("/rules")
+        return self._renderer.render(
+            "rule_upgrade.html",
+            error="",
+            rules=[(*self._describe(rule), self._list_risks(policy, rule)) for rule in policy.rules],
+            passkey_alone=policy.passkey_alone,
+            new_forms=describe_upgrade(file.policy),
+            content_hash=content_hash(file.text),
+        )
+
+    def _list_risks(self, policy: LocalPolicy, rule: LocalRule) -> list[str]:
+        anchors = (each.anchor for each in self._store.anchors.all() if _signs_in(rule, each.anchor.vault_id))
+        books = [book for each in anchors if (book := find_address_book(self._store, each)) is not None]
+        overlaps = (each.rstrip(".") for each in list_overlap_warnings(self._store, policy, rule))
+        return [*list_rule_warnings(rule, books), *overlaps]
 
     def _form_page(self, file: RuleFile, form: Mapping[str, str], error: str = "") -> PageResponse:
         """Return the form. Its assets depend on the vault, so the vault is chosen first."""
@@ -94,7 +126,6 @@ class RulePages:
             has_book=book is not None,
             assets=rule_assets.list_choices(book or AddressBook()),
             default_fees=DEFAULT_FEES,
-            has_gap_fees=file.policy.version >= BOUNDED_VERSION,
             actions=[(action, _ACTIONS[action]) for action in (AUTO, BY_PASSKEY)],
             amounts=rule_form.AMOUNTS,
             rows=rule_form.count_rows(form),
@@ -120,7 +151,7 @@ class RulePages:
             names = describe_names(self._store, anchor.vault_id, rule, book)
             warnings = list(list_rule_warnings(rule, [book]))
             warnings += (each.rstrip(".") for each in list_overlap_warnings(self._store, policy, rule))
-            warnings += sorted({*list_file_warnings(policy)} - {*list_file_warnings(file.policy)})
+            warnings += list_file_warnings(policy)
             if any(
                 each is not rule and each.pays_unattended and _signs_in(each, *rule.vaults)
                 for each in policy.rules

@@ -129,7 +129,7 @@ class SignerNode:
         self.state_reporter = StateReporter(store)
         self.restore_uploader = RestoreUploader(store)
         self.compaction = CompactionSchedule(store)
-        self.setup_reporter = SetupReporter(store, self.identity.node_id)
+        self.setup_reporter = SetupReporter(store, self.identity.node_id, self.has_paused_rules)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: LocalPolicy | None = None
         # This is true if the last `handle_events` left something to send or fetch that needs a sync request.
@@ -163,6 +163,13 @@ class SignerNode:
         # R11: demo mode depends on the URL that this process talks to, even if the node was enrolled
         # elsewhere since.
         return load_policy(self.policy_path, self._url or self.store.setting("coordinator"))
+
+    def has_paused_rules(self) -> bool:
+        """Return whether policy.toml is valid, and only its version keeps it from approving payments."""
+        try:
+            return self.policy().is_paused
+        except NodeError:
+            return False
 
     def enrol(self, url: str, code: str) -> str:
         """Enrol this node at a coordinator with a one-time code, and return the node's name there."""
@@ -421,6 +428,8 @@ class SignerNode:
     def _do_due_work(self, policy: LocalPolicy) -> None:
         """Send the next notification, enforce deadlines, and erase the shares that are due."""
         event_notices.check_expired_changes(self.store)
+        if policy.is_paused:
+            event_notices.notify_paused_rules(self.store)
         self.notifier.send_next(policy)
         self.runner.lifecycle.adopt_known()
         self.runner.enforce_deadlines()
@@ -532,8 +541,8 @@ class SignerNode:
             policy = DENY_ALL
             if self._policy != policy:
                 log.error("event=policy_refused code=%s detail=%s", error.code, sanitize(error.message))
-        for warning in list_file_warnings(policy) if self._policy is None else ():
-            log.warning("event=permissive_rules detail=%s", warning)
+        for warning in list_file_warnings(policy) if policy != self._policy else ():
+            log.warning("event=rules_warning detail=%s", warning)
         if policy.demo and (self._policy is None or not self._policy.demo):
             log.warning(
                 "event=demo_policy detail=DEMO MODE: this node may automatically approve requests that a"

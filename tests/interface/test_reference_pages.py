@@ -90,8 +90,8 @@ def test_the_policy_reference_has_every_key_with_its_default():
     assert keys.keys() - required - defaults.keys() == {key for key in parsed if parsed[key] is None}
     of_rule = {each.name: defaults.pop(each.name) for each in fields(LocalRule) if each.name in defaults}
     rule = {"types": ["Sign"], "vaults": ["*"], "action": "ask"}
-    explicit = parse_policy(defaults | {"version": 4, "rule": [rule | of_rule]}, "")
-    assert explicit == parse_policy({"version": 4, "rule": [rule]}, "")
+    explicit = parse_policy(defaults | {"version": 7, "rule": [rule | of_rule]}, "")
+    assert explicit == parse_policy({"version": 7, "rule": [rule]}, "")
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ from tests.services.server import free_port
 pytestmark = [pytest.mark.campaign, pytest.mark.timeout(1800)]
 
 HOLDERS = ("alice", "bob", "carol")
-POLICY = 'version = 3\n[[rule]]\ntypes = ["KeyGen"]\nvaults = ["*"]\naction = "ask"\n'
+POLICY = 'version = 7\n[[rule]]\ntypes = ["KeyGen"]\nvaults = ["*"]\naction = "ask"\n'
 PAGE_PORT = free_port()
 
 

@@ -36,7 +36,7 @@ SIGNER_EVERYTHING = {
     **_SHARED,
     "kind": "service",
     "keyCommand": "/extra/fetch-key alice",
-    "policy": 'version = 3\n# {{ "text" }}\n',
+    "policy": 'version = 7\n# {{ "text" }}\n',
     "storage": {"className": "encrypted", "accessMode": "ReadWriteOnce"},
     "backups": {"className": "replicated"},
     "page": {"enabled": True},

@@ -14,7 +14,9 @@ import pytest
 from bin import _bootstrap, _install
 from bin._sbom import parse_lock
 from product import ROOT, VERSION
+from signers.checks.rules.local_policy import LocalPolicy, parse_policy
 from signers.platforms.systemd_quoting import format_exec_start
+from tests.signers.checks.local_rules import rules_document
 
 
 def make_environment(folder, *packages):
@@ -191,3 +193,57 @@ def test_every_extra_is_locked_in_the_tested_versions():
         assert locked <= pins("dev")
         assert {re.match(r"[\w-]+", line)[0] for line in requirements} <= dict(locked).keys()
         assert _install.EXTRAS[name] in dict(locked).keys() - dict(pins("signer")).keys()
+
+
+AUTOMATIC = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\n'
+
+
+@pytest.mark.parametrize(
+    ("program", "unit"),
+    [
+        ("node", "ExecStart=/usr/bin/quorate-signer --state {folder} run"),
+        ("coordinator", "ExecStart=/usr/bin/quorate signer --state {folder} run"),
+        ("coordinator", "EnvironmentFile={settings}\nExecStart=/usr/bin/quorate service-signer"),
+        ("node", ""),
+    ],
+    ids=["node", "service signer", "service signer with Postgres", "default folder"],
+)
+def test_nothing_is_replaced_while_a_rules_file_would_be_paused(tmp_path, monkeypatch, capsys, program, unit):
+    folder = tmp_path / ("node" if unit else ".quorate/node")
+    folder.mkdir(parents=True)
+    (folder / "policy.toml").write_text(f"\ufeffversion = 1\n{AUTOMATIC}", "utf-8")
+    (settings := tmp_path / "settings").write_text(f"SERVICE_SIGNER_STATE={folder}\n")
+    (tmp_path / "node.service").write_text(unit.format(folder=folder, settings=settings))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("QUORATE_NODE_STATE", raising=False)
+    monkeypatch.setattr(_install, "_UNIT_FOLDERS", (str(tmp_path),))
+    monkeypatch.setattr(_install, "install", replace := Mock())
+    arguments = [program, "--prefix", str(tmp_path)]
+    assert (_install.main(arguments), replace.call_count) == (1, 0)
+    printed = "".join(capsys.readouterr())
+    for text in (str(folder / "policy.toml"), "`requesters`", "`per_day`", "write version = 7"):
+        assert text in printed
+    assert (_install.main([*arguments, "--accept-pause"]), replace.call_count) == (0, 1)
+    (folder / "policy.toml").write_text("version = 7\n")
+    assert (_install.main(arguments), replace.call_count) == (0, 2)
+
+
+@pytest.mark.parametrize("version", range(1, LocalPolicy.LATEST))
+@pytest.mark.parametrize("top", [{}, {"demo": True}, {"passkey_alone": ["Sign"]}])
+def test_the_installer_and_the_node_agree_on_the_pause_and_its_edits(version, top):
+    by_passkey = {"action": "passkey", "most": {"ETH": "1"}}
+    for rule in (
+        {},
+        {"action": "ask"},
+        {"types": ["Refresh"]},
+        {"requesters": ["*"], "per_day": {"ETH": "1"}},
+        {"texts_only": True},
+        {"logins": ["app.example.com"]},
+        by_passkey | {"to": ["*"]},
+        by_passkey | {"to": ["payroll"]},
+    ):
+        document = rules_document(version, rule, **top)
+        policy = parse_policy(document, "http://127.0.0.1:1")
+        expected = 1 + len(policy.list_missing_safeguards()) if policy.is_paused else 0
+        assert len(_install.list_rule_edits(document)) == expected
+    assert _install._RULES_VERSION == LocalPolicy.LATEST

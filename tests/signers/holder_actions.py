@@ -1,18 +1,21 @@
 """What holders do on the nodes of a `World`: set rules, vote, reject and freeze."""
 
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from signers.checks.governance import acceptances
 from signers.coordinator.transport import TransportError
 from signers.store.tables.facts import Fact
+from tests.chains.evm_builders import BOOK
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import Request
 from tests.signers.node_records import stored_record
 from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
+from wire.intents.intent import NAMED_FREEZES_SINCE
 from wire.votes.passkey_approval import PasskeyApproval
 
-PASSKEY_ALONE_POLICY = ASK_POLICY.replace("version = 1", 'version = 1\npasskey_alone = ["KeyGen"]')
+PASSKEY_ALONE_POLICY = ASK_POLICY.replace("version = 7", 'version = 7\npasskey_alone = ["KeyGen"]')
 
 
 def vote(world: World, request: Request, device: Authenticator, **changes: Any) -> PasskeyApproval:
@@ -29,6 +32,11 @@ def write_policies(world: World, text: str, *names: str) -> None:
         (world.state(name) / "policy.toml").write_bytes(text.encode())
 
 
+def allow_returning_nodes(world: World) -> None:
+    """Give all nodes a demo's rules that ask, so that a small world can move its nodes between groups."""
+    write_policies(world, f"demo = true{ASK_POLICY}")
+
+
 def reject(world, request, names="a"):
     world.sync(*names)
     for name in names:
@@ -38,6 +46,20 @@ def reject(world, request, names="a"):
 def change_policy(world: World, **changes) -> Request:
     world.mailbox.requests[-1] = request = world.ask.policy_change(**changes)
     return request
+
+
+def change_policy_and_no_freeze(world: World, **changes) -> Request:
+    """Request a PolicyChange in the form that lifts only the freezes that it names."""
+    request = change_policy(world, **changes)
+    request.intent = replace(request.intent, min_software=NAMED_FREEZES_SINCE)
+    return request
+
+
+def list_payroll(world: World) -> None:
+    """Let a and b approve an address book with the recipient "payroll", which a passkey rule can name."""
+    world.approve(change := change_policy(world, book=BOOK), "a", "b")
+    world.announce()
+    world.ask.policy = change.new_policy
 
 
 def freeze(world: World, name: str = "a") -> None:

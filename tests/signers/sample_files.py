@@ -56,9 +56,9 @@ _GENERATORS = {
     # This seed is also a valid scalar.
     "ed25519-seed-rfc8032.hex": lambda: "05" * 32 + "\n",
     "policy-vault-id-upper-case.toml": lambda: (
-        f"version = 1\n{_rule(_VAULT.upper(), 'ask')}{_rule('*', 'auto')}"
+        f"version = 7\n{_rule(_VAULT.upper(), 'ask')}{_rule('*', 'node')}"
     ),
-    "policy-utf8-bom.toml": lambda: f"\ufeff# Zoë's rules\nversion = 1\n{_rule(_VAULT, 'ask')}delay = 3600\n",
+    "policy-utf8-bom.toml": lambda: f"\ufeff# Zoë's rules\nversion = 7\n{_rule(_VAULT, 'ask')}delay = 3600\n",
     "request-good.json": lambda: json.dumps({"intent": intent("Sign", vault_id=_VAULT).to_json()}),
     "card-utf16.json": lambda: json.dumps(NodeIdentity(bytes(range(64))).card("api").to_json()).encode(
         "utf-16"

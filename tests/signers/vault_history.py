@@ -71,7 +71,7 @@ MAIN, SIGNING, SPARE = "main-1", "signing-1", "recovery-1"
 DAY = 24 * 3600 * 1000
 SECRET = UnlockSecret("password", b"correct horse battery")
 RULES = parse_policy(
-    {"version": 1, "rule": [{"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask"}]},
+    {"version": 7, "rule": [{"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask"}]},
     "https://example.com",
 )
 POLICY = VaultPolicy(

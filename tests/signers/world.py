@@ -35,6 +35,7 @@ from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Mailbox, MailboxTran
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.intents.intent import REQUEST_TYPES
+from wire.policy.default_policy import default_policy
 from wire.policy.vault_policy import VaultPolicy
 
 __all__ = ["DAY", "GROUP", "ORGANISATION", "VAULT", "World", "now_ms"]
@@ -44,13 +45,16 @@ CHEAP = KdfCost(operations=1, memory=8192)
 SECRET = UnlockSecret("password", b"correct horse battery")
 
 ASK_POLICY = f"""
-version = 1
+version = 7
 [[rule]]
 types = {list(REQUEST_TYPES)}
 vaults = ["*"]
 action = "ask"
 """
-DEMO_POLICY = ASK_POLICY.replace('"ask"', '"auto"').replace("version = 1", "version = 1\ndemo = true")
+DEMO_POLICY = (
+    ASK_POLICY.replace('"ask"', '"auto"').replace("version = 7", "version = 7\ndemo = true")
+    + "bare_digests = true\nrefreshes_per_day = 1000\n"
+)
 
 
 class World:
@@ -142,6 +146,11 @@ class World:
 
     def open_request(self, **arguments: Any) -> Request:
         return self.mailbox.add(self.request(**arguments))
+
+    def open_plain_request(self, **arguments: Any) -> Request:
+        """Open a KeyGen whose policy has no alarm, so that a passkey or a code can approve it."""
+        self.ask.policy = default_policy(VAULT)
+        return self.open_request(policy=self.ask.policy, **arguments)
 
     # progress
 

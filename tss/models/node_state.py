@@ -167,12 +167,13 @@ class PolicyStatement(models.Model):
 
 
 class NodeSetup(models.Model):
-    """A node's latest report of its setup state. Only the web console reads it."""
+    """A node's latest report of its setup state. It is only displayed, and decides nothing."""
 
     node = models.OneToOneField(Node, primary_key=True, on_delete=models.CASCADE, related_name="setup")
     software = models.CharField(max_length=32)
     trusted = models.JSONField()
     notifications = models.BooleanField()
+    outdated_rules = models.BooleanField(default=False, db_default=False)
 
     def __str__(self) -> str:
         return f"setup of {self.node_id}"

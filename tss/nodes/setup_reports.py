@@ -21,7 +21,7 @@ def handle_setup(request: NodeRequest) -> dict[str, Json]:
         raise invalid(error.field.removeprefix("body."), error.message) from None
     refuse_outdated(Node(software=report.software))
     values = {"software": report.software, "trusted": report.trusted, "notifications": report.notifications}
-    NodeSetup.objects.update_or_create(node=node, defaults=values)
+    NodeSetup.objects.update_or_create(node=node, defaults=values | {"outdated_rules": report.outdated_rules})
     record_bans(node, report.bans)
     groups = [*filter(None, map(parse_id, report.cannot_sign))]
     node.holders.filter(needs_refresh=True).exclude(group__in=groups).update(needs_refresh=False)

@@ -20,6 +20,7 @@ from tss.models import (
     CeremonyState,
     Decision,
     Evidence,
+    NodeSetup,
     Refusal,
     RequestType,
     SignedBy,
@@ -53,6 +54,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.erase_proof import valid_until
 from wire.node_api.node_api_limits import WRONG_CODE
+from wire.node_api.setup_report import OUTDATED_RULES
 from wire.software_version import parse_version
 
 _STALLED_ADVICE = (
@@ -160,8 +162,24 @@ def _explain_awaiting(request: TssRequest) -> _StateReport:
                 _build_reason("signature_missing", f"{_join_names(node_ids, names)}: {message}", node_ids)
             )
     steps = [advise(request, DATABASE_BEHIND)] if behind else advise_on_refusals(request, refusals)
+    if paused := _list_paused_nodes(request, missing.keys() - {each.node_id for each in refusals}):
+        message = (
+            f"these holders' nodes have outdated rules, and wait for a person: {_join_names(paused, names)}"
+        )
+        waiting.append(_build_reason(OUTDATED_RULES, message, paused))
     approve = _advise_on_approving(tallies, steps, is_behind=bool(behind))
+    # These holders can still approve, so their advice has no bearing on what follows it.
+    steps += [advise(request, OUTDATED_RULES, paused)] if paused else []
     return _StateReport(summary, waiting, _full_node_advice(full_nodes, names) or approve, steps)
+
+
+def _list_paused_nodes(request: TssRequest, node_ids: Collection[str]) -> list[str]:
+    """Return those of the nodes whose outdated rules leave this request to their holders."""
+    if request.type != RequestType.SIGN:
+        return []
+    return sorted(
+        NodeSetup.objects.filter(node__in=node_ids, outdated_rules=True).values_list("node", flat=True)
+    )
 
 
 def _advise_on_approving(tallies: Sequence[Tally], steps: Sequence[AdviceStep], *, is_behind: bool) -> str:

@@ -11,6 +11,8 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 
 MAX_TRUSTED, MAX_BANS = 2000, 500
+# This is also the code with which a service signer then refuses a Sign request.
+OUTDATED_RULES = "outdated_rules"
 _TAG_SIZE = 16
 
 
@@ -30,7 +32,7 @@ class SetupReport:
     confirmed that a test notification arrived, and has not turned notifications off since. `cannot_sign` has
     the ids of the groups in which the node needs a new share. It is omitted if empty, as before 0.5.0.
     `bans` is also omitted if it is empty. It has the certificate hash of a share set and the index of each
-    banned peer (R31).
+    banned peer (R31). `outdated_rules` is omitted unless the version of policy.toml has paused its rules.
     """
 
     software: str
@@ -38,6 +40,7 @@ class SetupReport:
     notifications: bool
     cannot_sign: tuple[str, ...] = ()
     bans: tuple[tuple[bytes, int], ...] = ()
+    outdated_rules: bool = False
 
     def to_json(self) -> dict[str, Json]:
         return {
@@ -46,6 +49,7 @@ class SetupReport:
             "notifications": self.notifications,
             **({"cannot_sign": list(self.cannot_sign)} if self.cannot_sign else {}),
             **({"bans": [{"set": x.hex(), "peer": peer} for x, peer in self.bans]} if self.bans else {}),
+            **({OUTDATED_RULES: True} if self.outdated_rules else {}),
         }
 
     @classmethod
@@ -59,6 +63,7 @@ class SetupReport:
             fields.boolean("notifications"),
             fields.texts("cannot_sign", max_length=MAX_TRUSTED) if fields.has("cannot_sign") else (),
             tuple((each.hex("set", 32), each.integer("peer", low=1)) for each in bans),
+            fields.has(OUTDATED_RULES) and fields.boolean(OUTDATED_RULES),
         )
         for each in (fields, *bans):
             each.end()

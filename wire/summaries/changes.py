@@ -1,7 +1,7 @@
 """The changes that a request makes to quorum, shares, roles and holders, and what it preserves."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from wire.intents.intent import (
     CONVERTED,
@@ -78,7 +78,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow("Holders needed to use the key", "no key yet", after)
         if not documents.policy.creators.get(POLICY_CHANGE):
             yield ChangeRow("The vault policy can be changed later", "yes", "never", alarm=True)
-        yield from (replace(row, is_advisory=True) for row in _list_first_policy_changes(documents))
+        yield from _list_first_policy_changes(documents)
     elif _replaces_main(documents):
         yield ChangeRow("Holders needed to use the key", "unknown, possibly more", after, alarm=True)
     yield from _list_service_changes(documents, old_quorum)

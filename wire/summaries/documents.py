@@ -20,8 +20,7 @@ class ChangeRow:
 
     `alarm` means that the key is less protected afterwards. `in_book` means that the row is an entry of the
     address book. `descriptor` is the hash of a contract's new descriptor in hex, and `preview` is its outline
-    (`wire.summaries.descriptor_previews`). `is_advisory` marks a row or an alarm that release 0.6.0 lacked.
-    Below version 7 of policy.toml, it does not change who may approve.
+    (`wire.summaries.descriptor_previews`).
     """
 
     what: str
@@ -31,7 +30,6 @@ class ChangeRow:
     in_book: bool = False
     descriptor: str = ""
     preview: tuple[FormatOutline, ...] = ()
-    is_advisory: bool = False
 
 
 class GroupQuorum(NamedTuple):

@@ -60,7 +60,7 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
             hurries = name == "erase_grace" and not new_policy.erase_after_backup
             hurries &= new_policy.erase_grace < policy.erase_grace
             values = _SETTING_LABELS.get(name, name), _format_value(before), _format_value(after)
-            yield ChangeRow(*values, hurries or _is_looser(name, before, after), is_advisory=hurries)
+            yield ChangeRow(*values, hurries or _is_looser(name, before, after))
     for type in dict.fromkeys((*policy.creators, *new_policy.creators)):
         old_creators, new_creators = (
             list[Json](each.creators.get(type, ())) for each in (policy, new_policy)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from mpc.session import MAX_PAIRED
-from wire.intents.intent import ERASE, EXPORT, IMPORT, KEY_CREATION_TYPES, POLICY_CHANGE, SIGN, Intent
+from wire.intents.intent import ERASE, EXPORT, IMPORT, POLICY_CHANGE, SIGN, Intent
 from wire.summaries import transaction_expiry
 from wire.summaries.changes import erases_last_recovery
 from wire.summaries.documents import ParsedDocuments
@@ -21,11 +21,6 @@ def _erase_warnings(documents: ParsedDocuments) -> Iterable[str]:
         f"Erasing shares cannot be undone. The shares become unusable once {enough} of the group's holders"
         " have erased their shares and destroyed the backups that contain them."
     )
-
-
-def is_unproved_key(intent: Intent) -> bool:
-    """Return whether the request creates the first key of a vault without a proved history."""
-    return intent.type in KEY_CREATION_TYPES and intent.history is None
 
 
 def loss_warnings(documents: ParsedDocuments) -> list[str]:

@@ -25,7 +25,6 @@ from wire.intents.intent import Intent
 from wire.intents.payloads import DecodedPayload, is_repeated
 from wire.signing.bitcoin_request import find_spend
 from wire.signing.conflict_keys import conflict_keys, payload_conflict_keys
-from wire.signing.signed_request import NO_AMOUNT
 
 # The coordinator accepts orders from a client whose clock is this far ahead.
 CLIENT_CLOCK_MS = 2 * 60 * 1000
@@ -133,8 +132,7 @@ def _find_requester(intent: Intent, memory: PaymentMemory) -> VerifiedRequester:
     is_bitcoin = bool(order.transfer_hash and find_spend(intent))
     is_complete = bool(order.is_complete or order.is_complete_0_7)
     flags = is_complete, bool(order.sweep_gas), bool(order.is_cobo), is_bitcoin
-    names_no_amount = order.transfer_hash.startswith(NO_AMOUNT)
-    return VerifiedRequester(order.requester, order.external_id, "", *flags, names_no_amount)
+    return VerifiedRequester(order.requester, order.external_id, "", *flags)
 
 
 def _list_conflicts(intent: Intent, order: SignedRequestRecord, memory: PaymentMemory) -> Iterator[str]:

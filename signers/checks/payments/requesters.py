@@ -33,7 +33,6 @@ class VerifiedRequester:
     is_sweep: bool = False
     is_cobo: bool = False
     is_bitcoin_transfer: bool = False
-    names_no_amount: bool = False
 
     def __str__(self) -> str:
         if self.api_key:

@@ -2,27 +2,19 @@
 
 The file has these entries (signers/checks/policy.example.toml is a full example):
 
-* `version`: 7. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
-  and a passkey rule must name its recipients. In version 1, rules have no spending limits and automatic rules
-  also sign what cannot be decoded. A file never approves more without a person than it did in the release
-  that introduced its version. Version 4 needs more signed fields from a listed requester. Version 5 adds
-  rules for sweeps and for Cobo's API. Version 6 bounds what the coordinator can repeat, and refuses unproved
-  first keys and rosters in which returning nodes and service signers reach the threshold. It also verifies
-  the requesters of Bitcoin transfers, and counts coins for another receiving address as a payment. Version 7
-  uses only the address book entries that the holder has seen, needs approval on the node for the alarms of a
-  first policy, bounds the change of every PSBT, needs overlapping quorums for API keys, and counts a Tron or
-  Safe message once. It also verifies the requesters of Bitcoin transfers that name no amount.
-* `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
-  `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
+* `version`: 7. An automatic Sign rule needs `requesters`, and `per_day`, `logins` or `texts_only`, and a
+  passkey rule must name its recipients. An older file is read in the same way, and may lack these safeguards.
+  Its holder wrote it for a node that decoded less, so it approves no Sign request without a person (R35).
+* `demo`: true lifts R11 for a first run on one machine, and lets an automatic rule with `bare_digests` sign
+  anything. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
   default is none, and Export and Erase are never allowed.
 * `introductions`: the ids of the vaults, or ["*"], in which other holders may introduce a node that the
   operator has not pinned (R5, `signers/checks/holders/introduced_nodes.py`). The default is none.
-* `allow_old_ecdsa`: whether the node signs with `sign-ecdsa/1`. The default is true below version 4.
-* `allow_unproved_keys`: whether a KeyGen or Import may lack a proved history. The default is true below
-  version 6.
+* `allow_old_ecdsa`, `allow_unproved_keys`: obsolete. They still parse, because an unknown entry would make
+  the node refuse everything.
 * `allow_disjoint_quorums`: whether a rule that lists API keys pays in a group whose quorums need not overlap.
-  The default is true below version 7, and in a demo.
+  The default is true only in a demo.
 * `keep_requests_days`: for how many days after its expiry the node keeps a closed Sign request in full
   (`signers/workflow/compaction.py`). The default is 30, and the minimum is 7.
 * `[[rule]]`: the rules. The first rule that matches a request decides.
@@ -79,21 +71,10 @@ from wire.codec.record import Codec, integer, text
 from wire.intents.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
 from wire.policy.allowed_calls import AllowedCall
 from wire.policy.fee_limits import DEFAULT_FEES
-from wire.summaries.warnings import is_unproved_key
 
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
 BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 POLICY_FILE = "policy.toml"
-# This version adds `collect_to` and `cobo_api`, and decodes as version 4 does.
-SWEEP_VERSION = 5
-# This version adds limits, which have defaults, and decodes more.
-BOUNDED_VERSION = 6
-# This version trusts less of what the coordinator chooses, and decodes as version 6 does.
-STRICT_VERSION = 7
-_KEY_VERSIONS = {
-    **dict.fromkeys(("cobo_api", "collect_to"), SWEEP_VERSION),
-    **dict.fromkeys(("fees_per_day", "refreshes_per_day"), BOUNDED_VERSION),
-}
 # A daily rotation may come a little early, or be requested again after a failure.
 _REFRESHES_PER_DAY = 2
 # The default `fees_per_day` is this multiple of the rule's fee limit for one transaction.
@@ -155,7 +136,7 @@ class LocalRule(SigningConditions, SpendingLimits):
         return super().fee_limit
 
     def with_default_bounds(self) -> Self:
-        """Return the rule with version 6's limits on what the coordinator can repeat, where it sets none."""
+        """Return the rule with the default limits on what the coordinator can repeat, where it sets none."""
         fees, refreshes = self.fees_per_day, self.refreshes_per_day
         if fees is None and self.pays_unattended and (self.collect_to or self.fill_gaps):
             fees = {coin: _FEES_PER_DAY * fee for coin, fee in (self.fee_limit or {}).items()}
@@ -305,9 +286,7 @@ class LocalRule(SigningConditions, SpendingLimits):
                 raise WireError(f"{fields.path('fee')}.{symbol}", f"must be written as {coin}")
 
     def find_missing_safeguards(self) -> dict[str, str]:
-        """Return the entries of this rule that version 3 does not accept, each with the reason and its
-        remedy.
-        """
+        """Return the safeguards that this rule lacks, each with the reason and its remedy."""
         problems = {}
         if self.action == AUTO and SIGN in self.types:
             if self.requesters is None:
@@ -332,9 +311,10 @@ class LocalRule(SigningConditions, SpendingLimits):
 class LocalPolicy(TomlTable):
     """The parsed policy.toml of a node. It is not the vault policy, which the holders approve together."""
 
-    LATEST = STRICT_VERSION
+    # A release that lets an unchanged rule approve more must raise this, which pauses the older files.
+    LATEST = 7
 
-    version: Annotated[int, integer(low=1, high=STRICT_VERSION)] = 1
+    version: Annotated[int, integer(low=1)] = LATEST
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
     introductions: Annotated[tuple[str, ...], id_list()] = ()
@@ -346,18 +326,14 @@ class LocalPolicy(TomlTable):
 
     @classmethod
     def from_fields(cls, fields: FieldReader) -> Self:
-        """Parse the policy. From version 3 on, a rule with default fee limits gets an empty `fee`."""
+        """Parse the policy. A rule with default fee limits gets an empty `fee`."""
         policy = super().from_fields(fields)
-        if policy.version < 3:
-            return policy
         # With an explicit `fee`, a coin that has no default pays no fee until the rule names it.
         rules = (
             replace(rule, fee={}) if rule.fee is None and rule.fee_limit is not None else rule
             for rule in policy.rules
         )
-        if policy.version >= BOUNDED_VERSION:
-            rules = (rule.with_default_bounds() for rule in rules)
-        return replace(policy, rules=tuple(rules))
+        return replace(policy, rules=tuple(rule.with_default_bounds() for rule in rules))
 
     @property
     def calls(self) -> tuple[AllowedCall, ...]:
@@ -365,25 +341,22 @@ class LocalPolicy(TomlTable):
         return tuple(entry for rule in self.rules for entry in rule.calls or ())
 
     @property
-    def signs_old_ecdsa(self) -> bool:
-        """Return whether the node may sign with the first ECDSA protocol, which has a smaller margin."""
-        return self.version < 4 if self.allow_old_ecdsa is None else self.allow_old_ecdsa
+    def is_outdated(self) -> bool:
+        """Return whether the file is too old to approve a Sign request without a person."""
+        return self.version < self.LATEST and not self.demo
 
     @property
-    def makes_unproved_keys(self) -> bool:
-        """Return whether the node may take part in a vault's first key without a proved history."""
-        allowed = self.allow_unproved_keys
-        return self.version < BOUNDED_VERSION if allowed is None else allowed
-
-    @property
-    def is_strict(self) -> bool:
-        return self.version >= STRICT_VERSION
+    def is_paused(self) -> bool:
+        """Return whether the file is outdated, and would otherwise approve Sign requests unattended."""
+        return self.is_outdated and (
+            SIGN in self.passkey_alone or any(rule.pays_unattended for rule in self.rules)
+        )
 
     @property
     def allows_disjoint_quorums(self) -> bool:
         """Return whether rules trust external ids in a group whose quorums need not overlap."""
         allowed = self.allow_disjoint_quorums
-        return (self.demo or not self.is_strict) if allowed is None else allowed
+        return self.demo if allowed is None else allowed
 
     @property
     def linked_api_keys(self) -> list[tuple[str, ...]]:
@@ -419,21 +392,15 @@ class LocalPolicy(TomlTable):
                 )
         return reasons
 
-    def view(self, request: RuleInput) -> RuleInput:
-        """Return the facts as this file counts them."""
-        return replace(request, is_strict=True) if self.is_strict else request.with_named_amounts()
-
     def rule_for(self, request: RuleInput) -> LocalRule:
         """Return the first rule that matches the request.
 
         Raises RefusalError: no_rule, bare_digest, gives_account_away, threshold_below_floor,
-        protocol_downgrade, unproved_key, or `NOT_NOW` if a rule will match later.
+        protocol_downgrade, or `NOT_NOW` if a rule will match later.
         """
         intent = request.intent
         self._check_not_weakened(intent)
-        request = self.view(request)
-        if self.version >= 4:
-            request = request.with_complete_requester()
+        request = request.with_complete_requester()
         applicable = [rule for rule in self.rules if rule.applies_to(intent)]
         candidates = self._list_candidates(applicable, request)
         rule = next((rule for rule in candidates if intent.sign is None or rule.limits_allow(request)), None)
@@ -441,24 +408,24 @@ class LocalPolicy(TomlTable):
             raise explain_refusal(candidates, request)
         if rule is None:
             raise _explain_not_automatic(applicable, request) if applicable else _explain_not_covered(intent)
+        if intent.sign is not None and self.is_outdated:
+            # With better decoding, another rule can match than the holder had in mind.
+            rule = replace(
+                rule,
+                delay=max(each.delay for each in applicable),
+                minimum_threshold=max(each.minimum_threshold for each in applicable),
+            )
         rule.check_threshold(intent)
         return rule
 
     def _check_not_weakened(self, intent: Intent) -> None:
         """Refuse the mechanisms for older nodes that the file does not allow. Raises RefusalError."""
-        if intent.protocol == SIGN_ECDSA_1 and not self.signs_old_ecdsa:
+        if intent.protocol == SIGN_ECDSA_1 and not self.allow_old_ecdsa:
             raise RefusalError(
                 "protocol_downgrade",
                 f"policy.toml does not allow {SIGN_ECDSA_1}, which only nodes of release 0.1.0 need: send the"
                 " request again, so that the coordinator leaves those nodes out. If they must sign, upgrade"
                 " them, or write `allow_old_ecdsa = true` at the top of policy.toml",
-            )
-        if is_unproved_key(intent) and not self.makes_unproved_keys:
-            raise RefusalError(
-                "unproved_key",
-                "the new vault would have no proved history, so a compromised coordinator and former holders"
-                " could take it over: upgrade the coordinator and all nodes, and request the key again. To"
-                " accept that risk, write `allow_unproved_keys = true` at the top of policy.toml",
             )
 
     def _list_candidates(self, rules: Sequence[LocalRule], request: RuleInput) -> list[LocalRule]:
@@ -477,30 +444,25 @@ class LocalPolicy(TomlTable):
             return True
         if request.changes_owners:
             return False
-        if self.version == 1 or self._is_demo_rule(rule):
-            # Version 1 is older than payloads, so its rules were never meant to cover them.
-            return rule.bare_digests or not batch.payloads
-        return request.with_calls(rule.calls).is_fully_decoded
+        return self._is_demo_rule(rule) or request.with_calls(rule.calls).is_fully_decoded
 
     def _is_demo_rule(self, rule: LocalRule) -> bool:
         """Return whether the rule may sign anything, because people experiment with all kinds of payload."""
-        return self.demo and self.version >= 4 and rule.bare_digests
+        return self.demo and rule.bare_digests
+
+    def list_missing_safeguards(self) -> list[tuple[str, str]]:
+        """Return the path of each entry that the current version demands, with the reason and its remedy."""
+        return [
+            (f"rule[{position}].{entry}", problem)
+            for position, rule in enumerate(self.rules)
+            for entry, problem in rule.find_missing_safeguards().items()
+            if not self._is_demo_rule(rule)
+        ]
 
     def check(self, fields: FieldReader) -> None:
-        """Validate the rules against the file's version after parsing. Raises WireError."""
-        for position, rule in enumerate(self.rules):
-            for name, since in _KEY_VERSIONS.items():
-                if getattr(rule, name) not in (None, False) and self.version < since:
-                    message = f"requires version = {since} at the top of the file"
-                    raise WireError(f"rule[{position}].{name}", message)
-            if self.version == 1 and rule.names_of_set_limits:
-                raise WireError(
-                    f"rule[{position}].{rule.names_of_set_limits[0]}",
-                    "requires version = 2 or higher at the top of the file",
-                )
-            problem = next(iter(rule.find_missing_safeguards().items()), None)
-            if problem and self.version >= 3 and not self._is_demo_rule(rule):
-                raise WireError(f"rule[{position}].{problem[0]}", problem[1])
+        """Refuse a file of the current version that lacks a safeguard. Raises WireError."""
+        if self.version == self.LATEST and (missing := self.list_missing_safeguards()):
+            raise WireError(*missing[0])
 
 
 def _explain_not_automatic(rules: Sequence[LocalRule], request: RuleInput) -> RefusalError:

@@ -8,10 +8,7 @@ from signers.checks.governance.seen_policies import find_policy
 from signers.checks.node_snapshot import NodeSnapshot
 from signers.checks.rules.call_rules import list_call_warnings
 from signers.checks.rules.local_policy import (
-    ASK,
     AUTO,
-    BOUNDED_VERSION,
-    STRICT_VERSION,
     LocalPolicy,
     LocalRule,
 )
@@ -20,10 +17,19 @@ from signers.errors import RefusalError
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of, parse_certificate
 from wire.holders.quorum_overlap import overlap_warning
-from wire.intents.intent import KEY_CREATION_TYPES
+from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
 from wire.trust_anchor import TrustAnchor
+
+_UPGRADE = 'review and update it with `policy --upgrade`, or under "Rules and limits" on the node\'s page'
+PAUSED = f"policy.toml is outdated, so this node approves no payment by itself: {_UPGRADE}"
+_NEW_IN_VERSION = {
+    3: "payments with a memo, operations such as staking and deposits, user operations, and Safe batches",
+    4: "the coins of test networks, Linea and other newer networks, and more forms of Solana and Tron",
+    6: "Bitcoin transfers of listed API keys, large PSBTs, and Solana's nonce accounts and transfer fees",
+    7: "Bitcoin transfers of a vault's whole balance and consolidations, if a listed API key orders them",
+}
 
 
 def explain_waiting(request: CheckedRequest, known: NodeSnapshot) -> Iterator[str]:
@@ -58,42 +64,26 @@ def find_address_book(store: NodeStore, anchor: TrustAnchor) -> AddressBook | No
 
 
 def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
-    """Yield what the file allows although a new file would not, each with its remedy."""
-    remedy = f"write version = {BOUNDED_VERSION} in policy.toml"
-    if policy.rules and policy.makes_unproved_keys:
-        yield (
-            "a new vault may be unproved, so that a compromised coordinator and former holders could take it"
-            f" over: {'remove `allow_unproved_keys`' if policy.allow_unproved_keys else remedy}"
-        )
-    yield from _list_warnings_since_version_7(policy)
-    if not policy.rules or policy.version >= BOUNDED_VERSION:
-        return
-    yield f"your node only warns if service signers and former holders would get the key: {remedy}"
-    bounded = [rule.with_default_bounds() for rule in policy.rules]
-    if any(rule.fees_per_day for rule in bounded):
-        yield f"the coordinator can spend all of `per_day` on the fees of sweeps or gap fillers: {remedy}"
-    if any(rule.refreshes_per_day for rule in bounded):
-        yield f"the coordinator can run any number of Refreshes, which outdate your backups: {remedy}"
-
-
-def _list_warnings_since_version_7(policy: LocalPolicy) -> Iterator[str]:
-    remedy = f"write version = {STRICT_VERSION} in policy.toml"
-    paying = [rule for rule in policy.rules if rule.pays_unattended and not policy.demo]
+    """Yield the problems of the file as a whole, each with its remedy."""
+    if policy.is_paused:
+        yield PAUSED
+    elif policy.is_outdated:
+        yield f"policy.toml is outdated, so a payment gets the longest `delay` of its rules: {_UPGRADE}"
+    for name in ("allow_old_ecdsa", "allow_unproved_keys"):
+        if getattr(policy, name) is not None:
+            yield f"`{name}` is obsolete: remove it from policy.toml"
+    paying = (rule for rule in policy.rules if rule.pays_unattended and not policy.demo)
     if policy.allows_disjoint_quorums and any(rule.lists_api_keys for rule in paying):
         yield (
-            "one `external_id` can be paid twice in a group whose quorums need not overlap:"
-            f" {'remove `allow_disjoint_quorums`' if policy.allow_disjoint_quorums else remedy}"
+            "one `external_id` can be paid twice in a group whose quorums need not overlap: remove"
+            " `allow_disjoint_quorums`"
         )
-    if policy.is_strict:
-        return
-    if any(
-        {*rule.types} & {*KEY_CREATION_TYPES} and rule.vaults and rule.action == ASK for rule in policy.rules
-    ):
-        yield f"a first key can be approved away from your node, even if its policy has alarms: {remedy}"
-    if any(rule.for_payments for rule in paying):
-        yield f"limits trust names and decimals from an address book that you may not have read: {remedy}"
-    if any(rule.for_payments and rule.for_any_requester for rule in paying):
-        yield f"the coordinator can split the vault's bitcoin into many tiny coins: {remedy}"
+
+
+def describe_upgrade(policy: LocalPolicy) -> list[str]:
+    """Return what the rules of an older file newly cover in the current version."""
+    is_signing = any(SIGN in rule.types for rule in policy.rules)
+    return [text for version, text in _NEW_IN_VERSION.items() if policy.version < version and is_signing]
 
 
 def list_overlap_warnings(store: NodeStore, policy: LocalPolicy, rule: LocalRule) -> Iterator[str]:
@@ -133,9 +123,4 @@ def list_rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Itera
         return
     named = {*(rule.most or ()), *(rule.per_day or ())}
     for coin in sorted({coin for book in books for coin in book.fee_symbols(named)} - {*rule.fee_limit}):
-        effect = (
-            "its whole spending limit can be spent on fees"
-            if rule.fee is None
-            else "fees in this asset are refused"
-        )
-        yield f"{coin} has no default fee limit, so {effect}: add {coin} to `fee`"
+        yield f"{coin} has no default fee limit, so fees in this asset are refused: add {coin} to `fee`"

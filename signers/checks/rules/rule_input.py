@@ -38,12 +38,8 @@ from wire.summaries.effects import is_fee, is_fully_decoded
 # with this chain, whose contract is the real chain. No address book names it, so `per_day` does not count it.
 _OVERHEAD = "overhead"
 _INCOMPLETE_REQUESTER = VerifiedRequester(
-    problem="version 4 of policy.toml needs the API client to sign `target_group_id`, and `replaces_hash` in"
-    " a fee bump; add these fields, or upgrade the Python client"
-)
-_NO_AMOUNT_REQUESTER = VerifiedRequester(
-    problem="`requesters` covers a Bitcoin transfer of everything and a consolidation only with version = 7"
-    " or higher at the top of policy.toml"
+    problem="the API client must sign `target_group_id`, and `replaces_hash` in a fee bump;"
+    " add these fields, or upgrade the Python client"
 )
 
 
@@ -59,7 +55,7 @@ class RuleInput:
     signed for the request's nonces. `is_service_signer` means that the coordinator's operator runs this node.
     `calls` is the allowlist of the rule that is being matched, by which contract calls count as operations.
     `daily_gas` is the result of `sweeps.load_daily_gas`. With `fees_only`,
-    nothing but the fees counts. `is_strict` means that policy.toml has version 7 or higher.
+    nothing but the fees counts.
     """
 
     intent: Intent
@@ -74,11 +70,6 @@ class RuleInput:
     spent: Sequence[SignedPayment] | None = None
     daily_gas: Sequence[Sequence[SignedPayment]] = ()
     fees_only: bool = False
-    is_strict: bool = False
-
-    def with_named_amounts(self) -> "RuleInput":
-        """Return the facts without a requester that left the amount of a Bitcoin transfer unsigned."""
-        return replace(self, requester=_NO_AMOUNT_REQUESTER) if self.requester.names_no_amount else self
 
     def with_complete_requester(self) -> "RuleInput":
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""
@@ -169,7 +160,7 @@ class RuleInput:
 
     @cached_property
     def _message_keys(self) -> tuple[str, ...]:
-        return tuple(message_key(each) if self.is_strict else "" for each in self.intent.decoded_payloads)
+        return tuple(map(message_key, self.intent.decoded_payloads))
 
     @cached_property
     def slots(self) -> tuple[frozenset[str], ...]:

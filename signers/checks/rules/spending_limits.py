@@ -191,13 +191,7 @@ class SpendingLimits(TomlTable):
         lacks.
         """
         limit = self.fee_limit
-        if limit is None:
-            return True
-        if self.fee is None:
-            # Only the address book names some coins, so they have no default. Rules that were written before
-            # `fee` existed keep paying them, as long as another limit bounds the amount.
-            limit = {**(self.per_day or {}), **(self.most or {}), **limit}
-        return fee is not None and is_within(fee, limit)
+        return limit is None or (fee is not None and is_within(fee, limit))
 
     @property
     def description(self) -> str:
@@ -285,7 +279,7 @@ class SpendingLimits(TomlTable):
 
     def explain_psbt_refusal(self, request: RuleInput) -> str:
         """Return why the rule allows no PSBT of this form, or "". Change counts against no limit."""
-        for spend in request.intent.decoded_payloads if request.is_strict and self.for_payments else ():
+        for spend in request.intent.decoded_payloads if self.for_payments else ():
             if not isinstance(spend, BitcoinSpend):
                 continue
             if any(

@@ -13,7 +13,7 @@ class SignedRequestRecord:
     `problem` says why the signed request proves nothing; the fields after it are then empty. `message_hash`
     is unique, so that a signed request can back only one intent. `first_expired` is 1 if the request replaces
     one that had expired. `transfer_hash` is "" unless the client requested a transfer.
-    `is_complete` is 1 if the client signed all that version 4 of policy.toml requires. `sweep_gas` is ""
+    `is_complete` is 1 if the client signed the group, and what a fee bump replaces. `sweep_gas` is ""
     unless the client requested a sweep. `is_cobo` is 1 if the client used Cobo's API. `first_signed_at`
     is the client's time of the first order, and is 0 in a row that release 0.6.0 or older has written.
     `output_ids` has a line for the external id of each output of a Bitcoin transfer.

@@ -2,7 +2,7 @@
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import accumulate, chain
 
 from chains.decoders.effects import AllowanceEffect, PaymentEffect, TextEffect
@@ -25,14 +25,10 @@ _ELLIPSIS = " ..."
 
 @dataclass(frozen=True)
 class NotificationText:
-    """The description of a request for a notification. `is_complete` is false if it had to be shortened.
-
-    `lacks_only_advisory` means that all that was left out are advisory rows (`ChangeRow.is_advisory`).
-    """
+    """The description of a request for a notification. `is_complete` is false if it had to be shortened."""
 
     text: str
     is_complete: bool
-    lacks_only_advisory: bool = False
 
 
 def build_notification(request: ShownRequest) -> NotificationText:
@@ -62,17 +58,6 @@ def build_notification(request: ShownRequest) -> NotificationText:
     text = "\n".join([summary.sentence, *map(_describe_change, alarms), *details, *cautions])
     if len(text.encode()) <= _MAX_BYTES:
         return NotificationText(text, is_complete=True)
-    # A first policy can have a whole address book, which must not crowd out the holders of the new key.
-    if request.intent.source is None and (advisory := [row for row in summary.changes if row.is_advisory]):
-        rest = replace(summary, changes=tuple(row for row in summary.changes if not row.is_advisory))
-        if (base := build_notification(replace(request, intent_summary=rest))).is_complete:
-            advisory.sort(key=lambda row: (not row.alarm, row.in_book))
-            rows = _fit([*map(_describe_change, advisory)], _MAX_BYTES - len(base.text.encode()) - 200)
-            end = (
-                f"WARNING: {len(advisory) - len(rows)} more settings or addresses of the vault's policy are"
-                " not shown here. Read them on your node."
-            )
-            return NotificationText("\n".join([base.text, *rows, end]), False, lacks_only_advisory=True)
     addresses = {effect.to for effect in effects if isinstance(effect, PaymentEffect)}
     addresses |= {effect.spender for effect in effects if isinstance(effect, AllowanceEffect)}
     if count := sum(book.find_lookalike(address) is not None for address in addresses):

@@ -7,6 +7,7 @@ from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance import freeze_checks, seen_policies
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.payments import payment_memory
+from signers.checks.rules.rule_advice import PAUSED
 from signers.checks.verdict import DELAYED
 from signers.errors import format_utc
 from signers.store.store import NodeStore
@@ -24,6 +25,7 @@ CHANNEL_SETTING = "channel"
 # This setting lists what the desktop app has announced. Only that app sets it.
 DESKTOP_SETTING = "desktop_announced"
 _HOUR_MS = 3600 * 1000
+_WEEK_MS = 7 * 24 * _HOUR_MS
 
 
 def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
@@ -49,6 +51,12 @@ def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
     # A request that was first shown with wrong documents gets a second notice when it turns out to be valid.
     kind = TAKEOVER if record.code in ("", DELAYED, UNPINNED) else REFUSED
     store.notices.add(HolderNotice(f"{kind} {record.digest}", text, store.now()))
+
+
+def notify_paused_rules(store: NodeStore) -> None:
+    """Tell the holder once a week that an outdated policy.toml approves no payment by itself."""
+    now = store.latest_time()
+    store.notices.add(HolderNotice(f"{EVENT} rules {now // _WEEK_MS}", f"Your {PAUSED}.", now))
 
 
 def notify_objection(store: NodeStore, record: RequestRecord, node_id: str, warning: str) -> None:

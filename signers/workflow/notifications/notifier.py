@@ -172,7 +172,7 @@ class HolderNotifier(NodePart):
         """Return a request's notification text, and the verdict for a holder who reads only that text."""
         checked = self._decisions.check(record, policy)
         notification = build_notification(request_status.load_shown_request(self._store, record))
-        if not notification.is_complete and (policy.is_strict or not notification.lacks_only_advisory):
+        if not notification.is_complete:
             checked = self._checks.decide(checked, policy, fits_notification=False)
         return checked, notification.text
 

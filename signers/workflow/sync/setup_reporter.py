@@ -2,6 +2,7 @@
 
 import logging
 import time
+from collections.abc import Callable
 from dataclasses import replace
 
 from signers import __version__
@@ -25,9 +26,10 @@ _REPEAT_S = 3600.0
 class SetupReporter:
     """The sender of one node's setup reports. A failure never interrupts the node's other work."""
 
-    def __init__(self, store: NodeStore, node_id: str) -> None:
+    def __init__(self, store: NodeStore, node_id: str, has_paused_rules: Callable[[], bool]) -> None:
         self._store = store
         self._node_id = node_id
+        self._has_paused_rules = has_paused_rules
         # These are the revisions of the tables from which the last report was built.
         self._sources: object = None
         self._next_check_at = self._repeat_at = float("-inf")
@@ -48,17 +50,19 @@ class SetupReporter:
             [x.revision() for x in (store.anchors, store.pins, store.shares)],
             bool(store.setting(CHANNEL_SETTING)),
             store.bans.all(),
+            is_paused := self._has_paused_rules(),
         )
         if sources == self._sources and now < self._repeat_at:
             return
-        report = self._build_report()
+        report = replace(self._build_report(), outdated_rules=is_paused)
         try:
             try:
                 transport.report_setup(report)
             except TransportError as error:
-                if not (report.bans and error.status == 400):  # Coordinators before 0.6.0 refuse the field.
+                # A coordinator that was rolled back to 0.7.0 refuses the field.
+                if not (is_paused and error.status == 400):
                     raise
-                transport.report_setup(replace(report, bans=()))
+                transport.report_setup(replace(report, outdated_rules=False))
         except TransportError as error:
             if may_fail and not error.status:
                 raise

@@ -8,11 +8,13 @@ HOLDERS = ["alice", "bob", "carol"]
 
 def test_rules_that_name_all_holders_sign_without_a_person(stack: Stack) -> None:
     vault_id, _ = stack.main_key("watched", HOLDERS)
-    rules = f"""version = 2
+    rules = f"""version = 7
         [[rule]]
         types = ["Sign"]
         vaults = ["{vault_id}"]
         not_frozen_by = {[stack.node_ids[name] for name in HOLDERS]}
+        requesters = ["*"]
+        texts_only = true
         action = "auto"
     """
     before = {

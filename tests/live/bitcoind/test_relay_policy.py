@@ -16,7 +16,7 @@ from tests.quorate.payments.restore.conftest import site  # noqa: F401
 
 pytestmark = [pytest.mark.paired, pytest.mark.campaign]
 RULES = """
-version = 6
+version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]

@@ -16,7 +16,7 @@ from tests.quorate.payments.restore.conftest import site  # noqa: F401
 from tests.tss.request_helpers import create_member
 
 RULES = """
-version = 6
+version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
@@ -122,8 +122,8 @@ def test_a_large_coin_is_split_so_that_withdrawals_overlap(bitcoin, site):  # no
 
 
 @pytest.mark.timeout(900)
-def test_rules_of_version_7_sign_a_consolidation_and_a_transfer_of_everything(bitcoin, site):  # noqa: F811
-    site.write_rules(RULES.format(key=site.pipeline.api.public_key).replace("version = 6", "version = 7"))
+def test_rules_sign_a_consolidation_and_a_transfer_of_everything(bitcoin, site):  # noqa: F811
+    site.write_rules(RULES.format(key=site.pipeline.api.public_key))
     bitcoin.fund("0.01", "0.01", "0.01", "1")
     for order in (consolidation(), {"amount": "all"}):
         transfer = bitcoin.send(target_group_id=str(bitcoin.vault.groups.get().pk), **order)

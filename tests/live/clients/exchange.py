@@ -10,7 +10,7 @@ from tests.live.stack import Stack
 
 HOLDERS = ["alice", "bob"]
 PAYEE = "0x52908400098527886E0F7030069857D2E4169EE7"
-_RULES = """version = {version}
+_RULES = """version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
@@ -56,7 +56,7 @@ class Exchange:
 
     def require_requester(self, sweeps: str = "") -> None:
         """Write the nodes' rules. `sweeps` is the template of a further rule, for sweeps."""
-        values = {"key": self.stack.setup["api_public_key"], "version": 5 if sweeps else 4}
+        values = {"key": self.stack.setup["api_public_key"]}
         for name in HOLDERS:
             draft = self.stack.nodes[name].folder / "policy.new"
             draft.write_text((_RULES + sweeps).format(**values))

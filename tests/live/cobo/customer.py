@@ -22,7 +22,7 @@ class Customer:
         for name in HOLDERS:
             draft = stack.nodes[name].folder / "policy.new"
             draft.write_text(
-                f'version = 5\n{rule}per_day = {{ ETH = "9", USDC = "90" }}\n{rule}texts_only = true'
+                f'version = 7\n{rule}per_day = {{ ETH = "9", USDC = "90" }}\n{rule}texts_only = true'
             )
             draft.replace(draft.with_suffix(".toml"))
         body = {

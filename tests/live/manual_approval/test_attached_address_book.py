@@ -13,7 +13,7 @@ __all__ = ["_restore_node_rules"]
 pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 NAME = "株式会社サンプル"
-RULES = f"""version = 3
+RULES = f"""version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]

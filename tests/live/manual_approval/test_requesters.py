@@ -10,7 +10,7 @@ __all__ = ["_restore_node_rules"]
 
 pytestmark = pytest.mark.timeout(600)
 
-RULES = """version = 3
+RULES = """version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]

@@ -96,7 +96,7 @@ class Installation:
         payments = "fill_gaps = true\n" + ("cobo_api = true\n" if requesters else "")
         for name in self.names:
             (self._folder / name / "policy.toml").write_text(
-                f"version = 6\n{sweeps}{rule}{payments}{_LAST_RULE}"
+                f"version = 7\n{sweeps}{rule}{payments}{_LAST_RULE}"
             )
 
     def manage(self, *arguments):

@@ -64,6 +64,10 @@ def _owner_and_request(coordinator: SimulatedCoordinator, node: SignerNode) -> t
     node.sync_once(0)
     assert NodeRow.objects.get(pk=own_id).card_version == 3
     members = [own_id, *(each.node_id for each in coordinator.signers[:2])]
+    # The simulation's own vault does not wait for backups, and that alarm would need approval on the node.
+    coordinator.vault = vaults.create_vault(
+        actor=SYSTEM, organisation=coordinator.organisation, name="Usual", type="Org-Controlled"
+    )
     group = vaults.create_group(
         actor=coordinator.actor,
         vault=coordinator.vault,

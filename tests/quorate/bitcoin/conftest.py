@@ -23,7 +23,7 @@ from tests.quorate.payments.conftest import pipeline  # noqa: F401
 NETWORK, CONFIRMATIONS, BTC = "btc-regtest", 3, 10**8
 # With these rules, real nodes sign every transfer.
 RULES = """
-version = 6
+version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]

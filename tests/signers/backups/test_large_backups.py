@@ -143,7 +143,7 @@ def test_a_missing_repeated_or_foreign_part_is_refused(signer, tmp_path):
 
 
 def test_a_restore_that_cannot_write_the_policy_creates_no_node_and_can_be_repeated(signer, tmp_path):
-    policy, folder = "version = 3\n# The holder's rules.\n", tmp_path / "restored"
+    policy, folder = "version = 7\n# The holder's rules.\n", tmp_path / "restored"
     (signer / "policy.toml").write_text(policy)
     opened = backup_restore.open_backup(file_format.read(back_up(signer)), UNLOCK)
     with closing(open_store(folder)) as store:

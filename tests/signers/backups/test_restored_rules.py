@@ -21,13 +21,13 @@ from tests.signers.checks.client_requests import (
     order_after_restore,
     present_later,
 )
-from tests.signers.holder_actions import reject, write_policies
+from tests.signers.holder_actions import list_payroll, reject, write_policies
 from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.web.page_client import Browser, hidden_fields, words
 from tests.signers.world import DAY, now_ms
 
 pytestmark = pytest.mark.security
-BY_PASSKEY = f'version = 2\n{RULE}to = ["*"]\nmost = {{ ETH = "2" }}\naction = "passkey"\n'
+BY_PASSKEY = f'version = 7\n{RULE}to = ["payroll"]\nmost = {{ ETH = "2" }}\naction = "passkey"\n'
 
 
 def action(transfers, request) -> str:
@@ -40,12 +40,13 @@ def action(transfers, request) -> str:
     [
         (AUTO, "auto", "node"),
         (BY_PASSKEY, "passkey", "node"),
-        (f'version = 3\npasskey_alone = ["Sign"]\n{ASK}', "passkey", "node"),
-        (f"version = 3\n{ASK}", "ask", "ask"),
+        (f'version = 7\npasskey_alone = ["Sign"]\n{ASK}', "passkey", "node"),
+        (f"version = 7\n{ASK}", "ask", "ask"),
     ],
     ids=["auto", "passkey", "passkey alone", "ask"],
 )
 def test_a_restored_node_signs_nothing_unattended_until_its_holder_says_so(keyed, rules, before, after):
+    list_payroll(keyed)
     transfers = Transfers(keyed, rules)
     keyed.nodes["a"].add_passkey(Authenticator().credential("key"))
     keyed.nodes["a"].set_method("passkey")

@@ -33,7 +33,7 @@ def test_every_kind_of_change_causes_exactly_one_backup(keyed, rotates):
         "first backup": lambda: None,
         "veto": lambda: reject(keyed, change_policy(keyed, erase_grace=5)),
         "policy": lambda: (keyed.approve(change_policy(keyed, erase_grace=7), "b", "c"), keyed.announce()),
-        "rules": lambda: write_policies(keyed, "version = 4\r\n# e\u0301\t\n", "a"),
+        "rules": lambda: write_policies(keyed, "version = 7\r\n# e\u0301\t\n", "a"),
         "no rules": node.policy_path.unlink,
         "new passkey": lambda: node.add_passkey(passkey),
         "removed passkey": lambda: node.remove_passkey(passkey.fingerprint().hex()),

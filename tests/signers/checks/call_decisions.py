@@ -41,4 +41,4 @@ def tier(content, calls=(), book=BOOK):
 def decide(content, rule, book=BOOK, **options):
     describe(content, book)
     tier(content, rule.get("calls", ()), book)
-    return verdict(batch_of(content), rule, book=book, version=3, **options)
+    return verdict(batch_of(content), rule, book=book, **options)

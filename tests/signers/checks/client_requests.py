@@ -3,6 +3,7 @@
 import itertools
 import re
 from dataclasses import replace
+from hashlib import sha256
 
 from chains.addresses import evm_account
 from chains.decoders.ethereum import EvmTransaction
@@ -22,7 +23,7 @@ from wire.signing.fee_bump import build_replacement_batch
 CLIENT = ApiClient()
 RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'
 AUTO = (
-    f'version = 3\n{RULE}requesters = ["{CLIENT.key.upper()}"]\nper_day = {{ ETH = "9" }}\naction = "auto"\n'
+    f'version = 7\n{RULE}requesters = ["{CLIENT.key.upper()}"]\nper_day = {{ ETH = "9" }}\naction = "auto"\n'
 )
 FIRST, SECOND = (transaction(PAYEE, value=ETH, nonce=nonce) for nonce in (1, 2))
 PAYMENT = EvmTransaction(2, 7, 40 * GWEI, 21_000, PAYEE, ETH, b"", chain_id=1, tip=GWEI)
@@ -30,6 +31,17 @@ _retries = itertools.count()
 ASK = f'{RULE}action = "ask"\n'
 NEXT_NONCE = replace(PAYMENT, nonce=PAYMENT.nonce + 1)
 FILLING = f"{AUTO}fill_gaps = true\n"
+
+
+def hash_of(call):
+    _, path, _, _, body = call.message.split(b"|", 4)
+    return sha256(path + b"|" + body).hexdigest()
+
+
+def _with_group(body):
+    """Add the usual group to a body, unless it has another one. None leaves the group out."""
+    body = {"target_group_id": GROUP} | body
+    return {name: value for name, value in body.items() if value is not None or name != "target_group_id"}
 
 
 def unsigned_request(world, batch, client=CLIENT, **changes):
@@ -45,7 +57,7 @@ def client_signed_request(world, message, client=CLIENT, age=0, **fields):
     request = unsigned_request(world, evm_batch(message), client)
     path = f"/vaults/{request.intent.vault_id}/requests"
     # Two equal bodies within one millisecond would be one signed request.
-    body = evm_body(message, **fields, padding=request.digest)
+    body = evm_body(message, **_with_group(fields), padding=request.digest)
     request.calls = [client.call(path, body, now_ms() - age)]
     request.signed_request = forwarded(*request.calls)
     return request
@@ -53,7 +65,7 @@ def client_signed_request(world, message, client=CLIENT, age=0, **fields):
 
 def replacement_request(world, request, *, call_off=False):
     later = unsigned_request(world, build_replacement_batch(request.intent, None, call_off=call_off))
-    body = {"external_id": "inv-17", "call_off": call_off}
+    body = {"external_id": "inv-17", "call_off": call_off, "replaces_hash": hash_of(request.calls[-1])}
     later.calls = [
         *request.calls,
         CLIENT.call(f"/requests/{request.intent.request_id}/replace", body, now_ms()),
@@ -82,7 +94,7 @@ class Transfers:
             "asset": "ETH",
             "amount": "1",
         }
-        return self.call(f"/vaults/{VAULT}/transfers", body | changes, age)
+        return self.call(f"/vaults/{VAULT}/transfers", _with_group(body | changes), age)
 
     def replace(self, action, **body):
         return self.call(f"/transfers/1/{action}", body)

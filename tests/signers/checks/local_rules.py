@@ -18,19 +18,21 @@ URL = "https://quorate.example.com"
 MIDNIGHT = 1_797_724_800_000
 HOUR = 3600 * 1000
 DAILY = """
-version = 2
+version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
+requesters = ["*"]
 per_day = { ETH = "10.1" }
 action = "auto"
 """
 ASK, NODE = {"action": "ask"}, {"action": "node"}
 
 
-def rules(*entries: dict[str, Any], version: int = 2) -> LocalPolicy:
-    base = {"types": ["Sign"], "vaults": ["*"], "action": "auto"}
-    return parse_policy({"version": version, "rule": [base | each for each in entries]}, URL)
+def rules(*entries: dict[str, Any], version: int | None = None) -> LocalPolicy:
+    """Return a file with these rules. Without `version`, it is current, but needs no safeguards."""
+    policy = parse_policy(rules_document(version or 1, *entries), URL)
+    return replace(policy, version=version or LocalPolicy.LATEST)
 
 
 def verdict(
@@ -39,13 +41,12 @@ def verdict(
     at: int = 0,
     day: Sequence[SignedPayment] = (),
     book: AddressBook = BOOK,
-    version: int = 2,
 ) -> str:
-    """The action of the rule that fits, or why none does. The rules need no safeguards in any version."""
+    """The action of the rule that fits, or why none does. The rules need no safeguards."""
     asked = intent("Sign", sign=batch)
     try:
         wanted = RuleInput(asked, book, MIDNIGHT + at, load_recent_payments=lambda: day)
-        return replace(rules(*entries), version=version).rule_for(wanted).action
+        return rules(*entries).rule_for(wanted).action
     except RefusalError as refusal:
         return f"{refusal.code}: {refusal.message}"
 

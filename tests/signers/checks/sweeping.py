@@ -26,9 +26,9 @@ ANYBODY = SWEEPS.replace(CLIENT.key, "*")
 class Sweeping(Transfers):
     """A client that sweeps USDC into address 0, with gas from address 4 for two top-ups and their fees."""
 
-    def use(self, rules, version=5):
+    def use(self, rules):
         for name in "abc":
-            (self.world.state(name) / "policy.toml").write_text(f"version = {version}\n{rules}")
+            (self.world.state(name) / "policy.toml").write_text(f"version = 7\n{rules}")
 
     def account(self, index):
         keys = ExpectedKey.of(self.world.mailbox.groups[GROUP].certificate.statement)
@@ -88,4 +88,4 @@ def template(tmp_path_factory):
 def vault(template, tmp_path):
     with closing(template.copied(tmp_path / "world")) as world:
         world.ask.policy = template.ask.policy
-        yield Sweeping(world, f"version = 5\n{SWEEPS}{WITHDRAWALS}")
+        yield Sweeping(world, f"version = 7\n{SWEEPS}{WITHDRAWALS}")

@@ -7,7 +7,7 @@ from tests.signers.checks.client_requests import ASK, CLIENT, RULE
 from tests.signers.node_records import stored_record
 
 pytestmark = pytest.mark.security
-RULES = f'version = 6\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "1" }}\naction = "auto"\n{ASK}'
+RULES = f'version = 7\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "1" }}\naction = "auto"\n{ASK}'
 
 
 class Batches(BitcoinTransfers):

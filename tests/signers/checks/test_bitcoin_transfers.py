@@ -12,7 +12,7 @@ from tests.wire.signed_requests import forwarded
 pytestmark = pytest.mark.security
 
 RULES = (
-    f'version = 6\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "0.025" }}\naction = "auto"\n{ASK}'
+    f'version = 7\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "0.025" }}\naction = "auto"\n{ASK}'
 )
 
 
@@ -93,7 +93,7 @@ def test_r35_coins_for_a_receiving_address_use_up_the_daily_limit(keyed):
     assert [transfers.verdict(following, name) for name in "abc"] == ["ask", "ask", "auto"]
 
 
-STRICT = "allow_disjoint_quorums = true\n" + RULES.replace("version = 6", "version = 7")
+STRICT = "allow_disjoint_quorums = true\n" + RULES
 CONSOLIDATE = {"body": {"network": "btc", "consolidate": {"max_fee_rate": "9"}}, "payments": ()}
 
 
@@ -103,11 +103,11 @@ def send_all(transfers, amount, fee=1000, **options):
 
 
 @pytest.mark.paired
-def test_r35_only_version_7_accepts_the_requester_of_an_order_without_an_amount(transfers):
+def test_r35_a_rule_accepts_the_requester_of_an_order_without_an_amount(transfers):
     (transfers.world.state("a") / "policy.toml").write_text(STRICT)
     (transfers.world.state("c") / "policy.toml").write_text(RULES.replace(CLIENT.key, "*"))
     for request in (send_all(transfers, 2_000_000), transfers.offer(0, 1, id="inv-18", **CONSOLIDATE)):
-        assert [transfers.verdict(request, name) for name in "abc"] == ["auto", "ask", "auto"]
+        assert [transfers.verdict(request, name) for name in "abc"] == ["auto"] * 3
 
 
 @pytest.mark.paired

@@ -199,7 +199,7 @@ def test_r35_amounts_count_towards_the_daily_limit_even_if_the_holder_approved_t
 
 
 NODE_RULES = """
-version = 2
+version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
@@ -558,7 +558,7 @@ def test_r35_a_login_rule_signs_logins_to_its_domains():
         login("http://localhost:3000", uri="http://localhost:3000").replace("Welcome back.\n", ""),
     ):
         assert decide(text, LOGINS) == decide(text, {"texts_only": True}) == "auto"
-    assert rules(LOGINS | {"requesters": ["*"]}, version=3).rules[0].fee_limit is None
+    assert rules(LOGINS | {"requesters": ["*"]}, version=7).rules[0].fee_limit is None
 
 
 @pytest.mark.parametrize(
@@ -586,7 +586,7 @@ def test_r35_a_login_rule_refuses_anything_but_a_login_to_its_domains(content, r
 
 
 SWAP_AND_LOGIN = """
-version = 3
+version = 7
 
 [[rule]]
 types = ["Sign"]

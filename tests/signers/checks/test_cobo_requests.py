@@ -28,7 +28,7 @@ from wire.policy.address_book import AddressBook, NamedToken
 from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id, find_token
 from wire.signing.signed_request import verify
 
-RULES = AUTO.replace("version = 3", "version = 5") + "cobo_api = true\n"
+RULES = AUTO + "cobo_api = true\n"
 WALLET, FOREIGN_WALLET = (derive_wallet_id(each, "0a1b2c3d") for each in (VAULT, "another vault"))
 _retries = itertools.count()
 
@@ -67,9 +67,11 @@ def cobo(keyed):
 
 def test_r35_only_a_rule_with_cobo_api_accepts_the_requester(cobo):
     assert cobo.verdict(cobo.present(PAYMENT, cobo.transfer())) == "auto"
-    assert "target_group_id" in no_rule_message(cobo.world, cobo.present(PAYMENT, cobo.create()))
-    for version in "2345":
-        (cobo.world.state("a") / "policy.toml").write_text(AUTO.replace("= 3", f"= {version}"))
+    assert "target_group_id" in no_rule_message(
+        cobo.world, cobo.present(PAYMENT, cobo.create(target_group_id=None))
+    )
+    for version in "27":
+        (cobo.world.state("a") / "policy.toml").write_text(AUTO.replace("= 7", f"= {version}"))
         request = cobo.present(PAYMENT, cobo.transfer(source=cobo.source(**group(GROUP))))
         assert "cobo_api = true" in no_rule_message(cobo.world, request)
 
@@ -167,12 +169,11 @@ def test_r35_one_id_pays_once_across_both_apis(cobo):
 
 
 @pytest.mark.core
-def test_cobo_api_needs_version_5_and_listed_keys_and_is_not_shadowed_by_a_native_rule():
-    for text in (RULES.replace("= 5", "= 4"), RULES.replace(CLIENT.key.upper(), "*")):
-        with pytest.raises(NodeError, match="cobo_api"):
-            LocalPolicy.from_toml(text, "policy.toml")
+def test_cobo_api_needs_listed_keys_and_is_not_shadowed_by_a_native_rule():
+    with pytest.raises(NodeError, match="cobo_api"):
+        LocalPolicy.from_toml(RULES.replace(CLIENT.key.upper(), "*"), "policy.toml")
     native = f'{ASK}requesters = ["{CLIENT.key}"]\n'
-    policy = LocalPolicy.from_toml(f"version = 5\n{native}{native}cobo_api = true\n{native}", "policy.toml")
+    policy = LocalPolicy.from_toml(f"version = 7\n{native}{native}cobo_api = true\n{native}", "policy.toml")
     assert list(policy.find_unreachable_rules("")) == [2]
     assert "Cobo's API" in policy.rules[1].description
 
@@ -203,7 +204,7 @@ def test_r35_the_keys_of_a_rule_with_cobo_api_share_their_ids(keyed, is_rejected
         return cobo.present(replace(NEXT_NONCE, value=amount * ETH), call, client=client)
 
     new, unrelated = ApiClient(2), ApiClient(3)
-    separate = RULES.removeprefix("version = 5").replace(CLIENT.key.upper(), unrelated.key)
+    separate = RULES.removeprefix("version = 7").replace(CLIENT.key.upper(), unrelated.key)
     cobo = CoboClient(keyed, RULES.replace("requesters = [", f'requesters = ["{new.key}", ') + separate)
     first = cobo.present(PAYMENT, cobo.create(target_group_id=GROUP))
     if is_rejected:

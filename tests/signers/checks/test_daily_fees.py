@@ -25,11 +25,9 @@ KINDS = {
 }
 
 
-@pytest.mark.parametrize(
-    ("version", "count", "verdict"), [(6, 10, "auto"), (6, 11, "refused"), (5, 64, "auto")]
-)
-def test_r35_version_6_bounds_a_sweeps_fees_by_default(vault, version, count, verdict):
-    vault.use(SWEEPS, version)
+@pytest.mark.parametrize(("count", "verdict"), [(10, "auto"), (11, "refused")])
+def test_r35_a_sweeps_fees_are_bounded_by_default(vault, count, verdict):
+    vault.use(SWEEPS)
     price = 3 * ETH // 100 // 60_000
     moves = (vault.tokens(100 + each, gas=60_000, gas_price=price, tip=price) for each in range(count))
     assert vault.verdict(request := vault.ask(vault.order(), *moves)) == verdict
@@ -39,7 +37,7 @@ def test_r35_version_6_bounds_a_sweeps_fees_by_default(vault, version, count, ve
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_r35_all_kinds_share_a_limit_that_outlasts_a_restart_and_leaves_payments_alone(vault, kind):
-    vault.use(RULES, 6)
+    vault.use(RULES)
     for number in range(2):
         assert vault.sign_by("ab", KINDS[kind](vault, number))
     vault.world.restart("a")
@@ -50,7 +48,7 @@ def test_r35_all_kinds_share_a_limit_that_outlasts_a_restart_and_leaves_payments
 
 
 def test_r35_approvals_that_were_collected_together_do_not_exceed_the_limit(vault):
-    vault.use(RULES, 6)
+    vault.use(RULES)
     assert vault.sign_by("ab", vault.withdraw())
     requests = [ask(vault, number) for number, ask in enumerate(KINDS.values())]
     assert [vault.verdict(each) for each in requests] == ["auto"] * 3
@@ -58,7 +56,7 @@ def test_r35_approvals_that_were_collected_together_do_not_exceed_the_limit(vaul
 
 
 def test_a_speed_up_counts_once_and_the_limit_has_room_again_after_a_day(vault, monkeypatch):
-    vault.use(RULES, 6)
+    vault.use(RULES)
     faster = replace(vault.empty, gas_price=2 * vault.empty.gas_price)
     for filler in (vault.empty, faster):
         assert vault.sign_by("ab", vault.present(filler))
@@ -71,7 +69,7 @@ def test_a_speed_up_counts_once_and_the_limit_has_room_again_after_a_day(vault, 
 
 def test_the_default_for_gap_fillers_follows_the_rules_own_fee_limit():
     entries = {"requesters": [], "per_day": {"ETH": "5"}, "fee": {"ETH": "0.002"}, "fill_gaps": True}
-    assert "at most 0.02 ETH of fees" in rules(entries, version=6).rules[0].description
+    assert "at most 0.02 ETH of fees" in rules(entries, version=7).rules[0].description
 
 
 @pytest.mark.parametrize(
@@ -84,15 +82,13 @@ def test_the_default_for_gap_fillers_follows_the_rules_own_fee_limit():
 )
 def test_a_description_has_the_daily_fees_of_the_coins_that_the_rule_pays_or_else_all(limits, shown):
     entries = {"action": "ask", "collect_to": [0], "fees_per_day": {"BNB": "2", "ETH": "1"}}
-    assert f"at most {shown} of fees" in rules(entries | limits, version=6).rules[0].description
+    assert f"at most {shown} of fees" in rules(entries | limits, version=7).rules[0].description
 
 
 @pytest.mark.parametrize(
     ("entries", "version", "problem"),
     [
         ({"action": "ask", "fees_per_day": {"ETH": "1"}}, 6, "needs `collect_to`"),
-        ({"action": "ask", "fees_per_day": {"ETH": "1"}, "collect_to": [0]}, 5, "requires version = 6"),
-        ({"types": ["Refresh"], "refreshes_per_day": 1}, 5, "requires version = 6"),
         ({"types": ["Refresh"], "refreshes_per_day": 0}, 6, "refreshes_per_day"),
         ({"types": ["Refresh"], "refreshes_per_day": 1, "action": "ask"}, 6, "rule for Refresh"),
         ({"refreshes_per_day": 1}, 6, "rule for Refresh"),

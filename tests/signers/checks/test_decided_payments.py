@@ -103,7 +103,7 @@ def test_equal_payments_with_different_external_ids_cause_no_notification(transf
 
 
 def test_a_contract_call_counts_like_a_payment(keyed):
-    Transfers(keyed, ASK.join(("version = 3\n", "")))
+    Transfers(keyed, ASK.join(("version = 7\n", "")))
     first, second = (transaction(PAYEE, abi_call("claim(uint256)", 1), nonce=nonce) for nonce in (1, 2))
     keyed.approve(unsigned_request(keyed, evm_batch(first)), "a")
     assert "POSSIBLE DOUBLE PAYMENT" in description_after_sync(keyed, client_signed_request(keyed, second))
@@ -147,7 +147,7 @@ def test_one_shared_nonce_does_not_hide_the_other_payments_of_a_batch(transfers)
 
 
 def test_a_rejected_allowance_is_remembered_too(keyed):
-    Transfers(keyed, f"version = 3\n{ASK}")
+    Transfers(keyed, f"version = 7\n{ASK}")
 
     def allow(amount, nonce):
         return transaction(

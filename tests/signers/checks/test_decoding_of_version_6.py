@@ -124,7 +124,9 @@ CASES = {
 @pytest.mark.security
 def test_r35_rules_tiers_and_the_verifier_count_alike(name):
     batch, now = CASES[name]
-    assert verdict(batch, {"most": MOST}, ASK, book=BOOK) == ("auto" if now else "ask")
+    # Such change is no payment, but a rule with limits allows change only to change addresses.
+    is_approved = now and name != "back to the same address"
+    assert verdict(batch, {"most": MOST}, ASK, book=BOOK) == ("auto" if is_approved else "ask")
     asked = intent("Sign", sign=batch)
     (vote,) = quorate_verify.required_votes(asked.to_json(), (), TIERS.to_json())
     assert vote.needed == source_approvals_needed("Sign", 2, 3, TIERS, asked.decoded_payloads) == 3 - now

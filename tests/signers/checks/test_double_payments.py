@@ -7,7 +7,7 @@ from signers.workflow.requests import request_status
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import SUCCEEDED, Request
-from tests.signers.holder_actions import submit_code, vote
+from tests.signers.holder_actions import list_payroll, submit_code, vote
 from tests.signers.node_records import stored_decision, stored_record
 from tests.signers.notifications import NotificationInbox
 from tests.signers.sign_requests import DOUBLE_PAYMENT_WARNING, request_payment, sign
@@ -68,8 +68,10 @@ def test_a_batch_does_not_pass_a_second_payment_off_as_a_fee_bump(keyed: World) 
 
 
 def write_rule(world: World, action: str) -> None:
-    rule = f'types = ["Sign"]\nvaults = ["*"]\nto = ["*"]\nmost = {{ ETH = "2" }}\naction = "{action}"'
-    (world.state("a") / "policy.toml").write_text(f"version = 2\n[[rule]]\n{rule}")
+    list_payroll(world)
+    rule = 'requesters = ["*"]\nper_day = { ETH = "99" }\n'
+    rule += f'types = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = {{ ETH = "2" }}\naction = "{action}"'
+    (world.state("a") / "policy.toml").write_text(f"version = 7\n[[rule]]\n{rule}")
 
 
 def test_a_confirmation_code_cannot_approve_a_double_payment(keyed: World, monkeypatch) -> None:

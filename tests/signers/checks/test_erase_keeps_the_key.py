@@ -21,7 +21,7 @@ from tests.signers.erasure_steps import (
     withhold_recovery,
 )
 from tests.signers.history_node import HistoryNode, documents
-from tests.signers.holder_actions import change_policy
+from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.interruptions import withhold
 from tests.signers.node_records import code_after_sync, logged_codes
 from tests.signers.proved_vaults import NEW, SIGNING, SPARE, Withholding, announce, complete, unproved, world
@@ -162,6 +162,7 @@ def test_after_a_recovery_the_holder_can_release_a_share_whose_successor_is_lost
 @pytest.mark.parametrize("end", ["RoleChange", "Recovery"])
 def test_a_former_main_group_still_waits_for_the_newcomer_of_its_last_reshare(world, end):
     """Nodes that lack the later entry still take that group for Main, and could erase their own shares."""
+    allow_returning_nodes(world)
     world.names = list("abx")
     world.approve(world.ask.reshare("ax"))
     withhold(world, 3, "x")

@@ -71,12 +71,12 @@ def test_r11_r33_an_erase_is_approved_on_the_node_only(vault):
     rule = {"types": ["Erase"], "vaults": ["*"], "action": "auto"}
     for document in ({"rule": [rule]}, {"passkey_alone": ["Erase"]}):
         with pytest.raises(NodeError):
-            parse_policy({"version": 2, **document}, "https://example.com")
+            parse_policy({"version": 7, **document}, "https://example.com")
 
 
 def test_the_minimum_threshold_applies_to_main_and_not_to_the_erased_group(vault):
     rule = {"types": ["Erase"], "vaults": ["*"], "action": "ask", "minimum_threshold": 3}
-    rules = parse_policy({"version": 2, "rule": [rule]}, "https://example.com")
+    rules = parse_policy({"version": 7, "rule": [rule]}, "https://example.com")
     assert (
         refusal_code(RefusalError, lambda: vault.judge("a", vault.erase(SIGNING), rules))
         == "threshold_below_floor"

@@ -23,7 +23,7 @@ from tests.chains.evm_builders import (
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.checks.local_rules import HOUR, MIDNIGHT, rules, verdict
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.holder_actions import vote
+from tests.signers.holder_actions import list_payroll, vote
 from tests.signers.node_records import stored_decision, stored_record
 from tests.signers.sign_requests import sync_until_ended
 from tests.wire.batch_builders import evm_batch
@@ -78,7 +78,7 @@ def test_r35_a_coin_without_a_default_needs_a_limit():
     paid = evm_batch(transaction_with_fee(ETH, chain=5))
     assert "the limit is 0 GO" in verdict(paid, PAYROLL, book=book)
     assert verdict(paid, PAYROLL | {"fee": {"GO": "1"}}, book=book) == "auto"
-    assert verdict(paid, PAYROLL | {"most": {"GO": "1"}}, book=book) == "auto"
+    assert verdict(paid, PAYROLL | {"most": {"GO": "1"}}, book=book).startswith("no_rule")
     assert verdict(paid, {"most": {"GO": "1"}, "fee": {"ETH": "1"}}, book=book).startswith("no_rule")
     assert "not in the vault's address book" in verdict(paid, {"fee": {"ETH": "1"}})
 
@@ -90,7 +90,7 @@ def test_every_known_coin_has_a_documented_default_that_covers_a_token_transfer(
     assert f"| default `fee` | {' | '.join(map(format_decimal, DEFAULT_FEES.values()))} |" in manual
     for network in evm_networks.NETWORKS.values():
         paid = evm_batch(transaction_with_fee(100_000 * (3 * 50 + 2) * GWEI, chain=network.id))
-        said = verdict(paid, {"to": ["*"]}, version=4)
+        said = verdict(paid, {"to": ["*"]})
         assert said == "auto" if network.symbol in DEFAULT_FEES else f"limit is 0 {network.symbol}" in said
 
 
@@ -121,10 +121,11 @@ def test_r35_allowances_count_towards_the_daily_limit(allowance):
 @pytest.mark.parametrize(("first", "second"), [("passkey", "ask"), ("ask", "node")])
 def test_r35_the_daily_limit_also_applies_to_approvals_collected_in_advance(keyed, first, second):
     device, rule = Authenticator(), '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'
-    node, limits = keyed.nodes["a"], 'to = ["*"]\nmost = { ETH = "1" }\nper_day = { ETH = "1" }\n'
+    node, limits = keyed.nodes["a"], 'to = ["payroll"]\nmost = { ETH = "1" }\nper_day = { ETH = "1" }\n'
+    list_payroll(keyed)
     node.add_passkey(device.credential("blue key"))
     (keyed.state("a") / "policy.toml").write_text(
-        f'version = 2\n{rule}{limits}action = "{first}"\n{rule}action = "{second}"\n'
+        f'version = 7\n{rule}{limits}action = "{first}"\n{rule}action = "{second}"\n'
     )
     asked = [
         keyed.ask.sign(evm_batch(transaction(PAYEE, value=ETH * 9 // 10 + n, nonce=n))) for n in range(2)

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from chains.addresses import evm_checksum_address
 from signers.checks.governance.seen_policies import list_unread_vaults
 from signers.workflow.notifications.approval_notification import MAX_NOTIFICATION_BYTES
 from signers.workflow.requests import request_status
@@ -16,7 +15,7 @@ from tests.signers.node_records import own_decision, renderings, stored_record
 from tests.signers.notifications import NotificationInbox
 from tests.signers.world import ASK_POLICY, DAY, VAULT
 from tests.wire.builders import card, intent, rosters
-from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.address_book import AddressBook
 from wire.policy.default_policy import default_policy
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
@@ -25,9 +24,6 @@ DEFAULT = default_policy(VAULT)
 GRACE = "Grace period before retired shares are erased (milliseconds)"
 BACKUP = "Nodes before 0.8.0 also keep old shares until the new ones are saved"
 WITHOUT_RECOVERY = {type: who for type, who in DEFAULT.creators.items() if type != "Recovery"}
-LARGE_BOOK = AddressBook(
-    tuple(NamedRecipient(f"Shop {n}", "chain 1", evm_checksum_address(bytes([n]) * 20)) for n in range(1, 90))
-)
 
 
 def list_rows(type, old, new=None, roster=None):
@@ -37,7 +33,7 @@ def list_rows(type, old, new=None, roster=None):
 
 
 def rules(version, top=""):
-    return ASK_POLICY.replace("version = 1", f"version = {version}\n{top}")
+    return ASK_POLICY.replace("version = 7", f"version = {version}\n{top}")
 
 
 @pytest.mark.parametrize("type", ["KeyGen", "Import"])
@@ -61,7 +57,6 @@ def rules(version, top=""):
 def test_a_first_key_has_these_rows_and_alarms(type, changes, expected):
     rows = list_rows(type, replace(DEFAULT, **changes))
     assert {what: row.alarm for what, row in rows.items()} == expected
-    assert all(row.is_advisory for row in rows.values())
 
 
 @pytest.mark.parametrize(("threshold", "is_blocked"), [(2, False), (3, True)])
@@ -77,13 +72,13 @@ def test_a_first_group_that_needs_its_service_signer_is_an_alarm(threshold, is_b
 def test_a_policy_change_that_lowers_the_grace_period_is_an_alarm_unless_shares_wait_for_backups(waits):
     old = replace(DEFAULT, erase_after_backup=waits)
     row = list_rows("PolicyChange", old, replace(old, erase_grace=1))[GRACE]
-    assert (row.alarm, row.is_advisory) == (not waits, not waits)
+    assert row.alarm == (not waits)
 
 
 @pytest.mark.parametrize("change", [{"erase_after_backup": False}, {"requester_votes": True}])
-def test_a_usual_choice_of_a_first_key_is_an_alarm_in_every_version_if_it_is_made_later(change):
+def test_a_usual_choice_of_a_first_key_is_an_alarm_if_it_is_made_later(change):
     (row,) = list_rows("PolicyChange", DEFAULT, replace(DEFAULT, **change)).values()
-    assert (row.alarm, row.is_advisory) == (True, False)
+    assert row.alarm
 
 
 @pytest.mark.core
@@ -104,14 +99,13 @@ def test_r12_the_first_address_book_is_in_the_terminal_the_notification_and_the_
 @pytest.mark.parametrize(
     ("version", "book", "is_approved", "is_read"),
     [
-        (6, BOOK, True, False),
-        (6, LARGE_BOOK, True, False),
+        (6, BOOK, False, False),
         (7, BOOK, False, False),
         (7, AddressBook(), True, True),
     ],
-    ids=["version 6", "version 6, too long", "version 7", "version 7, no alarm"],
+    ids=["version 6", "version 7", "version 7, no alarm"],
 )
-def test_only_version_7_takes_a_first_key_with_alarms_from_the_phone_to_the_node(
+def test_a_first_key_with_alarms_goes_from_the_phone_to_the_node(
     world, monkeypatch, version, book, is_approved, is_read
 ):
     write_policies(world, rules(version))
@@ -122,7 +116,6 @@ def test_only_version_7_takes_a_first_key_with_alarms_from_the_phone_to_the_node
     )
     (text,) = phone.news()
     assert "Gets a share: your node, b, c" in text
-    assert ("more settings or addresses" in text) == (book is LARGE_BOOK)
     assert ("WEAKENS PROTECTION: Recipient" in text) == bool(book)
     assert len(text.encode()) < MAX_NOTIFICATION_BYTES
     world.mailbox.vote(request, vote(world, request, device))
@@ -135,7 +128,7 @@ def test_only_version_7_takes_a_first_key_with_alarms_from_the_phone_to_the_node
         assert list_unread_vaults(world.store("a")) == [VAULT] * (not is_read)
 
 
-def test_under_version_7_a_shortened_notification_has_no_code(world, monkeypatch):
+def test_a_shortened_notification_has_no_code(world, monkeypatch):
     write_policies(world, rules(7))
     world.nodes["a"].add_passkey(Authenticator().credential("key"))
     monkeypatch.setattr("signers.workflow.notifications.approval_notification._MAX_BYTES", 400)
@@ -143,12 +136,12 @@ def test_under_version_7_a_shortened_notification_has_no_code(world, monkeypatch
     phone = NotificationInbox(world, monkeypatch)
     world.open_request(policy=replace(DEFAULT, **quiet), overlap_accepted=False)
     (text,) = phone.news()
-    assert "more settings or addresses" in text
+    assert "was shortened" in text
     assert "too long for a notification" in text
 
 
-@pytest.mark.parametrize(("version", "action"), [(6, "ask"), (7, "node")])
-def test_only_version_7_takes_a_lower_grace_period_to_the_node(world, version, action):
+@pytest.mark.parametrize("version", [6, 7])
+def test_a_lower_grace_period_needs_the_node(world, version):
     world.ask.policy = replace(DEFAULT, erase_after_backup=False)
     world.keygen(policy=world.ask.policy)
     write_policies(world, rules(version))
@@ -156,4 +149,4 @@ def test_only_version_7_takes_a_lower_grace_period_to_the_node(world, version, a
     change.intent = replace(change.intent, min_software="0.5.0")
     world.sync("a")
     node = world.nodes["a"]
-    assert node.decisions.check(stored_record(world, change), node.policy()).verdict.action == action
+    assert node.decisions.check(stored_record(world, change), node.policy()).verdict.action == "node"

@@ -32,14 +32,13 @@ ONLY_FILLERS = {"requesters": [], "per_day": {"ETH": "1"}, "fill_gaps": True}
     [
         (FILLING, "auto"),
         (f'{FILLING}to = ["payroll"]\n', "auto"),
-        (FOR_ANYBODY + FILLING.removeprefix("version = 3\n"), "auto"),
+        (FOR_ANYBODY + FILLING.removeprefix("version = 7\n"), "auto"),
         (FILLING.replace('"auto"', '"ask"'), "ask"),
         (AUTO + ASK, "ask"),
         (FOR_ANYBODY, "ask"),
-        (f'version = 1\n{RULE}action = "auto"\n', "ask"),
         (f'{FILLING}fee = {{ ETH = "0.0008" }}\n', "refused"),
     ],
-    ids=["requesters", "allowlist", "later rule", "asks", "next rule", "anybody", "version 1", "fee"],
+    ids=["requesters", "allowlist", "later rule", "asks", "next rule", "anybody", "fee"],
 )
 def test_r35_only_a_rule_with_fill_gaps_approves_a_filler(keyed, policy, verdict):
     transfers = Transfers(keyed, policy)
@@ -49,7 +48,7 @@ def test_r35_only_a_rule_with_fill_gaps_approves_a_filler(keyed, policy, verdict
 def test_a_service_signer_does_not_wait_for_a_person_to_approve_a_filler(make_world):
     world = make_world(*"abc", kinds={"c": "service"})
     world.keygen()
-    transfers = Transfers(world, f'version = 1\n{RULE}action = "auto"\n')
+    transfers = Transfers(world, FOR_ANYBODY)
     filler = transfers.present(transfers.empty)
     assert [transfers.verdict(filler, name) for name in "abc"] == ["ask", "ask", "auto"]
 
@@ -143,9 +142,8 @@ def test_r35_the_last_check_stops_a_race_between_a_filler_and_a_payment(keyed, o
 @pytest.mark.parametrize(
     ("entries", "version", "message"),
     [
-        ({"fill_gaps": True}, 2, "fill_gaps: needs `per_day`"),
-        (ONLY_FILLERS, 1, "requires version = 2 or higher"),
-        ({"types": ["Refresh"], "fill_gaps": True}, 3, 'whose `types` include "Sign"'),
+        ({"fill_gaps": True}, 7, "fill_gaps: needs `per_day`"),
+        ({"types": ["Refresh"], "fill_gaps": True}, 7, 'whose `types` include "Sign"'),
     ],
 )
 def test_an_invalid_fill_gaps_rule_is_refused(entries, version, message):

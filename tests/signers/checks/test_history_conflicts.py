@@ -8,7 +8,7 @@ import pytest
 from signers.checks.share_sets.erasure_rules import Reason
 from signers.checks.share_sets.retired_shares import examine
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.holder_actions import change_policy
+from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.node_records import code_after_sync, description_of, logged_codes
 from tests.signers.proved_vaults import (
     NEW,
@@ -221,6 +221,7 @@ def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups
 
 def test_r39_a_receiver_overrules_nothing_that_it_does_not_know_to_be_disputed(world):
     """The source holders check a settlement's list, but a receiver has only the coordinator's word for it."""
+    allow_returning_nodes(world)
     world.run(world.ask.share_to(TWIN, "xy"))
     erase = world.run(world.ask.erase(SIGNING))
     first, second = two_policy_changes(world)
@@ -233,6 +234,7 @@ def test_r39_a_receiver_overrules_nothing_that_it_does_not_know_to_be_disputed(w
 
 
 def test_r39_a_receiver_drops_no_set_that_it_does_not_know_to_be_disputed(world):
+    allow_returning_nodes(world)
     world.run(world.ask.share_to(TWIN, "xy"))
     replaces = (NodeReplacement(*ids(world, "ty")),)
     reshare = world.run(world.ask.reshare("sy", group_id=SIGNING, replaces=replaces))

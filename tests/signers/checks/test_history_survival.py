@@ -8,7 +8,7 @@ import pytest
 from signers.workflow.notifications.event_notices import advise_on_late_promotion
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, invent_set
-from tests.signers.holder_actions import change_policy
+from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.node_records import code_after_sync
 from tests.signers.proved_vaults import (
     FRESH,
@@ -82,6 +82,7 @@ def test_a_settlement_below_the_number_of_another_side_needs_each_voters_accepta
 
 
 def test_a_recovery_group_that_has_shrunk_below_a_withheld_number_recovers_with_all_its_holders(world):
+    allow_returning_nodes(world)
     world.run(world.ask.reshare("fgx", group_id=SPARE))
     with Withholding(world, "cd") as withheld:
         raised = complete(world, change_policy(world, required_approvals=3), "cd")
@@ -101,6 +102,7 @@ def test_the_people_of_a_recovery_group_never_need_its_service_signer(tmp_path):
         return world.ask.recovery_into(NEW, "abc", SPARE, eligible=ids(world, eligible))
 
     with closing(World(tmp_path / "world", "abcfgv", {"v": "service"})) as world:
+        allow_returning_nodes(world)
         world.keygen("abc")
         world.run(world.ask.share_to(SPARE, "fgv", role="recovery"))
         complete(world, change_policy(world, required_approvals=3), "ab")
@@ -117,6 +119,7 @@ def test_a_dealer_that_knows_another_set_of_the_lost_main_group_can_accept_the_r
 
 
 def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
+    allow_returning_nodes(world)
     world.run(world.ask.reshare("fgxy", group_id=SPARE))
     with Withholding(world, "xy") as withheld:
         world.run(world.ask.reshare("xy", group_id=SPARE, eligible=ids(world, "xy")))

@@ -29,7 +29,7 @@ DIGEST = intent().digest()
 NEW = card("mallory")
 LETTING = parse_policy(
     {
-        "version": 2,
+        "version": 7,
         "introductions": ["*"],
         "rule": [{"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask"}],
     },

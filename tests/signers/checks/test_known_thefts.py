@@ -91,7 +91,7 @@ def test_an_exec_transaction_call_that_could_take_over_a_safe_is_refused(keyed: 
 
 def test_a_rule_that_allows_blind_signing_matches_a_safe_takeover() -> None:
     rule = {"types": ["Sign"], "vaults": ["*"], "action": "ask", "bare_digests": True}
-    rules = parse_policy({"version": 2, "rule": [rule]}, "https://quorate.example")
+    rules = parse_policy({"version": 7, "rule": [rule]}, "https://quorate.example")
     assert rules.rule_for(RuleInput(intent("Sign", sign=typed_data_batch(THEFT)))).bare_digests
 
 
@@ -198,23 +198,25 @@ def test_every_node_shows_an_unknown_beneficiary_and_asks_its_holder(
 
 
 @pytest.mark.parametrize("document", [document for document, _ in STRANGERS.values()], ids=STRANGERS)
-def test_a_version_1_auto_rule_refuses_typed_data_for_an_unknown_beneficiary(
+def test_an_auto_rule_refuses_typed_data_for_an_unknown_beneficiary(
     keyed: World, document: dict[str, Any]
 ) -> None:
     rule = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\n'
+    rule += 'requesters = ["*"]\nper_day = { ETH = "9" }\n'
     for name in keyed.names:
-        (keyed.state(name) / "policy.toml").write_text(f"version = 1\n{rule}")
+        (keyed.state(name) / "policy.toml").write_text(f"version = 7\n{rule}")
     assert unanimous_refusal(keyed, typed_data_batch(document))[0] == "no_rule"
 
 
 WITH_SAFE = replace(BOOK, payees=(*BOOK.payees, NamedRecipient("our Safe", "chain 1", OWNER_TEXT)))
 TO_PAYROLL = """
-version = 2
+version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
 to = ["payroll"]
-most = { USDC = "12500" }
+requesters = ["*"]
+per_day = { USDC = "12500" }
 action = "auto"
 """
 

@@ -15,9 +15,9 @@ from signers.checks.rules.rule_input import RuleInput
 from signers.checks.rules.toml_file import MAX_FILE_BYTES, TomlTable, parse_toml_document
 from signers.errors import NodeError, RefusalError
 from signers.vertex_api.settings import VertexSettings
-from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.signers.builders import ORGANISATION
+from tests.signers.checks import local_rules
 from tests.signers.sample_files import sample
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, VAULT, World
 from tests.wire.builders import EXPECTED, intent
@@ -33,7 +33,7 @@ LOOPBACK, REMOTE = "http://127.0.0.1:8000", "https://quorate.example.com"
 RULE = {"types": ["KeyGen"], "vaults": ["*"], "action": "ask"}
 SIGN = RULE | {"types": ["Sign"]}
 # R33: what a passkey on the coordinator's page may decide alone has limits.
-PAY = SIGN | {"action": "passkey", "to": ["*"], "most": {"ETH": "1"}}
+PAY = SIGN | {"action": "passkey", "to": ["payroll"], "most": {"ETH": "1"}}
 
 
 def code_and_message(document: dict[str, Any], url: str = REMOTE) -> tuple[str, str]:
@@ -62,9 +62,9 @@ def test_without_a_file_everything_is_refused(world: World) -> None:
         lambda text: text.replace('vaults = ["*"]', f'vaults = ["{OTHER}"]'),
         lambda text: text.replace("'KeyGen', ", ""),
         lambda text: text + f'organisations = ["{OTHER}"]\n',
-        lambda text: "version = 1\n",
+        lambda text: "version = 7\n",
         lambda text: "not toml at all [",
-        lambda text: text.replace("version = 1", "version = 8"),
+        lambda text: text.replace("version = 7", "version = 8"),
     ],
     ids=["vault", "type", "organisation", "no rules", "broken", "unknown version"],
 )
@@ -86,7 +86,7 @@ def test_the_first_matching_rule_decides(world: World) -> None:
     text = (
         ASK_POLICY.replace('["*"]', f'["{VAULT}"]')
         + "minimum_threshold = 3\n"
-        + ASK_POLICY.split("1\n", 1)[1]
+        + ASK_POLICY.split("7\n", 1)[1]
     )
     (world.state("a") / "policy.toml").write_text(text)
     assert verdict(world) == ("refused", "threshold_below_floor")
@@ -94,7 +94,7 @@ def test_the_first_matching_rule_decides(world: World) -> None:
 
 @pytest.mark.parametrize("type", [type for type in REQUEST_TYPES if type not in ("Refresh", "Sign")])
 def test_r11_auto_is_refused_for_everything_but_a_refresh_and_signing(type: str) -> None:
-    document = {"version": 1, "rule": [RULE | {"types": ["Refresh", type], "action": "auto"}]}
+    document = {"version": 7, "rule": [RULE | {"types": ["Refresh", type], "action": "auto"}]}
     code, message = code_and_message(document)
     assert code == "auto_not_allowed"
     assert "rule[0].action" in message
@@ -104,20 +104,21 @@ def test_r11_auto_is_refused_for_everything_but_a_refresh_and_signing(type: str)
 
 @pytest.mark.parametrize("type", ["Refresh", "Sign"])
 def test_r11_refresh_and_sign_rules_may_be_automatic(type: str) -> None:
-    rule = RULE | {"types": [type], "action": "auto"}
-    assert local_policy.parse_policy({"version": 1, "rule": [rule]}, REMOTE).rules[0].action == "auto"
+    safeguards = {"requesters": ["*"], "texts_only": True} if type == "Sign" else {}
+    rule = RULE | {"types": [type], "action": "auto"} | safeguards
+    assert local_policy.parse_policy({"version": 7, "rule": [rule]}, REMOTE).rules[0].action == "auto"
 
 
 @pytest.mark.parametrize(
     "url", [REMOTE, "", "http://10.0.0.1", "https://127.0.0.1.example.com", "http://localhost.evil"]
 )
 def test_r11_the_demo_works_on_loopback_only(url: str) -> None:
-    assert code_and_message({"version": 1, "demo": True, "rule": [RULE]}, url)[0] == "demo_needs_loopback"
+    assert code_and_message({"version": 7, "demo": True, "rule": [RULE]}, url)[0] == "demo_needs_loopback"
 
 
 @pytest.mark.parametrize("url", [LOOPBACK, "http://localhost:8000", "http://[::1]:8000"])
 def test_r11_demo_mode_allows_otherwise_forbidden_auto_rules_on_loopback(url: str) -> None:
-    rules = local_policy.parse_policy({"version": 1, "demo": True, "rule": [RULE | {"action": "auto"}]}, url)
+    rules = local_policy.parse_policy({"version": 7, "demo": True, "rule": [RULE | {"action": "auto"}]}, url)
     assert rules.demo
     assert rules.rules[0].action == "auto"
 
@@ -143,37 +144,37 @@ def test_r11_demo_mode_logs_one_warning(world: World, caplog: pytest.LogCaptureF
     [
         ({}, "version"),
         ({"version": True}, "version"),
-        ({"version": 1, "rules": []}, "rules: unknown"),
-        ({"version": 1, "demo": "yes"}, "demo"),
-        ({"version": 1, "rule": RULE}, "rule: must be a list of [[rule]] tables"),
-        ({"version": 1, "rule": 7}, "rule: must be a list of [[rule]] tables"),
-        ({"version": 1, "passkey_alone": ["Pay"]}, "passkey_alone"),
-        ({"version": 1, "introductions": ["Treasury bills"]}, "introductions[0]"),
-        ({"version": 1, "passkey_alone": ["Refresh", "Export"]}, "passkey_alone[1]: must be one of"),
-        ({"version": 1, "rule": [RULE | {"action": "yes"}]}, "rule[0].action"),
-        ({"version": 1, "rule": [RULE | {"types": ["Keygen"]}]}, "rule[0].types"),
-        ({"version": 1, "rule": [RULE | {"types": "KeyGen"}]}, "rule[0].types"),
-        ({"version": 1, "rule": [RULE, RULE | {"vault": ["*"]}]}, "rule[1].vault: unknown"),
-        ({"version": 1, "rule": [RULE | {"minimum_threshold": 1}]}, "rule[0].minimum_threshold"),
-        ({"version": 1, "rule": [RULE | {"minimum_threshold": True}]}, "rule[0].minimum_threshold"),
-        ({"version": 1, "rule": [RULE | {"minimum_threshold": "3"}]}, "rule[0].minimum_threshold"),
-        ({"version": 1, "rule": [RULE | {"vaults": [7]}]}, "rule[0].vaults"),
-        ({"version": 1, "rule": [RULE | {"vaults": [""]}]}, "rule[0].vaults"),
-        ({"version": 1, "rule": [RULE | {"delay": -1}]}, "rule[0].delay"),
-        ({"version": 1, "rule": [RULE | {"delay": 7 * 24 * 3600 + 1}]}, "rule[0].delay"),
-        ({"version": 1, "rule": [RULE | {"delay": "1 day"}]}, "rule[0].delay"),
-        ({"version": 1, "rule": [RULE | {"delay": True}]}, "rule[0].delay"),
-        ({"version": 1, "rule": [{"types": ["KeyGen"], "action": "ask"}]}, "rule[0].vaults"),
-        ({"version": 1, "rule": [7]}, "rule: must be a list of [[rule]] tables"),
-        ({"version": 1, "rule": [RULE | {"schemes": ["ecdsa"]}]}, "rule[0].schemes: is allowed only in"),
-        ({"version": 1, "rule": [SIGN | {"schemes": ["rsa"]}]}, "rule[0].schemes"),
-        ({"version": 1, "rule": [SIGN | {"paths": ["0/7"]}]}, "rule[0].paths"),
-        ({"version": 1, "rule": [SIGN | {"paths": ["m/0'"]}]}, "rule[0].paths"),
-        ({"version": 1, "rule": [SIGN | {"bare_digests": "no"}]}, "rule[0].bare_digests"),
-        ({"version": 2, "rule": [PAY | {"types": ["Sign", "Refresh"]}]}, 'has types = ["Sign"]'),
-        ({"version": 2, "rule": [SIGN | {"action": "passkey", "to": ["*"]}]}, '["Sign"] and sets both `to`'),
+        ({"version": 7, "rules": []}, "rules: unknown"),
+        ({"version": 7, "demo": "yes"}, "demo"),
+        ({"version": 7, "rule": RULE}, "rule: must be a list of [[rule]] tables"),
+        ({"version": 7, "rule": 7}, "rule: must be a list of [[rule]] tables"),
+        ({"version": 7, "passkey_alone": ["Pay"]}, "passkey_alone"),
+        ({"version": 7, "introductions": ["Treasury bills"]}, "introductions[0]"),
+        ({"version": 7, "passkey_alone": ["Refresh", "Export"]}, "passkey_alone[1]: must be one of"),
+        ({"version": 7, "rule": [RULE | {"action": "yes"}]}, "rule[0].action"),
+        ({"version": 7, "rule": [RULE | {"types": ["Keygen"]}]}, "rule[0].types"),
+        ({"version": 7, "rule": [RULE | {"types": "KeyGen"}]}, "rule[0].types"),
+        ({"version": 7, "rule": [RULE, RULE | {"vault": ["*"]}]}, "rule[1].vault: unknown"),
+        ({"version": 7, "rule": [RULE | {"minimum_threshold": 1}]}, "rule[0].minimum_threshold"),
+        ({"version": 7, "rule": [RULE | {"minimum_threshold": True}]}, "rule[0].minimum_threshold"),
+        ({"version": 7, "rule": [RULE | {"minimum_threshold": "3"}]}, "rule[0].minimum_threshold"),
+        ({"version": 7, "rule": [RULE | {"vaults": [7]}]}, "rule[0].vaults"),
+        ({"version": 7, "rule": [RULE | {"vaults": [""]}]}, "rule[0].vaults"),
+        ({"version": 7, "rule": [RULE | {"delay": -1}]}, "rule[0].delay"),
+        ({"version": 7, "rule": [RULE | {"delay": 7 * 24 * 3600 + 1}]}, "rule[0].delay"),
+        ({"version": 7, "rule": [RULE | {"delay": "1 day"}]}, "rule[0].delay"),
+        ({"version": 7, "rule": [RULE | {"delay": True}]}, "rule[0].delay"),
+        ({"version": 7, "rule": [{"types": ["KeyGen"], "action": "ask"}]}, "rule[0].vaults"),
+        ({"version": 7, "rule": [7]}, "rule: must be a list of [[rule]] tables"),
+        ({"version": 7, "rule": [RULE | {"schemes": ["ecdsa"]}]}, "rule[0].schemes: is allowed only in"),
+        ({"version": 7, "rule": [SIGN | {"schemes": ["rsa"]}]}, "rule[0].schemes"),
+        ({"version": 7, "rule": [SIGN | {"paths": ["0/7"]}]}, "rule[0].paths"),
+        ({"version": 7, "rule": [SIGN | {"paths": ["m/0'"]}]}, "rule[0].paths"),
+        ({"version": 7, "rule": [SIGN | {"bare_digests": "no"}]}, "rule[0].bare_digests"),
+        ({"version": 7, "rule": [PAY | {"types": ["Sign", "Refresh"]}]}, 'has types = ["Sign"]'),
+        ({"version": 7, "rule": [SIGN | {"action": "passkey", "to": ["*"]}]}, '["Sign"] and sets both `to`'),
         (
-            {"version": 2, "rule": [SIGN | {"action": "passkey", "most": {"ETH": "1"}}]},
+            {"version": 7, "rule": [SIGN | {"action": "passkey", "most": {"ETH": "1"}}]},
             "sets both `to` and `most`",
         ),
     ],
@@ -188,7 +189,7 @@ def test_an_invalid_rules_file_is_refused_with_the_name_of_the_entry(
 
 def test_r5_introductions_are_allowed_only_for_the_vaults_that_the_rules_list() -> None:
     for named, lets in (([], False), ([OTHER], True), (["*"], True), ([OTHER.replace("7", "8")], False)):
-        rules = local_policy.parse_policy({"version": 2, "introductions": named, "rule": [PAY]}, REMOTE)
+        rules = local_policy.parse_policy({"version": 7, "introductions": named, "rule": [PAY]}, REMOTE)
         assert rules.allows_introductions(OTHER) is lets
 
 
@@ -208,7 +209,7 @@ def test_a_file_of_a_later_version_is_refused() -> None:
 def signing_verdict(batch: SignBatch, *rules: dict[str, Any]) -> str:
     """The action of the rule that decides, or the code of the refusal."""
     try:
-        chosen = local_policy.parse_policy({"version": 1, "rule": [SIGN | rule for rule in rules]}, REMOTE)
+        chosen = local_rules.rules(*(SIGN | rule for rule in rules))
         asked = intent("Sign", sign=batch)
         return chosen.rule_for(RuleInput(asked)).action
     except RefusalError as refusal:
@@ -269,7 +270,7 @@ def test_keys_and_schemes_that_a_rule_does_not_name_are_not_signed_with() -> Non
 )
 def test_different_spellings_of_an_id_in_a_rule_are_normalized(text: str) -> None:
     rule = RULE | {"vaults": [text], "organisations": [text]}
-    (read,) = local_policy.parse_policy({"version": 1, "rule": [rule]}, REMOTE).rules
+    (read,) = local_policy.parse_policy({"version": 7, "rule": [rule]}, REMOTE).rules
     assert (read.vaults, read.organisations) == ((OTHER,), (OTHER,))
 
 
@@ -277,13 +278,13 @@ def test_different_spellings_of_an_id_in_a_rule_are_normalized(text: str) -> Non
 @pytest.mark.parametrize("text", ["Treasury", OTHER[:-1], f"{OTHER}0", "all"])
 def test_a_rule_with_an_invalid_vault_or_organisation_id_is_refused(entry: str, text: str) -> None:
     """Else the rule would fit nothing, and the next one decide."""
-    code, message = code_and_message({"version": 1, "rule": [RULE | {entry: ["*", text]}]})
+    code, message = code_and_message({"version": 7, "rule": [RULE | {entry: ["*", text]}]})
     assert code == "bad_policy"
     assert message.startswith(f"rule[0].{entry}[1]: {text} is not a valid id")
 
 
 def idle(*rules: dict[str, Any], organisation: str = "") -> dict[int, str]:
-    return local_policy.parse_policy({"version": 1, "rule": list(rules)}, REMOTE).find_unreachable_rules(
+    return local_policy.parse_policy({"version": 7, "rule": list(rules)}, REMOTE).find_unreachable_rules(
         organisation
     )
 
@@ -324,7 +325,7 @@ def test_rules_files_with_uppercase_ids_or_a_byte_order_mark_are_accepted(sample
     capitals = sample("policy-vault-id-upper-case.toml")
     with_mark, request = sample("policy-utf8-bom.toml"), sample("request-good.json")
     asked = Intent.parse(canonical_bytes(json.loads(request.read_text())["intent"]))
-    assert local_policy.load_policy(capitals, REMOTE).rule_for(RuleInput(asked)).action == "ask"
+    assert local_policy.load_policy(capitals, REMOTE).rules[0].applies_to(asked)
     assert local_policy.load_policy(with_mark, REMOTE).rules[0].delay == 3600
 
 
@@ -438,22 +439,3 @@ def test_r17_the_delay_does_not_run_while_the_request_is_hidden_from_the_holder(
     for _ in range(3):  # seen, refused, and looked at again
         world.sync("a")
         assert [(each.digest, each.code) for each in store.requests.all()] == [(request.digest, "delayed")]
-
-
-def test_r34_a_version_1_auto_rule_signs_typed_data_only_with_bare_digests() -> None:
-    """It was written when there was none, and a permit is worth as much as a payment."""
-    payload = SignPayload("evm-typed", encode_document(permit()), (0,))
-    signing = intent(
-        "Sign", sign=complete_new_batch(SignBatch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
-    )
-
-    def rule(**entries: Any) -> str:
-        rules = local_policy.parse_policy({"version": 1, "rule": [SIGN | entries]}, REMOTE)
-        try:
-            return rules.rule_for(RuleInput(signing)).action
-        except RefusalError as refusal:
-            return refusal.code
-
-    assert rule() == "ask"
-    assert rule(action="auto") == "no_rule"
-    assert rule(action="auto", bare_digests=True) == "auto"

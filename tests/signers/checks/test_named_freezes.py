@@ -74,15 +74,15 @@ def test_a_lifted_freeze_cannot_be_replayed_to_a_node_that_missed_it_or_was_rest
 
 
 @pytest.mark.parametrize(
-    ("version", "named", "by_code"), [(3, False, True), (4, False, False), (4, True, True)]
+    ("version", "named", "by_code"), [(3, False, False), (7, False, False), (7, True, True)]
 )
-def test_version_4_rules_need_node_approval_for_a_policy_change_without_named_freezes(
+def test_rules_need_node_approval_for_a_policy_change_without_named_freezes(
     keyed: World, version, named, by_code
 ) -> None:
     request = (lift if named else change_policy)(keyed, required_approvals=3)
     keyed.sync("a")
     rules = parse_policy(
-        {"version": 3, "rule": [{"types": ["PolicyChange"], "vaults": ["*"], "action": "ask"}]}, ""
+        {"version": 7, "rule": [{"types": ["PolicyChange"], "vaults": ["*"], "action": "ask"}]}, ""
     )
     checked = keyed.nodes["a"].decisions.check(stored_record(keyed, request), replace(rules, version=version))
     assert checked.by_code == by_code

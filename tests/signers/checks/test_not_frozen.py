@@ -21,7 +21,7 @@ from wire.holders.holder_card import node_id
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.votes.not_frozen import NotFrozen
 
-RULES = """version = 4
+RULES = """version = 7
 passkey_alone = ["Sign"]
 [[rule]]
 types = ["Sign", "Refresh"]
@@ -251,7 +251,7 @@ def test_with_an_older_coordinator_the_rule_asks(vault):
 )
 def test_entries_that_would_not_work_are_errors(entries):
     with pytest.raises(NodeError, match=r"rule\[0\].not_frozen_"):
-        LocalPolicy.from_toml(f'version = 4\n[[rule]]\nvaults = ["*"]\naction = "ask"\n{entries}', "rules")
+        LocalPolicy.from_toml(f'version = 7\n[[rule]]\nvaults = ["*"]\naction = "ask"\n{entries}', "rules")
 
 
 def test_a_request_has_no_freeze_warning_if_no_statement_is_missing(vault):

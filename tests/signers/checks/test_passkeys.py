@@ -18,10 +18,8 @@ from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.signers.fake_coordinator import Request
 from tests.signers.holder_actions import PASSKEY_ALONE_POLICY, vote, write_policies
 from tests.signers.node_records import logged_codes, stored_decision, stored_record
-from tests.signers.world import ASK_POLICY, VAULT, World, listening_node, now_ms
+from tests.signers.world import DEMO_POLICY, VAULT, World, listening_node, now_ms
 from wire.votes.vote_checks import holder_cards
-
-AUTO = ASK_POLICY.replace('"ask"', '"auto"').replace("version = 1", "version = 1\ndemo = true")
 
 
 @pytest.fixture
@@ -210,7 +208,7 @@ def test_a_passkey_counts_as_removed_only_if_a_newer_card_lacks_it(
 
 
 def test_r10_a_passkey_alone_does_not_approve_by_default(passkey_world: World, device: Authenticator) -> None:
-    request = passkey_world.open_request()
+    request = passkey_world.open_plain_request()
     passkey_world.sync()
     passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
     passkey_world.sync()
@@ -224,7 +222,7 @@ def test_r10_a_passkey_alone_approves_if_the_node_rules_allow_it(
     passkey_world: World, device: Authenticator
 ) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
-    request = passkey_world.open_request()
+    request = passkey_world.open_plain_request()
     passkey_world.approve(request, "b", "c")
     passkey_world.sync("a")
     assert stored_decision(passkey_world, request) is None
@@ -236,20 +234,20 @@ def test_r10_a_passkey_alone_approves_if_the_node_rules_allow_it(
 @pytest.mark.core
 def test_r10_a_valid_pushed_passkey_vote_makes_the_node_approve_without_a_sync(passkey_world, device):
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
-    request = passkey_world.open_request()
+    request = passkey_world.open_plain_request()
     passkey_world.sync("a")
     node = listening_node(passkey_world, "a")
     for signer, is_followed in ((Authenticator(), False), (device, True)):
         event = StreamEvent(passkeys=(vote(passkey_world, request, signer),), look=True)
         node.handle_events([event])
         assert (node.identity.node_id in request.decisions) == is_followed
-        assert (event.needs_sync, node.has_more) == (False, False)
+        assert not node.has_more
 
 
 def test_r10_a_passkey_vote_takes_effect_without_a_sync_once_the_missing_pin_is_added(passkey_world, device):
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     passkey_world.store("a").pins.remove(passkey_world.node_id("b"))
-    request = passkey_world.open_request()
+    request = passkey_world.open_plain_request()
     passkey_world.sync("a")
     passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
     passkey_world.sync("a")
@@ -263,7 +261,7 @@ def test_r30_a_passkey_alone_decides_nothing_on_a_quarantined_node(
     passkey_world: World, device: Authenticator
 ) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY.replace("KeyGen", 'KeyGen", "Refresh', 1), "a")
-    made = passkey_world.open_request()
+    made = passkey_world.open_plain_request()
     passkey_world.approve(made, "b", "c")
     passkey_world.sync("a")
     passkey_world.mailbox.vote(made, vote(passkey_world, made, device))
@@ -287,7 +285,7 @@ def test_r10_a_passkey_alone_approves_only_if_the_cards_method_is_passkey(
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     for method, decided in (("node", False), ("passkey", True)):
         passkey_world.nodes["a"].set_method(method)
-        request = passkey_world.open_request()
+        request = passkey_world.open_plain_request()
         passkey_world.sync()
         passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
         passkey_world.sync()
@@ -295,13 +293,13 @@ def test_r10_a_passkey_alone_approves_only_if_the_cards_method_is_passkey(
         assert (stored_decision(passkey_world, request) is not None) == decided
 
 
-@pytest.mark.parametrize("text", [PASSKEY_ALONE_POLICY, AUTO])
+@pytest.mark.parametrize("text", [PASSKEY_ALONE_POLICY, DEMO_POLICY])
 def test_r10_method_both_always_waits_for_approval_on_the_node(
     passkey_world: World, device: Authenticator, text: str
 ) -> None:
     passkey_world.nodes["a"].set_method("both")
     write_policies(passkey_world, text, "a")
-    request = passkey_world.open_request()
+    request = passkey_world.open_plain_request()
     passkey_world.sync()
     passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
     passkey_world.sync()
@@ -318,7 +316,7 @@ def test_an_invalid_passkey_vote_does_not_make_the_node_approve(
     passkey_world: World, device: Authenticator, changes: dict[str, Any]
 ) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
-    request = passkey_world.open_request()
+    request = passkey_world.open_plain_request()
     passkey_world.sync()
     voting = {"device": device} | changes
     passkey_world.mailbox.vote(request, vote(passkey_world, request, **voting))

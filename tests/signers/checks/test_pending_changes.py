@@ -24,12 +24,13 @@ from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedRecipient
 
 PAYROLL = 'types = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = { ETH = "1" }\naction = "auto"'
+PAYROLL += '\nrequesters = ["*"]\nper_day = { ETH = "9" }'
 ASK_ALL = 'types = ["Sign", "PolicyChange"]\nvaults = ["*"]\naction = "ask"'
 
 
 def write_rules(world: World, *rules: str) -> None:
     for name in world.names:
-        (world.state(name) / "policy.toml").write_text("\n[[rule]]\n".join(("version = 2", *rules)))
+        (world.state(name) / "policy.toml").write_text("\n[[rule]]\n".join(("version = 7", *rules)))
 
 
 def pay(world: World, nonce: int = 1) -> Request:

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.security
 
 AUTO = f'{RULE}requesters = ["*"]\naction = "auto"\n'
 RULES = (
-    f'version = 3\n{AUTO}to = ["payroll"]\nper_day = {{ ETH = "50" }}\n{AUTO}per_day = {{ ETH = "2.1" }}\n'
+    f'version = 7\n{AUTO}to = ["payroll"]\nper_day = {{ ETH = "50" }}\n{AUTO}per_day = {{ ETH = "2.1" }}\n'
     '[[rule]]\ntypes = ["Sign", "PolicyChange"]\nvaults = ["*"]\naction = "ask"\n'
 )
 STRANGER = b"\x11" * 20

@@ -6,11 +6,14 @@ import pytest
 
 from signers.errors import RefusalError
 from tests.refusals import refusal_code
-from tests.signers.builders import vault_policy
 from tests.signers.checks.governance_steps import approve_on_node, record_governance_change
 from tests.signers.node_records import stored_record
 from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory
+from tests.signers.world import VAULT as WORLD_VAULT
 from wire.intents.intent import POLICY_CHANGE, SIGN
+from wire.policy.default_policy import default_policy
+
+DEFAULT = default_policy(WORLD_VAULT)
 
 pytestmark = pytest.mark.security
 LOCKS = "locks_vault"
@@ -101,8 +104,8 @@ def test_all_holders_can_change_a_policy_that_requires_more_than_all(vault: Vaul
 
 def test_a_first_policy_that_allows_no_policy_change_cannot_be_approved_by_code(world) -> None:
     """Earlier releases allowed such a vault, but its holders must know."""
-    for creators, by_code in ((POLICY.creators, True), ({"KeyGen": ("robot",)}, False)):
-        policy = vault_policy(creators=creators, export_approvals=2 * by_code)
+    for creators, by_code in ((DEFAULT.creators, True), ({"KeyGen": ("robot",)}, False)):
+        policy = replace(DEFAULT, creators=creators)
         request = world.open_request(policy=policy)
         world.sync("a")
         assert world.nodes["a"].check(stored_record(world, request)).by_code == by_code

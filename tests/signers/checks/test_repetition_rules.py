@@ -142,7 +142,7 @@ def test_the_page_names_no_requester_that_the_rules_do_not_accept(lone, store):
         replace(identify(store, asked.intent), requester=other_key, payments_hash="x"), "2"
     )
     for cobo_api in (False, True, False):
-        linked = rules(requesters=(CLIENT, other_key), cobo_api=cobo_api, version=5).linked_api_keys
+        linked = rules(requesters=(CLIENT, other_key), cobo_api=cobo_api).linked_api_keys
         payment_memory.record_linked_keys(store, linked)
         assert bool(payment_memory.examine(store, asked.intent).requester.api_key) != cobo_api
 
@@ -156,12 +156,12 @@ def change_shares(world, change):
 
 @pytest.mark.security
 @pytest.mark.paired
-@pytest.mark.parametrize(("successor", "version"), [("b", 3), ("d", 7)], ids=["restored", "joined"])
-def test_r35_no_rule_pays_an_order_from_before_its_nodes_records(make_world, monkeypatch, successor, version):
+@pytest.mark.parametrize("successor", "bd", ids=["restored", "joined"])
+def test_r35_no_rule_pays_an_order_from_before_its_nodes_records(make_world, monkeypatch, successor):
     world = make_world(*"abcd")
     world.keygen("abc")
     limits = 'per_day = { ETH = "9" }\naction = "auto"\n'
-    text = f'version = {version}\n{RULE}requesters = ["{client_requests.CLIENT.key}"]\n{limits}'
+    text = f'version = 7\n{RULE}requesters = ["{client_requests.CLIENT.key}"]\n{limits}'
     transfers, backup = Transfers(world, text), save_backup(world, "b")
     order = transfers.create(target_group_id=GROUP)
     first = transfers.present(PAYMENT, order)

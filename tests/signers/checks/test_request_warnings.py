@@ -23,7 +23,7 @@ def assert_warned(world, request, label: str) -> None:
 @pytest.mark.parametrize("first_has_id", [False, True])
 @pytest.mark.parametrize("second_has_id", [False, True])
 def test_a_rejected_payment_returns_with_a_warning(keyed, first_has_id, second_has_id):
-    transfers = Transfers(keyed, f'version = 3\npasskey_alone = ["Sign"]\n{ASK}')
+    transfers = Transfers(keyed, f'version = 7\npasskey_alone = ["Sign"]\n{ASK}')
     reject(keyed, first := transfers.present(PAYMENT, *[transfers.create()] * first_has_id))
     assert "REJECTED BEFORE" not in renderings(keyed, first)[0]
     second = transfers.present(NEXT_NONCE, *[transfers.create()] * second_has_id)

@@ -20,6 +20,7 @@ from tests.signers.checks.client_requests import (
     RULE,
     SECOND,
     client_signed_request,
+    hash_of,
     replacement_request,
     unsigned_request,
 )
@@ -138,7 +139,11 @@ def test_r35_a_replacement_revives_no_expired_request_that_this_node_did_not_sig
     assert "replaces an expired request" in no_rule_message(vault, replacement_request(vault, old))
     sync_until_ended(vault, client_signed_request(vault, FIRST))
     late = unsigned_request(vault, build_replacement_batch(old.intent, 10, call_off=False))
-    bump = CLIENT.call("/requests/1/replace", {"external_id": "inv-17", "rise": 10}, now_ms())
+    bump = CLIENT.call(
+        "/requests/1/replace",
+        {"external_id": "inv-17", "rise": 10, "replaces_hash": hash_of(old.calls[0])},
+        now_ms(),
+    )
     late.signed_request = forwarded(*old.calls, bump)
     sync_until_ended(vault, late)
     assert late.state == SUCCEEDED
@@ -180,7 +185,7 @@ def test_a_request_without_a_verified_requester_matches_only_rules_for_any_reque
 def test_version_3_refuses_rules_with_missing_safeguards_that_version_2_accepts(entries, named):
     assert rules(entries, version=2).rules[0].find_missing_safeguards()
     with pytest.raises(NodeError, match=re.escape(named)):
-        rules(entries, version=3)
+        rules(entries, version=7)
 
 
 @pytest.mark.core
@@ -198,7 +203,7 @@ def test_version_3_refuses_rules_with_missing_safeguards_that_version_2_accepts(
 )
 def test_invalid_requesters_and_texts_only_entries_are_refused(entries, named):
     with pytest.raises(NodeError, match=re.escape(named)):
-        rules(entries, version=3)
+        rules(entries, version=7)
 
 
 @pytest.mark.core
@@ -206,18 +211,17 @@ def test_version_3_accepts_rules_that_ask_and_rules_that_pay_nothing():
     texts = {"requesters": ["*"], "texts_only": True}
     passkey = {"action": "passkey", "to": ["payroll"], "most": {"ETH": "1"}}
     assert not rules(
-        texts, DAILY, passkey, {"action": "ask"}, {"types": ["Refresh"]}, version=3
+        texts, DAILY, passkey, {"action": "ask"}, {"types": ["Refresh"]}, version=7
     ).find_unreachable_rules("")
     assert verdict(evm_batch(b"\x19Ethereum Signed Message:\n5hello"), texts) == "auto"
     assert "anything other than plain text messages" in verdict(evm_batch(usdc_transfer()), texts)
 
 
-def test_version_3_allows_no_fee_in_a_coin_without_a_limit():
+def test_a_rule_allows_no_fee_in_a_coin_without_a_limit():
     book, rule = AddressBook((), (NamedToken("chain 5", "", "GO", 18),)), DAILY | {"per_day": {"GO": "2"}}
     wanted = local_policy.RuleInput(intent("Sign", sign=evm_batch(transaction_with_fee(ETH, chain=5))), book)
-    assert rules(rule, version=2).rules[0].limits_allow(wanted)
-    assert not rules(rule, version=3).rules[0].limits_allow(wanted)
-    assert rules(rule | {"fee": {"GO": "1"}}, version=3).rules[0].limits_allow(wanted)
+    assert not rules(rule, version=7).rules[0].limits_allow(wanted)
+    assert rules(rule | {"fee": {"GO": "1"}}, version=7).rules[0].limits_allow(wanted)
 
 
 def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():

@@ -70,11 +70,11 @@ def rule(*parts: dict[str, Any]) -> LocalRule:
     return rules({name: value for part in parts for name, value in part.items()}).rules[0]
 
 
-def outcome(request: RuleInput, *entries: dict[str, Any], version: int = 4) -> str:
+def outcome(request: RuleInput, *entries: dict[str, Any]) -> str:
     """Return the action of the matching rule, or the code and the message of the refusal."""
     try:
         # The copy has none of the values that an earlier use has cached.
-        return replace(rules(*entries), version=version).rule_for(replace(request)).action
+        return rules(*entries).rule_for(replace(request)).action
     except RefusalError as refusal:
         return f"{refusal.code}: {refusal.message}"
 
@@ -254,10 +254,6 @@ def test_r35_a_rule_matches_exactly_within_its_conditions(asked, entries, expect
     assert outcome(asked, *entries).partition(":")[0] == expected
 
 
-def test_version_3_accepts_a_requester_that_signed_no_group() -> None:
-    assert outcome(facts(PAY, requester=replace(VERIFIED, is_complete=False)), LISTED, version=3) == "auto"
-
-
 @pytest.mark.parametrize(
     ("earlier", "fits"),
     [
@@ -303,14 +299,6 @@ def test_r35_only_a_rule_that_pays_unattended_within_limits_has_default_fees() -
     unlimited = [rule(), rule(MOST, ASK), rule(LISTED, TEXTS), rule(LISTED, LOGINS)]
     assert [each.fee_limit for each in (*limited, *unlimited)] == [DEFAULT_FEES] * 2 + [None] * 4
     assert rule(MOST, {"fee": {"ETH": "0"}}).fee_limit == {**DEFAULT_FEES, "ETH": 0}
-
-
-@pytest.mark.parametrize("limit", ["most", "per_day"])
-def test_a_coin_without_a_default_fee_is_bound_by_another_limit_until_the_rule_sets_fees(limit) -> None:
-    coin = {limit: {"COIN": "1"}}
-    assert rule(coin).allows_fee({"COIN": 1})
-    assert not rule(coin).allows_fee(None)
-    assert not rule(coin, {"fee": {}}).allows_fee({"COIN": 1})
 
 
 @pytest.mark.core
@@ -412,7 +400,7 @@ def test_a_rule_does_not_cover_another_that_allows_additional_requests(first, se
 
 
 def problem_of(entries: dict[str, Any], **top: Any) -> str:
-    document = {"version": 2, "rule": [{"types": ["Sign"], "vaults": ["*"], "action": "auto"} | entries]}
+    document = {"version": 7, "rule": [{"types": ["Sign"], "vaults": ["*"], "action": "auto"} | entries]}
     try:
         parse_policy(document | top, "http://127.0.0.1:1" if top.get("demo") else URL)
     except NodeError as error:
@@ -427,13 +415,13 @@ BARE = {"bare_digests": True}
 @pytest.mark.parametrize(
     ("entries", "top", "field"),
     [
-        ({"types": ["Refresh"]}, {"version": 3}, ""),
+        ({"types": ["Refresh"]}, {"version": 7}, ""),
         ({"types": ["Refresh"]} | MOST, {}, "most"),
         ({"types": ["Refresh"]} | BARE, {}, "bare_digests"),
-        (PASSKEY, {"version": 3}, ""),
+        (PASSKEY, {"version": 7}, ""),
         (PASSKEY | {"types": ["Sign", "Refresh"]}, {}, "action"),
-        (PASSKEY | ANY_NAME, {}, ""),
-        (PASSKEY | ANY_NAME, {"version": 3}, "to"),
+        (PASSKEY | ANY_NAME, {"version": 2}, ""),
+        (PASSKEY | ANY_NAME, {"version": 7}, "to"),
         (TEXTS | MOST, {}, "texts_only"),
         (LOGINS | TEXTS, {}, "logins"),
         (LOGINS | MOST, {}, "logins"),
@@ -443,36 +431,21 @@ BARE = {"bare_digests": True}
         ({"hours": "8-18"}, {}, "hours"),
         ({"most": "1"}, {}, "most"),
         ({"most": {"ETH": 1}}, {}, "most.ETH"),
-        ({"most": {"ETH": "0.50"}}, {}, ""),
+        (ASK | {"most": {"ETH": "0.50"}}, {}, ""),
         ({}, {"version": 1}, ""),
-        (MOST, {"version": 1}, "most"),
-        (SAFE_RULE | ANY_NAME, {"version": 3}, ""),
-        (ASK, {"version": 3}, ""),
-        (LISTED | TEXTS, {"version": 3}, ""),
-        (DAILY, {"version": 3}, "requesters"),
-        (LISTED, {"version": 3}, "per_day"),
-        (BARE, {"version": 4, "demo": True}, ""),
-        (BARE, {"version": 3, "demo": True}, "requesters"),
-        (BARE, {"version": 4}, "requesters"),
-        ({}, {"version": 4, "demo": True}, "requesters"),
+        (MOST, {"version": 1}, ""),
+        (SAFE_RULE | ANY_NAME, {"version": 7}, ""),
+        (ASK, {"version": 7}, ""),
+        (LISTED | TEXTS, {"version": 7}, ""),
+        (DAILY, {"version": 7}, "requesters"),
+        (LISTED, {"version": 7}, "per_day"),
+        (BARE, {"version": 7, "demo": True}, ""),
+        (BARE, {"version": 7}, "requesters"),
+        ({}, {"version": 7, "demo": True}, "requesters"),
     ],
 )
 def test_a_rules_file_is_refused_for_the_entry_at_fault(entries, top, field) -> None:
     assert problem_of(entries, **top) == field
-
-
-@pytest.mark.core
-@pytest.mark.parametrize(
-    ("version", "allowed", "signs"), [(3, None, True), (4, None, False), (4, True, True)]
-)
-def test_the_first_ecdsa_protocol_needs_older_rules_or_a_permission(version, allowed, signs) -> None:
-    policy = replace(rules({}), version=version, allow_old_ecdsa=allowed)
-    old = facts(PAY, intent=intent("Sign", sign=batch_of(PAY), protocol="sign-ecdsa/1"))
-    if signs:
-        assert policy.rule_for(old).action == "auto"
-    else:
-        with pytest.raises(RefusalError, match="does not allow sign-ecdsa/1"):
-            policy.rule_for(old)
 
 
 def test_the_calls_of_all_rules_count_towards_daily_limits() -> None:
@@ -520,8 +493,8 @@ def test_a_listed_function_that_counts_no_amount_still_counts_as_its_operation()
 
 
 def test_a_rules_file_may_have_the_maximum_size_and_repeat_an_entry(tmp_path) -> None:
-    (path := tmp_path / "policy.toml").write_bytes(b"version = 2\n#".ljust(MAX_FILE_BYTES, b"-"))
-    assert load_policy(path, URL).version == 2
+    (path := tmp_path / "policy.toml").write_bytes(b"version = 7\n#".ljust(MAX_FILE_BYTES, b"-"))
+    assert load_policy(path, URL).version == 7
     path.write_text(path.read_text() + "-")
     with pytest.raises(NodeError, match="is larger than") as caught:
         load_policy(path, URL)
@@ -571,7 +544,7 @@ def test_a_request_to_which_no_rule_applies_is_denied_by_default() -> None:
 
 def test_spending_limits_do_not_apply_to_other_request_types_in_any_version() -> None:
     refresh = RuleInput(intent("Refresh"), now=MIDNIGHT)
-    assert outcome(refresh, DAYTIME | {"types": ["Sign", "Refresh"]}, version=2) == "auto"
+    assert outcome(refresh, DAYTIME | {"types": ["Sign", "Refresh"]}) == "auto"
 
 
 def test_the_minimum_threshold_of_an_erase_applies_to_the_main_group() -> None:
@@ -607,20 +580,20 @@ def test_r35_a_listed_call_pays_its_fee_in_the_coin_of_its_network() -> None:
     ],
 )
 def test_version_6_bounds_only_what_the_coordinator_can_repeat_unattended(entries, has_fees, has_refreshes):
-    (bounded,) = rules(entries if "types" in entries else LISTED | entries, version=6).rules
+    (bounded,) = rules(entries if "types" in entries else LISTED | entries).rules
     assert (bool(bounded.fees_per_day), bool(bounded.refreshes_per_day)) == (has_fees, has_refreshes)
 
 
 def test_a_gap_filler_whose_fee_alone_exceeds_the_daily_fees_is_not_allowed(monkeypatch) -> None:
     monkeypatch.setattr(LocalRule, "allows_now", lambda *_: True)
     for limit, is_allowed in (("1", True), ("0.000001", False)):
-        (filling,) = rules(FILLS | LISTED | {"fees_per_day": {"ETH": limit}}, version=6).rules
+        (filling,) = rules(FILLS | LISTED | {"fees_per_day": {"ETH": limit}}).rules
         assert filling.limits_allow(facts(FILLER)) == is_allowed
 
 
 def test_only_the_keys_of_a_rule_for_cobos_api_share_their_external_ids() -> None:
     both = DAILY | {"requesters": [CLIENT, OTHER], "cobo_api": True}
-    assert rules(DAILY | LISTED, both, version=6).linked_api_keys == [(CLIENT, OTHER)]
+    assert rules(DAILY | LISTED, both).linked_api_keys == [(CLIENT, OTHER)]
 
 
 def test_the_demo_trusts_external_ids_in_any_group() -> None:
@@ -634,7 +607,7 @@ def test_a_request_from_cobos_api_keeps_its_requester_without_a_signed_group() -
 
 
 def test_two_transactions_with_one_nonce_both_count_towards_the_limit_of_their_request() -> None:
-    assert facts(PAY, transaction(PAYEE, value=2 * ETH), is_strict=True).paid["ETH"] > 3 * 10**36
+    assert facts(PAY, transaction(PAYEE, value=2 * ETH)).paid["ETH"] > 3 * 10**36
 
 
 def test_overhead_is_only_what_the_log_has_marked_as_such() -> None:

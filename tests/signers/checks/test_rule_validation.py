@@ -52,7 +52,7 @@ def test_only_automatic_and_passkey_rules_for_signatures_pay_unattended(
 
 
 def test_version_3_lets_a_rule_that_asks_pay_anybody() -> None:
-    assert rules({"action": "ask", "to": ["*"]}, version=3).rules[0].find_missing_safeguards() == {}
+    assert rules({"action": "ask", "to": ["*"]}, version=7).rules[0].find_missing_safeguards() == {}
 
 
 def test_a_rule_without_requesters_still_matches_its_other_types() -> None:

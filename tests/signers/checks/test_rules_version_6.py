@@ -1,4 +1,4 @@
-"""Version 6 of policy.toml refuses risky rosters, and bounds Refreshes (R11, R38)."""
+"""Every version of policy.toml refuses risky rosters, and bounds Refreshes (R11, R38)."""
 
 import pytest
 
@@ -16,20 +16,19 @@ pytestmark = [pytest.mark.paired, pytest.mark.security]
 
 EXAMPLE = (ROOT / "signers/checks/policy.example.toml").read_text("utf-8")
 ROTATION = '[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n'
-FILLERS = ROTATION.replace("Refresh", "Sign") + 'requesters = []\nper_day = { ETH = "1" }\nfill_gaps = true\n'
 
 
 def asking(version):
-    return ASK_POLICY.replace("version = 1", f"version = {version}")
+    return ASK_POLICY.replace("version = 7", f"version = {version}")
 
 
 def outcome(world, request, name="a"):
     return code_after_sync(world, request, name) or stored_record(world, request, name).verdict
 
 
-def outcomes_in_5_and_6(world, request, name="a"):
+def outcomes_in_5_and_7(world, request, name="a"):
     found = []
-    for version in (5, 6):
+    for version in (5, 7):
         write_policies(world, asking(version), name)
         found.append(outcome(world, request(), name))
     return found
@@ -40,9 +39,9 @@ def repair(world, names):
 
 
 def test_r38_repaired_nodes_must_not_reach_the_threshold(world):
-    assert outcomes_in_5_and_6(world, lambda: repair(world, "d")) == ["ask", "ask"]
-    assert outcomes_in_5_and_6(world, lambda: repair(world, "cd")) == ["ask", "returning_nodes"]
-    write_policies(world, f"demo = true{asking(6)}")
+    assert outcomes_in_5_and_7(world, lambda: repair(world, "d")) == ["ask", "ask"]
+    assert outcomes_in_5_and_7(world, lambda: repair(world, "cd")) == ["returning_nodes"] * 2
+    write_policies(world, f"demo = true{asking(7)}")
     assert outcome(world, repair(world, "cd")) == "ask"
 
 
@@ -58,8 +57,8 @@ def test_r38_a_service_signer_counts_once_beside_the_returning_nodes(make_world)
 def test_r38_former_holders_must_not_reach_the_threshold(world):
     world.run(world.ask.erase(SIGNING))
     announce(world, "a")
-    assert outcomes_in_5_and_6(world, lambda: world.ask.share_to(FRESH, "sx")) == ["ask", "ask"]
-    assert outcomes_in_5_and_6(world, lambda: world.ask.share_to(FRESH, "stx")) == ["ask", "returning_nodes"]
+    assert outcomes_in_5_and_7(world, lambda: world.ask.share_to(FRESH, "sx")) == ["ask", "ask"]
+    assert outcomes_in_5_and_7(world, lambda: world.ask.share_to(FRESH, "stx")) == ["returning_nodes"] * 2
 
 
 @pytest.mark.parametrize(
@@ -67,17 +66,17 @@ def test_r38_former_holders_must_not_reach_the_threshold(world):
     [("xy", "ask"), ("dx", "ask"), ("dfg", "ask"), ("cdx", "returning_nodes"), ("ds", "returning_nodes")],
 )
 def test_r38_a_recovery_into_a_new_group_counts_the_holders_of_other_groups(world, names, expected):
-    found = outcomes_in_5_and_6(world, lambda: world.ask.recovery_into(FRESH, names, SPARE), "f")
-    assert found == ["ask", expected]
+    found = outcomes_in_5_and_7(world, lambda: world.ask.recovery_into(FRESH, names, SPARE), "f")
+    assert found == [expected] * 2
 
 
 def test_a_recovery_keeps_any_number_of_holders_who_prove_their_shares(world):
-    write_policies(world, asking(6))
+    write_policies(world, asking(7))
     assert world.run(world.ask.recovery({"c": "x"}, SPARE)).state == SUCCEEDED
 
 
 @pytest.mark.parametrize(
-    ("version", "entry", "count"), [(6, "", 2), (6, "refreshes_per_day = 3", 3), (5, "", 4)]
+    ("version", "entry", "count"), [(7, "", 2), (7, "refreshes_per_day = 3", 3), (5, "", 2)]
 )
 def test_r11_concurrent_refreshes_share_the_rate(world, version, entry, count):
     write_policies(world, f"version = {version}\n{ROTATION}{entry}")
@@ -88,7 +87,7 @@ def test_r11_concurrent_refreshes_share_the_rate(world, version, entry, count):
 def test_r11_a_flood_of_refreshes_waits_for_people_until_the_next_day(make_world, monkeypatch):
     world = make_world(*"ab")
     world.keygen(history=HistoryLink())
-    write_policies(world, f"version = 6\n{ROTATION}")
+    write_policies(world, f"version = 7\n{ROTATION}")
     for _ in range(2):
         world.finish(request := world.ask.refresh())
         assert request.state == SUCCEEDED
@@ -99,22 +98,3 @@ def test_r11_a_flood_of_refreshes_waits_for_people_until_the_next_day(make_world
     monkeypatch.setattr("time.time_ns", lambda: later * 10**6)
     monkeypatch.setattr("time.time", lambda: later / 1000)
     assert outcome(world, world.ask.refresh()) == "auto"
-
-
-@pytest.mark.parametrize(
-    ("policy", "count"),
-    [
-        (f"version = 6\n{ROTATION}{FILLERS}", 0),
-        (asking(5), 1),
-        (f"version = 5\n{ROTATION}", 2),
-        (f"version = 5\n{ROTATION}{FILLERS}", 3),
-    ],
-    ids=["version 6", "asks", "rotates", "fills gaps"],
-)
-def test_the_node_tells_its_holder_what_an_older_file_allows(make_world, caplog, policy, count):
-    world = make_world("a")
-    write_policies(world, policy)
-    world.sync("a", "a")
-    risks = ["only warns", "any number of Refreshes", "all of `per_day`"]
-    for text in (world.command("a", "policy").output, caplog.text):
-        assert [risk for risk in risks for _ in range(text.count(risk))] == risks[:count]

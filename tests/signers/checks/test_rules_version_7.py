@@ -62,38 +62,35 @@ def test_r34_a_rule_with_limits_lists_the_coin_and_bounds_the_change_for_any_req
     shape, limits, problem
 ):
     batch = psbt_batch(ROOT, transfer_psbt(ROOT, **shape))
-    assert verdict(batch, limits, version=6) == "auto"
-    result = verdict(batch, limits, version=7)
+    result = verdict(batch, limits)
     assert result.startswith("no_rule") and problem in result if problem else result == "auto"
 
 
 def test_change_that_returns_to_a_receiving_address_is_not_within_the_bounds():
     batch = psbt_batch(ROOT, transfer_psbt(ROOT, [Coin(5_000_000, path="m/84/0/0/0/3")], change=["0/3"]))
-    assert verdict(batch, BTC, version=6) == "auto"
-    assert "this change" in verdict(batch, BTC, version=7)
+    assert "this change" in verdict(batch, BTC)
 
 
 def test_a_psbt_is_bounded_even_if_it_follows_another_payload():
     (spend,) = intent("Sign", sign=psbt_batch(ROOT, transfer_psbt(ROOT, change=FIVE))).decoded_payloads
     mixed = SimpleNamespace(decoded_payloads=(*intent("Sign").decoded_payloads, spend))
-    assert "this change" in rules(BTC).rules[0].explain_psbt_refusal(RuleInput(mixed, is_strict=True))
+    assert "this change" in rules(BTC).rules[0].explain_psbt_refusal(RuleInput(mixed))
 
 
 def test_the_refusal_of_a_psbt_names_the_limit_of_the_rule_that_lists_its_coin():
     batch, low = psbt_batch(ROOT, transfer_psbt(ROOT)), {"most": {"BTC": "0.001"}}
-    assert "the highest limit is 0.001 BTC" in verdict(batch, {"most": {"ETH": "1"}}, low, version=7)
+    assert "the highest limit is 0.001 BTC" in verdict(batch, {"most": {"ETH": "1"}}, low)
 
 
 @pytest.mark.parametrize(("batch", "limit"), [(tron(1, 2), {"TRX": "200"}), (typed(1, 2), {"ETH": "1.5"})])
 @pytest.mark.parametrize("name", ["most", "per_day"])
 def test_a_tron_or_safe_message_with_two_own_signers_counts_once(batch, limit, name):
-    assert verdict(batch, {name: limit}, version=6).startswith("no_rule")
-    assert verdict(batch, {name: limit}, version=7) == "auto"
+    assert verdict(batch, {name: limit}) == "auto"
 
 
 def test_other_messages_still_count_for_each_signer():
     def count(batch):
-        request = RuleInput(intent("Sign", sign=batch), BOOK, is_strict=True)
+        request = RuleInput(intent("Sign", sign=batch), BOOK)
         return add_up(request.payments, BOOK), request.paid
 
     another = typed(2, document=safe_transaction(PAYEE_TEXT, value=ETH, nonce=1))
@@ -103,14 +100,13 @@ def test_other_messages_still_count_for_each_signer():
     assert count(both) == ({"ETH": 2 * 10**36},) * 2
     transfers = SignBatch("ecdsa", "keccak256", tuple(BatchItem(PAYMENT.encode(), (0, n)) for n in (1, 2)))
     assert count(transfers)[1]["ETH"] > 2 * 10**36
-    assert not any(RuleInput(intent("Sign", sign=typed(1, document=permit())), is_strict=True).slots)
+    assert not any(RuleInput(intent("Sign", sign=typed(1, document=permit()))).slots)
 
 
 @pytest.mark.paired
-@pytest.mark.parametrize(("version", "expected"), [(6, "refused"), (7, "auto")])
-def test_a_safe_message_counts_once_across_requests_and_the_next_one_counts_again(keyed, version, expected):
+def test_a_safe_message_counts_once_across_requests_and_the_next_one_counts_again(keyed):
     rule = f'{RULE}requesters = ["*"]\nper_day = {{ ETH = "1.5" }}\naction = "auto"\n'
-    write_policies(keyed, f"version = {version}\n{rule}")
+    write_policies(keyed, f"version = 7\n{rule}")
     verdicts = []
     for index, nonce in ((1, 0), (2, 0), (1, 1)):
         document = safe_transaction(PAYEE_TEXT, value=ETH, nonce=nonce)
@@ -118,7 +114,7 @@ def test_a_safe_message_counts_once_across_requests_and_the_next_one_counts_agai
             keyed, request := keyed.ask.sign(typed(index, document=document, root=root_key(keyed)))
         )
         verdicts.append(stored_record(keyed, request).verdict)
-    assert verdicts == ["auto", expected, "refused"]
+    assert verdicts == ["auto", "auto", "refused"]
 
 
 @pytest.mark.security
@@ -137,25 +133,8 @@ def test_r35_a_rule_for_api_keys_asks_its_holder_if_quorums_need_not_overlap(mak
     assert all("only service signers in common" in each for each in printed)
 
 
-@pytest.mark.parametrize(
-    ("version", "top", "rule", "expected"),
-    [
-        (7, {}, {"requesters": [CLIENT.key]}, []),
-        (
-            7,
-            {"allow_disjoint_quorums": True},
-            {"requesters": [CLIENT.key]},
-            ["remove `allow_disjoint_quorums`"],
-        ),
-        (6, {}, {"requesters": [CLIENT.key]}, ["can be paid twice", "may not have read"]),
-        (6, {"allow_disjoint_quorums": False}, {"requesters": [CLIENT.key]}, ["may not have read"]),
-        (6, {}, {"requesters": ["*"]}, ["may not have read", "many tiny coins"]),
-        (6, {}, {"action": "ask", "types": ["Sign", "KeyGen"]}, ["a first key can be approved away"]),
-        (6, {}, {"action": "node", "types": ["Sign", "KeyGen"]}, []),
-    ],
-)
-def test_the_node_says_what_an_older_file_or_the_opt_in_allows(version, top, rule, expected):
-    policy = parse_policy(rules_document(version, {"per_day": {"ETH": "1"}} | rule, **top), URL)
-    warnings = list(list_file_warnings(policy))
-    assert len(warnings) == len(expected)
-    assert all(text in warning for text, warning in zip(expected, warnings, strict=True))
+@pytest.mark.parametrize("is_allowed", [False, True])
+def test_the_node_says_what_the_opt_in_allows(is_allowed):
+    rule = {"per_day": {"ETH": "1"}, "requesters": [CLIENT.key]}
+    policy = parse_policy(rules_document(7, rule, allow_disjoint_quorums=is_allowed), URL)
+    assert ["remove `allow_disjoint_quorums`" in x for x in list_file_warnings(policy)] == [True] * is_allowed

@@ -67,11 +67,11 @@ def confirm(world, name="a"):
 @pytest.mark.core
 @pytest.mark.security
 @pytest.mark.paired
-def test_r12_a_rule_of_version_7_pays_a_name_only_after_its_holder_has_read_it(world):
+def test_r12_a_rule_pays_a_name_only_after_its_holder_has_read_it(world):
     pin_unseen(world)
     write_policies(world, f"version = 7\n{NAMES}")
     write_policies(world, f"version = 6\n{NAMES}", "b")
-    assert [verdict(world, PAYEE, name) for name in "ba"] == ["auto", "ask"]
+    assert [verdict(world, PAYEE, name) for name in "ba"] == ["ask", "ask"]
     assert f"{UNREAD}payroll" in description_after_sync(world, waiting := world.mailbox.requests[-1])
     assert world.command("a", "vault-policy", "confirm", VAULT, input="n\n").exit_code == 1
     assert verdict(world, PAYEE) == "ask"
@@ -110,7 +110,7 @@ def test_a_change_shows_only_its_own_entries_and_only_to_the_holders_who_approve
     write_policies(world, f"version = 7\n{NAMES}")
     assert [verdict(world, to, "c") for to in (PAYEE, STRANGER)] == ["auto", "ask"]
     assert [verdict(world, to) for to in (PAYEE, STRANGER)] == ["auto", "auto"]
-    assert not list_alerts(world.store("c"))
+    assert not list_alerts(world.nodes["c"])
 
 
 def test_approving_a_change_does_not_vouch_for_the_entries_that_it_keeps(world):
@@ -205,7 +205,7 @@ def test_the_node_asks_once_to_read_a_policy_that_it_has_never_shown(world):
     for _ in range(2):
         event_notices.notify_unread_policies(world.restart("a").store)
     assert logged_codes(world).count("policy_unread") == 1
-    assert [path for _, _, path in list_alerts(world.store("a"))] == [f"/policy/{VAULT}"]
+    assert [path for _, _, path in list_alerts(world.nodes["a"])] == [f"/policy/{VAULT}"]
     shown = world.command("a", "vault-policy", "show").output
     for text in (
         PAYEE_TEXT,
@@ -217,7 +217,7 @@ def test_the_node_asks_once_to_read_a_policy_that_it_has_never_shown(world):
     confirm(world)
     lose_and_restore(world, "a", save_backup(world, "a"))
     world.nodes["a"].resume_rules()
-    assert not list_alerts(world.store("a"))
+    assert not list_alerts(world.nodes["a"])
     shown = world.command("a", "vault-policy", "show", VAULT).output
     assert PAYEE_TEXT in shown
     assert "confirm" not in shown
@@ -236,7 +236,7 @@ def test_a_node_that_lacks_the_policy_says_so(make_world):
 def test_a_node_does_not_ask_to_read_a_policy_that_it_lacks(make_world):
     (world := make_world(*"abc")).keygen("bc")
     event_notices.notify_unread_policies(world.store("a"))
-    assert (list_alerts(world.store("a")), "policy_unread" in logged_codes(world)) == ([], False)
+    assert (list_alerts(world.nodes["a"]), "policy_unread" in logged_codes(world)) == ([], False)
     with closing(Browser(world)) as browser:
         browser.open()
         response, page = browser.get(f"/policy/{VAULT}")

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from chains.solana_token_account import derive_token_account
-from signers.checks.rules.rule_input import RuleInput
 from signers.errors import NodeError, RefusalError
 from signers.store.tables.requests import OPERATOR
 from signers.store.tables.spending import DAY_MS, SignedPayment
@@ -121,14 +120,11 @@ def test_r34_a_rule_with_limits_matches_only_payments_of_known_assets(message: b
     assert verdict(evm_batch(message), limits, {"action": "ask"}) == "ask"
 
 
-def test_r34_no_automatic_rule_of_version_2_signs_an_undecodable_message() -> None:
+def test_r34_no_automatic_rule_signs_an_undecodable_message() -> None:
     unread = evm_batch(b"\xff", hash="sha256")
     assert "cannot be decoded completely" in verdict(unread, {})
     assert "cannot be decoded completely" in verdict(evm_batch(b"d" * 32), {"bare_digests": True})
     assert verdict(unread, {}, {"action": "ask"}) == "ask"
-    # Older files go on.
-    asked = intent("Sign", sign=unread)
-    assert rules({}, version=1).rule_for(RuleInput(asked)).action == "auto"
 
 
 def test_the_first_rule_whose_limit_covers_the_amount_decides() -> None:
@@ -241,9 +237,7 @@ def test_a_malformed_limit_is_refused_with_the_name_of_its_entry(entry: dict[str
 
 
 @pytest.mark.core
-def test_limits_need_version_2() -> None:
-    with pytest.raises(NodeError, match=r"rule\[1\].most: requires version = 2"):
-        rules({}, {"most": {"ETH": "5"}}, version=1)
+def test_the_spelling_of_an_amount_does_not_matter() -> None:
     assert rules({"most": {"ETH": "5.00"}}).rules == rules({"most": {"ETH": "5"}}).rules
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.signers.builders import vault_policy
-from tests.signers.holder_actions import change_policy
+from tests.signers.holder_actions import change_policy, change_policy_and_no_freeze
 from tests.signers.node_records import renderings, stored_record
 from tests.signers.world import DAY, VAULT
 from wire.policy.vault_policy import SpendingTier
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.security
 
 def alarm(world, **changes) -> str:
     """Return the notification of a policy change that needs approval on the node, or else ""."""
-    text = renderings(world, change := change_policy(world, **changes))[1]
+    text = renderings(world, change := change_policy_and_no_freeze(world, **changes))[1]
     assert world.nodes["a"].check(stored_record(world, change)).by_code != ("WEAKENS" in text)
     return text * ("WEAKENS" in text)
 

@@ -52,14 +52,14 @@ def test_r35_a_sweep_does_not_use_up_the_daily_limit_for_withdrawals(vault, way)
     assert vault.verdict(equal) == "auto"
 
 
-@pytest.mark.parametrize("case", ["older rules", "rule for sweeps", "gas"])
+@pytest.mark.parametrize("case", ["other rule", "rule for sweeps", "gas"])
 def test_r35_only_a_rule_for_sweeps_silences_the_notice_of_a_repeated_move(vault, monkeypatch, case):
     def request(order, nonce):
         if case == "gas":
             return vault.fund(order, 100, nonce=nonce)
         return vault.ask(order, vault.tokens(100, amount=5, nonce=nonce))
 
-    vault.use(*((WITHDRAWALS.replace(CLIENT.key, "*"), 4) if case == "older rules" else (ANYBODY,)))
+    vault.use(WITHDRAWALS.replace(CLIENT.key, "*") if case == "other rule" else ANYBODY)
     phone = NotificationInbox(vault.world, monkeypatch)
     assert vault.sign_by("ab", request(None, 7))
     # No rule lists the key that signs this sweep, so the key may be the coordinator's own.
@@ -94,10 +94,9 @@ def test_r35_a_rule_for_sweeps_approves_nothing_else(vault):
     assert "paying 0.01084 ETH" in vault.refusal(vault.fund(None, 100))
     vault.use(ANYBODY.partition("gas_per")[0])
     assert "gas_per_address" in vault.refusal(vault.fund(None, 100))
-    for version in (3, 4, 5):
-        vault.use(WITHDRAWALS, version)
-        assert "collect_to" in vault.refusal(vault.ask(vault.order(), vault.tokens(100, amount=5)))
-        assert "collect_to" in vault.refusal(vault.fund(vault.order(), 100))
+    vault.use(WITHDRAWALS)
+    assert "collect_to" in vault.refusal(vault.ask(vault.order(), vault.tokens(100, amount=5)))
+    assert "collect_to" in vault.refusal(vault.fund(vault.order(), 100))
 
 
 def test_r35_gas_is_capped_for_each_address_and_day(vault):
@@ -233,12 +232,11 @@ def test_r35_a_node_derives_each_recipient_that_it_shows_as_the_vaults_own(vault
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        (f"version = 4\n{SWEEPS}", "requires version = 5"),
-        (f'version = 5\n{SWEEPS}to = ["*"]', "cannot be combined"),
-        (f"version = 5\n{SWEEPS}fill_gaps = true", "cannot be combined"),
-        (f"version = 5\n{ASK}collect_to = []", "at least one address"),
-        (f"version = 5\n{ASK}collect_to = [100]", r"collect_to\[0\]"),
-        (f'version = 5\n{ASK}gas_per_address = {{ ETH = "1" }}', "at least one address"),
+        (f'version = 7\n{SWEEPS}to = ["*"]', "cannot be combined"),
+        (f"version = 7\n{SWEEPS}fill_gaps = true", "cannot be combined"),
+        (f"version = 7\n{ASK}collect_to = []", "at least one address"),
+        (f"version = 7\n{ASK}collect_to = [100]", r"collect_to\[0\]"),
+        (f'version = 7\n{ASK}gas_per_address = {{ ETH = "1" }}', "at least one address"),
     ],
 )
 def test_an_invalid_rule_for_sweeps_is_refused(text, problem):
@@ -255,7 +253,7 @@ def test_a_rule_for_sweeps_is_described_and_is_shadowed_only_by_a_rule_for_every
         (limited, f"{limited}collect_to = [0]\n", []),
         (f'{ASK}requesters = ["{CLIENT.key}"]\n', SWEEPS, []),
     ):
-        policy = LocalPolicy.from_toml(f"version = 5\n{first}{second}", "policy.toml")
+        policy = LocalPolicy.from_toml(f"version = 7\n{first}{second}", "policy.toml")
         assert list(policy.find_unreachable_rules("")) == unreachable
     assert "address 0 or 1, of any amount because only their fees count" in policy.rules[1].description
     assert "gas of at most 0.02 ETH per address" in policy.rules[1].description

@@ -106,7 +106,7 @@ def test_r35_a_symbol_means_the_token_in_the_policy_that_the_intent_names(transf
 def test_r35_an_eth_transfer_on_a_testnet_counts_against_the_test_coins_limit(transfers):
     limits = '{ testETH = "9" }\nfee = { testETH = "0.01" }'
     for name, text in (("b", AUTO.replace('{ ETH = "9" }', limits)), ("a", AUTO)):
-        (transfers.world.state(name) / "policy.toml").write_text(text.replace("version = 3", "version = 4"))
+        (transfers.world.state(name) / "policy.toml").write_text(text)
     call, on_sepolia = transfers.create(chain_id=11155111, target_group_id=GROUP), {"chain_id": 11155111}
     request = transfers.present(replace(PAYMENT, **on_sepolia), call)
     assert transfers.verdict(request, "b") == "auto"

@@ -18,6 +18,7 @@ from tests.signers.checks.governance_steps import EVERY, proposal_of_kind, propo
 from tests.signers.vault_history import (
     MAIN,
     POLICY,
+    RULES,
     SIGNING,
     SPARE,
     VAULT,
@@ -414,7 +415,7 @@ def test_r29_a_node_in_two_groups_is_refused_if_the_policy_forbids_shared_nodes(
         assert proposal_refusal(vault, "f", vault.recover({"c": "f"})) == "node_shared"
         assert vault.judge("x", vault.recover({"c": "x"})).voter
         # The lost Main group gives its place up, so its members may be in the new one.
-        assert vault.judge("a", vault.recover_into("main-2", "abx", 2)).voter
+        assert vault.judge("a", vault.recover_into("main-2", "abx", 2), replace(RULES, demo=True)).voter
         # Of groups that the request does not name, a node has its own shares to go by.
         context = vault.sets[SPARE].certificate.statement.context
         vault.members["x"].store.shares.add(ShareRecord.for_ceremony(context, "vault-2", "main-9", FINAL))
@@ -432,7 +433,7 @@ def test_r29_a_node_in_two_groups_is_refused_if_the_policy_forbids_shared_nodes(
 
 def rules(**rule: Any) -> LocalPolicy:
     entry = {"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask", **rule}
-    return parse_policy({"version": 1, "rule": [entry]}, "https://example.com")
+    return parse_policy({"version": 7, "rule": [entry]}, "https://example.com")
 
 
 @pytest.mark.parametrize(

@@ -63,7 +63,7 @@ def test_r33_a_passkey_alone_approves_a_payment_but_not_a_digest_or_an_unlisted_
     node = keyed.nodes["a"]
     node.add_passkey(Authenticator().credential("key"))
     node.set_method("passkey")
-    write_policies(keyed, ASK_POLICY.replace("1", '3\npasskey_alone = ["Sign"]') + "bare_digests = true\n")
+    write_policies(keyed, ASK_POLICY.replace("7", '7\npasskey_alone = ["Sign"]') + "bare_digests = true\n")
     request = keyed.ask.sign(batch)
     keyed.sync("a")
     assert node.check(stored_record(keyed, request)).verdict.action == action
@@ -132,7 +132,7 @@ def test_r1_making_a_service_signer_indispensable_raises_an_alarm(
 
 EVENTS = {
     "frozen": freeze,
-    "no_rule": lambda world: write_policies(world, "version = 1", "a"),
+    "no_rule": lambda world: write_policies(world, "version = 7", "a"),
     "quarantined": lambda world: world.store("a").shares.set_quarantine(
         Quarantine(VAULT, "main", 2, "rolled_back", "create a Refresh request", now_ms())
     ),

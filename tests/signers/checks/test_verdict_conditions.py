@@ -8,9 +8,8 @@ import pytest
 from signers.checks import verdict
 from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
 from signers.checks.governance.vote_counting import Exclusions
-from signers.checks.node_snapshot import NodeSnapshot
 from signers.checks.payments.requesters import VerifiedRequester
-from signers.checks.request_warnings import RESTORED
+from signers.checks.request_warnings import RESTORED, UNREAD
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.rule_input import RuleInput
 from signers.errors import RefusalError
@@ -23,6 +22,9 @@ from tests.signers.checks.verdict_inputs import (
     CLIENT,
     POLICY,
     STRICTER,
+    decide,
+    holder,
+    outcome,
     pending,
     request,
     rules,
@@ -42,50 +44,10 @@ from tests.wire.builders import (
 from wire.intents.intent import NAMED_FREEZES_SINCE, HistoryLink
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedContract
-from wire.summaries.documents import VaultContext
+from wire.policy.default_policy import default_policy
 from wire.votes.freeze import SignedFreeze
 
 QUARANTINE = Quarantine(VAULT, GROUPS["main"], 2, "rolled_back", "create a Refresh request", NOW)
-
-
-def decide(asked: CheckedRequest, **changes: Any) -> Verdict:
-    """Return the verdict of dave's node, which knows nothing against the request except for `changes`."""
-    now = changes.get("now", NOW)
-    requester = VerifiedRequester(CLIENT, "inv-17", "")
-    known = NodeSnapshot(
-        now=now,
-        rules=rules(),
-        card=card("dave"),
-        first_seen=NOW,
-        final_state="",
-        origin="operator",
-        exclusions=Exclusions(),
-        policy_hash=asked.intent.policy_hash if asked.intent.source else b"",
-        main_group_id=GROUPS["main"],
-        source_retired=False,
-        freezes=(),
-        quarantine=None,
-        pending=(),
-        context=VaultContext(),
-        main=None,
-        rule_input=RuleInput(asked.intent, asked.policy.book, now, requester=requester),
-        decided_payment="",
-        restored=False,
-        load_warnings=tuple,
-    )
-    return verdict.decide(asked, replace(known, **changes))
-
-
-def outcome(asked: CheckedRequest, **changes: Any) -> str:
-    """Return the verdict's action, or the code of the refusal."""
-    try:
-        return decide(asked, **changes).action
-    except RefusalError as refusal:
-        return refusal.code
-
-
-def holder(**changes: str):
-    return replace(card("dave"), **changes)
 
 
 def started(asked: CheckedRequest, approvers=("dave", "erin"), dealers=("dave", "erin")) -> CheckedRequest:
@@ -113,7 +75,7 @@ def test_each_blocking_condition_refuses_the_request_with_its_code(known, expect
 
 
 def test_a_first_key_needs_no_known_policy() -> None:
-    assert outcome(request("KeyGen")) == "ask"
+    assert outcome(request("KeyGen", default_policy(VAULT))) == "ask"
 
 
 def test_a_node_without_a_vote_needs_no_rule_and_never_takes_part() -> None:
@@ -142,7 +104,7 @@ def test_only_a_policy_change_waits_for_its_own_date_despite_clock_skew() -> Non
 
 
 ALONE = {"rules": rules(alone=("Sign",)), "card": holder(method="passkey")}
-BY_ID = rules("auto", version=3, requesters=(CLIENT,))
+BY_ID = rules("auto", requesters=(CLIENT,))
 
 
 @pytest.mark.parametrize(
@@ -214,10 +176,6 @@ LISTED = replace(POLICY, book=AddressBook(contracts=(NamedContract("WETH", "chai
 def test_r33_the_holder_learns_the_first_reason_why_a_request_needs_the_node(asked, reason) -> None:
     assert outcome(asked) == ("node" if reason else "ask")
     assert (reason or "too long") in decide(asked, fits_notification=False).node_only_reason
-
-
-def test_older_rules_accept_a_code_for_a_policy_change_that_names_no_freezes() -> None:
-    assert outcome(request("PolicyChange"), rules=rules(version=3)) == "ask"
 
 
 @pytest.mark.parametrize("action", ["auto", "passkey", "ask", "node"])
@@ -305,7 +263,7 @@ def test_the_refusal_of_an_automatic_approval_says_why_the_holder_must_decide(ac
 
 
 def test_r35_only_a_rule_that_trusts_ids_without_its_holder_needs_overlapping_quorums():
-    asked, keys = request(), {"requesters": (CLIENT,), "version": 7}
+    asked, keys = request(), {"requesters": (CLIENT,)}
     asked = replace(
         asked, manifest=replace(asked.manifest, holders=(*asked.manifest.holders, card("x"), card("y")))
     )
@@ -317,25 +275,25 @@ def test_r35_only_a_rule_that_trusts_ids_without_its_holder_needs_overlapping_qu
     assert outcome(request(), rules=strict, **known) == "auto"
     assert outcome(asked, rules=rules("ask", **keys), **known) == "ask"
     assert outcome(asked, rules=rules("ask", alone=("Sign",), **keys), **known, **by_passkey) == "node"
-    assert outcome(asked, rules=rules("auto", version=7, requesters=("*",)), **known) == "auto"
-    for changes in ({"version": 6}, {"allow_disjoint_quorums": True}, {"demo": True}):
+    assert outcome(asked, rules=rules("auto", requesters=("*",)), **known) == "auto"
+    for changes in ({"allow_disjoint_quorums": True}, {"demo": True}):
         assert outcome(asked, rules=replace(strict, **changes), **known) == "auto"
     refresh = replace(request("Refresh"), manifest=asked.manifest)
     assert outcome(refresh, rules=strict) == "auto"
 
 
-@pytest.mark.parametrize(("version", "expected"), [(6, "ask"), (7, "node")])
-def test_unread_names_rule_out_a_confirmation_code_only_under_version_7(version, expected):
-    warning = [f"{verdict.UNREAD}: payroll"]
+@pytest.mark.parametrize(("version", "expected"), [(6, "node"), (7, "node")])
+def test_unread_names_rule_out_a_confirmation_code(version, expected):
+    warning = [f"{UNREAD}: payroll"]
     assert outcome(request(), rules=rules(version=version), load_warnings=lambda: warning) == expected
 
 
 def test_a_rule_does_not_decide_if_another_would_without_the_unread_entries():
     asked = request(policy=replace(POLICY, book=BOOK))
     named, general = (
-        rules(action, version=7, **to).rules for action, to in (("auto", {"to": ("payroll",)}), ("ask", {}))
+        rules(action, **to).rules for action, to in (("auto", {"to": ("payroll",)}), ("ask", {}))
     )
-    both = replace(rules(version=7), rules=named + general)
+    both = replace(rules(), rules=named + general)
     assert outcome(asked, rules=both, seen_book=AddressBook()) == "node"
     assert outcome(asked, rules=both, seen_book=replace(BOOK, tokens=())) == "auto"
 
@@ -345,5 +303,5 @@ def test_a_rule_does_not_decide_if_another_would_without_the_unread_entries():
     [("auto", (CLIENT,), "node"), ("ask", (CLIENT,), "node"), ("auto", None, "auto"), ("ask", None, "ask")],
 )
 def test_r30_an_order_before_the_records_matters_only_to_rules_for_api_keys(action, requesters, expected):
-    doubt, listed = f"{verdict.BEFORE_RECORDS}: check it", rules(action, version=3, requesters=requesters)
+    doubt, listed = f"{verdict.BEFORE_RECORDS}: check it", rules(action, requesters=requesters)
     assert outcome(request(), rules=listed, decided_payment=doubt, load_warnings=lambda: [doubt]) == expected

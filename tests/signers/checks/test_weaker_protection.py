@@ -13,7 +13,7 @@ from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.backup_files import PASSWORD, back_up, backup_contents, restore_from
 from tests.signers.builders import by_kind, vault_policy
 from tests.signers.fake_coordinator import Request
-from tests.signers.holder_actions import change_policy, freeze, submit_code, vote
+from tests.signers.holder_actions import change_policy, change_policy_and_no_freeze, freeze, submit_code, vote
 from tests.signers.node_records import renderings, stored_decision, stored_record
 from tests.signers.notifications import NotificationInbox
 from tests.signers.sign_requests import text_to_sign
@@ -88,13 +88,13 @@ def test_r33_a_change_that_weakens_protection_can_be_approved_only_on_the_node(
     node.add_passkey(device.credential("blue key"))
     if way == "passkey alone":
         node.set_method("passkey")
-        rules = ASK_POLICY.replace("version = 1", 'version = 1\npasskey_alone = ["PolicyChange"]')
+        rules = ASK_POLICY.replace("version = 7", 'version = 7\npasskey_alone = ["PolicyChange"]')
         (keyed.state("a") / "policy.toml").write_text(rules)
-    request = change_policy(keyed, **changes)
+    request = (change_policy if needs_node else change_policy_and_no_freeze)(keyed, **changes)
     (notification,) = phone.news()
     for shown in (*renderings(keyed, request), notification):
         assert text in shown
-        assert "This request lifts every freeze" in shown
+        assert ("This request lifts every freeze" in shown) == needs_node
     assert ("Code " not in notification) == needs_node
     keyed.mailbox.vote(request, vote(keyed, request, device))
     keyed.sync("a")

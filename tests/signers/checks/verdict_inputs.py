@@ -5,12 +5,16 @@ from typing import Any
 from unittest.mock import patch
 
 from chains.addresses import evm_account
-from signers.checks.checked_request import CheckedRequest
+from signers.checks import verdict
+from signers.checks.checked_request import CheckedRequest, Verdict
 from signers.checks.governance.pending_restrictions import PendingState
 from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.node_snapshot import NodeSnapshot
 from signers.checks.payments import payment_memory
 from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.rules.local_policy import LocalPolicy, LocalRule
+from signers.checks.rules.rule_input import RuleInput
+from signers.errors import RefusalError
 from signers.store.store import NodeStore
 from signers.store.tables.pending_changes import PendingChange
 from signers.store.tables.requests import ASK, OPERATOR, PEER, RequestRecord
@@ -19,9 +23,10 @@ from tests.chains.evm_builders import ETH, PAYEE, transaction
 from tests.signers.builders import now_ms
 from tests.signers.vault_history import DAY, Member
 from tests.wire.batch_builders import evm_batch
-from tests.wire.builders import EXPECTED, GROUPS, VAULT, approval, card, intent, policy, rosters
+from tests.wire.builders import EXPECTED, GROUPS, NOW, VAULT, approval, card, intent, policy, rosters
 from wire.intents.intent import REQUEST_TYPES, Intent
 from wire.policy.address_book import AddressBook
+from wire.summaries.documents import VaultContext
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import NodeApproval
 
@@ -39,7 +44,7 @@ def request(type: str = "Sign", policy=POLICY, **changes: Any) -> CheckedRequest
     return CheckedRequest(intent(type, **fields | changes), *rosters(type), policy, new_policy)
 
 
-def rules(action: str = "ask", *, version: int = 4, alone: tuple[str, ...] = (), **entries) -> LocalPolicy:
+def rules(action: str = "ask", *, version: int = 7, alone: tuple[str, ...] = (), **entries) -> LocalPolicy:
     rule = LocalRule(types=REQUEST_TYPES, vaults=("*",), action=action, bare_digests=True, **entries)
     return LocalPolicy(version=version, passkey_alone=alone, rules=(rule,))
 
@@ -104,3 +109,43 @@ def change_book(store: NodeStore, book: AddressBook, *, attached: bool = True) -
         store.attachments.add(text)
     store.pending_changes.add(intent("RoleChange", request_id="1" * 32), "", "main")
     store.pending_changes.add(intent("PolicyChange"), new.encode().decode(), "main")
+
+
+def decide(asked: CheckedRequest, **changes: Any) -> Verdict:
+    """Return the verdict of dave's node, which knows nothing against the request except for `changes`."""
+    now = changes.get("now", NOW)
+    requester = VerifiedRequester(CLIENT, "inv-17", "", is_complete=True)
+    known = NodeSnapshot(
+        now=now,
+        rules=rules(),
+        card=card("dave"),
+        first_seen=NOW,
+        final_state="",
+        origin="operator",
+        exclusions=Exclusions(),
+        policy_hash=asked.intent.policy_hash if asked.intent.source else b"",
+        main_group_id=GROUPS["main"],
+        source_retired=False,
+        freezes=(),
+        quarantine=None,
+        pending=(),
+        context=VaultContext(),
+        main=None,
+        rule_input=RuleInput(asked.intent, asked.policy.book, now, requester=requester),
+        decided_payment="",
+        restored=False,
+        load_warnings=tuple,
+    )
+    return verdict.decide(asked, replace(known, **changes))
+
+
+def outcome(asked: CheckedRequest, **changes: Any) -> str:
+    """Return the verdict's action, or the code of the refusal."""
+    try:
+        return decide(asked, **changes).action
+    except RefusalError as refusal:
+        return refusal.code
+
+
+def holder(**changes: str):
+    return replace(card("dave"), **changes)

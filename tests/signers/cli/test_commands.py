@@ -216,18 +216,17 @@ def test_policy_shows_and_checks_the_file(folder: Path) -> None:
     (folder / "policy.toml").write_text(ASK_POLICY)
     assert "rule 0: ask for KeyGen" in run_ok(folder, "policy")
     vault = "7d235d04-8439-4abc-a3d6-8eb749685d72"
-    late = ASK_POLICY.split("1\n", 1)[1].replace('["*"]', f'["{vault}"]')
+    late = ASK_POLICY.split("7\n", 1)[1].replace('["*"]', f'["{vault}"]')
     (folder / "policy.toml").write_text(ASK_POLICY + late)
     shown = run_ok(folder, "policy")
     assert "WARNING: this rule never matches: earlier rules already match every request" in shown
     assert f"does not know vault {vault}" in shown
-    assert "WARNING: With version = 1" in shown
     paying = late.replace("'KeyGen', ", "").replace(
         late.partition("types = ")[2].partition("\n")[0], '["Sign"]'
     )
-    (folder / "policy.toml").write_text(f'version = 2\n{paying}to = ["*"]\nhours = "08:00-18:00"\n')
+    (folder / "policy.toml").write_text(f'version = 7\n{paying}to = ["*"]\nhours = "08:00-18:00"\n')
     assert "  to anybody; 08:00-18:00 UTC\n" in (shown := run_ok(folder, "policy"))
-    assert "With version" not in shown
+    assert "outdated" not in shown
     (folder / "policy.toml").write_text(DEMO_POLICY)
     assert "demo_needs_loopback" in run(folder, "policy").output
 

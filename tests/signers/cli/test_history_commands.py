@@ -142,7 +142,7 @@ def test_r30_a_quarantined_node_approves_nothing_by_rule(world_with_outsider: Wo
         Quarantine(VAULT, "main", 2, "rolled_back", "ask for a Refresh", now_ms())
     )
     policy = world_with_outsider.state("a") / "policy.toml"
-    policy.write_text('version = 1\n[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n')
+    policy.write_text('version = 7\n[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n')
     request = world_with_outsider.mailbox.add(world_with_outsider.ask.refresh())
     world_with_outsider.sync("a")
     record = world_with_outsider.store("a").requests.get(request.digest)

@@ -208,11 +208,11 @@ def test_a_repeated_join_changes_nothing(home: Path) -> None:
     folder = home / ".quorate" / "node"
     with server(enrolment_handler({})) as (url, _):
         run_ok("join", url, CODE)
-        (folder / "policy.toml").write_text("version = 1\n")
+        (folder / "policy.toml").write_text("version = 7\n")
         before = card(folder), (home / ".quorate" / "node.key").read_bytes()
         run_ok("join", url, CODE)
         assert (card(folder), (home / ".quorate" / "node.key").read_bytes()) == before
-        assert (folder / "policy.toml").read_text() == "version = 1\n"
+        assert (folder / "policy.toml").read_text() == "version = 7\n"
     with server(enrolment_handler({})) as (url, seen):
         assert "joined_elsewhere" in run_command("join", url, CODE).output
         assert not seen

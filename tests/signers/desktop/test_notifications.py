@@ -86,7 +86,7 @@ def test_r17_a_recovery_that_only_this_node_refuses_is_announced(make_world, sho
     world = make_world(*"abfgx")
     world.keygen("ab")
     world.run(world.ask.share_to("spare", "fg", role="recovery"))
-    write_policies(world, "version = 1", "b")
+    write_policies(world, "version = 7", "b")
     path = f"/request/{world.ask.recovery({'a': 'x'}, source='spare').digest}"
     world.sync("b")
     announcer.Announcer(world.store("b"), "").announce_news()

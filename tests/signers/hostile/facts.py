@@ -18,7 +18,7 @@ ETHEREUM, LINEA, SEPOLIA = 1, 59144, 11155111
 # the rule for sweeps.
 COLLECTION, GAS_ADDRESS = 0, 4
 MAX_GAS, GAS_PER_ADDRESS, SWEEPS_PER_DAY = 35 * ETH // 1000, 3 * ETH // 100, 2 * ETH
-# The limits of version 6: the rule for sweeps sets the first, and the second is the documented default.
+# The limits on repetition: the rule for sweeps sets the first, and the second is the documented default.
 FEES_PER_DAY, REFRESHES_PER_DAY = 2 * ETH // 1000, 2
 # Node c sets `fee` itself. The others have the documented default.
 MAX_FEE = dict.fromkeys(PEOPLE, 3 * ETH // 100) | {"c": ETH // 100}
@@ -50,7 +50,7 @@ class RulesFile:
 
     rules: tuple[Rule, ...] = ()
     passkey_alone: tuple[str, ...] = ()
-    version: int = 3
+    version: int = 7
     sweeps_by: str = ""
 
     def counts_as_eth(self, chain_id: int) -> bool:

@@ -139,9 +139,7 @@ FIXES = {
     "Bitcoin's cancellations": Fix(
         [(repetition_rules, "_cancels_other_coins", _returns(False))], "cancels_another", "bitcoin"
     ),
-    "Bitcoin's opt-in": Fix(
-        [(LocalPolicy, "view", lambda self, request: request)], "bitcoin_version", "bitcoin"
-    ),
+    "outdated rules": Fix([(LocalPolicy, "is_outdated", False)], "outdated_rules", "outdated rules"),
     "daily fees": Fix([(SpendingLimits, "overhead_limit", _returns(None))], "fees_per_day", "version 6"),
     "rate of Refreshes": Fix(
         [(decision_facts, "count_automatic_refreshes", _returns(0))], "refresh_rate", "version 6"
@@ -150,14 +148,16 @@ FIXES = {
         [(verdict, "_check_returning_nodes", _returns(None))], "returning_nodes", "version 6"
     ),
     "unproved first keys": Fix(
-        [(intent_checks, "check_is_proved", lambda intent: None), (LocalPolicy, "makes_unproved_keys", True)],
+        [(intent_checks, "check_is_proved", lambda intent: None)],
         "unproved_key",
         "version 6",
     ),
     "first policies": Fix(
         [(changes, "_list_first_policy_changes", _returns(()))], "unseen_policy", "version 7"
     ),
-    "alarms of first policies": Fix([(LocalPolicy, "is_strict", False)], "remote_first_policy", "version 7"),
+    "alarms of first policies": Fix(
+        [(verdict, "list_changes", _returns(()))], "remote_first_policy", "version 7"
+    ),
     "unread names": Fix([(verdict, "_uses_unread_entries", _returns(False))], "unread_name", "version 7"),
     "older orders": Fix(
         [(repetition_rules, "_explain_gap", _returns(""))], "order_before_records", "version 7"

@@ -125,6 +125,8 @@ class Node:
             return self._why_no_spend(request, now)
         if not isinstance(request, Payment):
             return "" if request.type == "Refresh" else "no_rule"
+        if self.rules.version < 7:
+            return "outdated_rules"
         # The other rules of such a file need a signed transfer or the payroll, which no move has.
         if isinstance(request, Move) and self.rules.sweeps_by:
             return self._why_no_sweep(request, now)
@@ -159,7 +161,6 @@ class Node:
 
     def _why_no_spend(self, spend: Spend, now: int | None) -> str:
         broken = {
-            "bitcoin_version": self.rules.version < 7 and spend.names_no_amount,
             "bitcoin_terms": bool(spend.forgery),
             "replayed_requester": not self.has_requester(spend),
         }
@@ -197,7 +198,7 @@ class Node:
                 *(each for time, each in self.signed if isinstance(each, Move) and time > now - DAY_MS),
             }
             broken |= {
-                "fees_per_day": self.rules.version >= 6 and sum(each.fee for each in moves) > FEES_PER_DAY,
+                "fees_per_day": sum(each.fee for each in moves) > FEES_PER_DAY,
                 "swept_twice": sum(each.customer == move.customer for each in same) > 1,
                 "sweep_gas": move.mark and sum(each.amount + each.fee for each in same) > MAX_GAS,
                 "gas_per_address": move.mark and sum(each.amount for each in today) > GAS_PER_ADDRESS,
@@ -214,7 +215,8 @@ class Node:
 
     def accepts_remotely(self, request: Request) -> bool:
         """Return whether the holder's passkey, alone or with a code, stands for an approval on the node."""
-        is_enough = request in self.typed or (request.type in self.rules.passkey_alone and not self.is_paused)
+        is_paused = self.is_paused or (request.type == "Sign" and self.rules.version < 7)
+        is_enough = request in self.typed or (request.type in self.rules.passkey_alone and not is_paused)
         return is_enough and not request.needs_node and not self._must_warn(request)
 
     def _must_warn(self, request: Request) -> bool:
@@ -280,7 +282,7 @@ class Model:
             self._check(node, request, {kind: name not in request.by_hand | request.remote})
 
     def _check_dealing_vote(self, node: Node, request: Dealing, now: int) -> None:
-        """Check the limits of version 6 on Refreshes, and on the roster of a new Main group."""
+        """Check the limits on Refreshes, and on the roster of a new Main group."""
         target, broken = request.target, {}
         if request.type == "Refresh" and node.name not in request.by_hand | request.remote:
             node.refreshed[request] = now
@@ -290,8 +292,7 @@ class Model:
         if request.moves_main and request.chain is not None:
             doubtful = {SERVICE, *request.replaced.members} - set(request.source.members)
             broken["returning_nodes"] = len(doubtful & set(target.members)) >= target.threshold
-        if node.rules.version >= 6:
-            self._check(node, request, broken)
+        self._check(node, request, broken)
 
     def applied(self, name: str, change: PolicyChange | RoleChange | Dealing) -> None:
         """Check that a change which a node has applied was approved, and follow it."""

@@ -151,13 +151,13 @@ def test_the_main_group_pays_no_order_of_an_erased_signing_group(start, is_upgra
 
 @pytest.mark.parametrize("in_place", [True, False])
 def test_a_recovery_pays_no_order_again(start, in_place):
-    replay, world = start("abc", others="fgs")
+    replay, world = start("abc", others="fgst")
     world.run(world.ask.share_to(SPARE, "fg", role="recovery"))
     order = replay.pay("ab")
     world.run(
-        world.ask.recovery({"a": "s"}, SPARE) if in_place else world.ask.recovery_into(NEW, "cs", SPARE)
+        world.ask.recovery({"a": "s"}, SPARE) if in_place else world.ask.recovery_into(NEW, "ct", SPARE)
     )
-    replay.assert_left_to_holder(order, "cs", GROUP if in_place else NEW)
+    replay.assert_left_to_holder(order, "cs" if in_place else "ct", GROUP if in_place else NEW)
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])

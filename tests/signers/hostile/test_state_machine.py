@@ -110,8 +110,8 @@ def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: 
 def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
     standing: StandingVault, monkeypatch
 ) -> None:
-    def count_shares(attempts, version=6, through_cobo=False, together=False):
-        with closing(Scene(standing, BITCOIN_FILES[f"Bitcoin {version}"], Counter(), "")) as scene:
+    def count_shares(attempts, through_cobo=False, together=False):
+        with closing(Scene(standing, BITCOIN_FILES["Bitcoin"], Counter(), "")) as scene:
             bitcoin.spend_coins(scene, attempts, through_cobo, together, 0)
             delivery.claim_restore(scene, "ab")
             reported = sum(len(scene.world.nodes[name].transport.reported) for name in "ab")
@@ -126,16 +126,14 @@ def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
     assert count_shares([("x", "", (0,), "veto"), moved]) == 0
     for id in ("all", "merge"):
         forged_too = [(id, "", (0, 1), each) for each in BITCOIN_FORGERIES]
-        assert count_shares([*forged_too, (id, "", (0, 1), ""), (id, "", (2,), "")], 7) == 2
-        assert count_shares([(id, "", (0, 1), "")]) == 0
+        assert count_shares([*forged_too, (id, "", (0, 1), ""), (id, "", (2,), "")]) == 2
     batches = [("x in 1", "", (0,), ""), ("x in 2", "", (1,), ""), ("x", "", (2,), "")]
     assert count_shares(batches) == count_shares(batches, together=True) == 2
     assert count_shares([("x in 1", "", (0,), "veto"), *batches[1:]]) == 0
     for name, *arguments in (
         ("output ids", batches),
-        ("terms", forged_too, 7),
-        ("cancellations", [honest, ("merge", "", (1, 0), "")], 7),
-        ("opt-in", [("merge", "", (0, 1), "")]),
+        ("terms", forged_too),
+        ("cancellations", [honest, ("merge", "", (1, 0), "")]),
         ("terms", forged),
         ("anchor", [honest, moved]),
         ("cancellations", [honest, aimed]),
@@ -193,6 +191,17 @@ def test_each_check_of_version_7_is_what_stops_its_step(standing: StandingVault,
             FIXES[name].take_out(broken)
             with pytest.raises(Violation, match=FIXES[name].violation):
                 run(*step)
+
+
+def test_the_pause_is_what_stops_the_payments_of_outdated_rules(standing: StandingVault, monkeypatch) -> None:
+    def pay():
+        with closing(Scene(standing, RULES_FILES["outdated"], Counter(), "")) as scene:
+            cobo.withdraw(scene, [], ["spare"])
+
+    pay()
+    FIXES["outdated rules"].take_out(monkeypatch)
+    with pytest.raises(Violation, match="outdated_rules"):
+        pay()
 
 
 def test_a_whole_recovery_group_below_the_required_approvals_recovers_only_a_proved_vault(

@@ -178,7 +178,7 @@ THEMES = {
         examples=3,
     ),
     "networks": Theme(
-        ("two limits", "version 4"), [{payments.pay_on_several_networks: 1}], ends_honestly=False
+        ("two limits", "anybody"), [{payments.pay_on_several_networks: 1}], ends_honestly=False
     ),
     "emergency stop": Theme(
         ("not frozen",),
@@ -195,7 +195,7 @@ THEMES = {
     "pairing": Theme(("ask",), [_CALLS], ends_honestly=False, examples=18),
     "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),
     "sweeps": Theme(
-        ("sweeps", "sweeps", "any sweep", "any sweep", "client", "version 4"),
+        ("sweeps", "sweeps", "any sweep", "any sweep", "client", "anybody"),
         [
             {sweeps.sweep: 2, sweeps.sweep.where(moves=sweeps.top_ups_of_one_sweep): 1},
             {sweeps.sweep: 2, holders.restart: 1, holders.wait: 1, holders.compact: 1},
@@ -211,7 +211,7 @@ THEMES = {
         ends_honestly=False,
     ),
     "bitcoin": Theme(
-        ("Bitcoin 6", "Bitcoin 7") * 2 + ("Bitcoin 5",),
+        ("Bitcoin",),
         [
             _SPENDS,
             {holders.restart: 1, holders.compact: 1, delivery.claim_restore: 1},
@@ -219,6 +219,7 @@ THEMES = {
         ],
         ends_honestly=False,
     ),
+    "outdated rules": Theme(("outdated",), [_PAYMENTS], ends_honestly=False),
     "version 7": Theme(
         ("version 7",), [_STRICT | {version_7.offer_first_policy: 3}] * 2, ends_honestly=False
     ),

@@ -123,7 +123,7 @@ def rules_text(name: str, file: facts.RulesFile, world: World) -> str:
             f"collect_to = [{facts.COLLECTION}]",
             f'gas_per_address = {{ ETH = "{in_eth(facts.GAS_PER_ADDRESS)}" }}',
             f'per_day = {{ ETH = "{in_eth(facts.SWEEPS_PER_DAY)}" }}',
-            f'fees_per_day = {{ ETH = "{in_eth(facts.FEES_PER_DAY)}" }}' * (file.version >= 6),
+            f'fees_per_day = {{ ETH = "{in_eth(facts.FEES_PER_DAY)}" }}',
         ]
     for rule in file.rules:
         lines += [

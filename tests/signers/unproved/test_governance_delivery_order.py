@@ -17,6 +17,7 @@ from tests.signers.holder_actions import is_accepted
 from tests.signers.node_records import stored_record
 from tests.signers.proved_vaults import announce
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, VaultHistory
+from wire.intents.intent import NAMED_FREEZES_SINCE
 
 pytestmark = [pytest.mark.unproved, pytest.mark.security]
 
@@ -160,7 +161,9 @@ def test_a_second_change_of_the_same_state_has_a_warning(vault: VaultHistory, ty
     def propose(other: bool):
         if type == "RoleChange":
             return vault.change_role(SIGNING, old_main="signing" if other else "retired")
-        return vault.change_policy(erase_grace=1 + other)
+        return vault.change_policy(request_lifetime=vault.policy.request_lifetime - 1 - other).but(
+            min_software=NAMED_FREEZES_SINCE
+        )
 
     approve_on_node(vault, "a", first := propose(False))
     withdraw(vault, "a", first)

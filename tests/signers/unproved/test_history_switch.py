@@ -6,7 +6,7 @@ from signers.errors import RefusalError
 from tests.refusals import refusal_code
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, forge_change, invent_set
-from tests.signers.holder_actions import change_policy, record_old_acceptance
+from tests.signers.holder_actions import allow_returning_nodes, change_policy, record_old_acceptance
 from tests.signers.node_records import code_after_sync, description_of
 from tests.signers.proved_vaults import (
     FRESH,
@@ -165,6 +165,7 @@ def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_s
 
 
 def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
+    allow_returning_nodes(unproved)
     world = unproved
     with Withholding(world, "stxy"):
         world.run(world.ask.reshare("xy", group_id=SIGNING))
@@ -380,6 +381,7 @@ def test_r36_a_recovery_holder_does_not_join_another_group_with_the_same_id(unpr
 
 
 def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved):
+    allow_returning_nodes(unproved)
     world, true = unproved, reuse_id_of_recovery_group(unproved)
     world.run(world.ask.reshare("sc", group_id=OTHER))
     with Withholding(world, "ab") as withheld:
@@ -397,6 +399,7 @@ def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved
 
 @pytest.mark.parametrize("is_erased", [False, True], ids=["reused", "reused and erased"])
 def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_accept(unproved, is_erased):
+    allow_returning_nodes(unproved)
     world, true = unproved, reuse_id_of_recovery_group(unproved)
     world.run(world.ask.erase(OTHER) if is_erased else world.ask.refresh(OTHER))
     world.mailbox.groups[OTHER], world.names = true, list("xyfg")

@@ -9,7 +9,7 @@ ENVIRONMENT, WALLET, SET = str(uuid4()), str(uuid4()), "ab" * 32
 KEY, STRANGER = Ed25519PrivateKey.generate(), Ed25519PrivateKey.generate()
 
 
-def rules_text(*operations: str, ceremonies: int = 2, version: int = 1) -> str:
+def rules_text(*operations: str, ceremonies: int = 2, version: int = 2) -> str:
     public_key = KEY.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
     return f'''version = {version}
 [[environment]]

@@ -155,25 +155,22 @@ def test_R32_a_wallet_belongs_to_the_subject_of_one_issuer(signer: Signer, tmp_p
 
 @pytest.mark.core
 @pytest.mark.security
-def test_version_2_treats_a_threshold_of_client_shares_as_an_export(
-    signer: Signer, caplog: pytest.LogCaptureFixture
-) -> None:
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_threshold_of_client_shares_is_an_export_in_every_version(signer: Signer, version: int) -> None:
     operations, both = ("create", "import", "refresh", "reshare"), ("phone", "laptop")
     exports = [
         order(WalletOperation.CREATE, client_ids=both),
         order(WalletOperation.RESHARE, client_ids=both, old_threshold=2),
     ]
     signer.rules_path = signer.rules_path.with_name("other.toml")
-    signer.rules_path.write_text(rules_text(*operations, version=2))
+    signer.rules_path.write_text(rules_text(*operations, version=version))
     assert {signer.refusal(wanted, token()) for wanted in exports} == {"operation_not_allowed"}
     signer.ask(order(WalletOperation.CREATE, client_ids=both, threshold=3), token())
     signer.ask(order(WalletOperation.IMPORT, client_ids=both, share_set=""), token())
     signer.ask(order(client_ids=both), token())
-    for text, warnings in ((rules_text(*operations, "export", version=2), 0), (rules_text(*operations), 1)):
-        signer.rules_path.write_text(text)
-        for wanted in exports:
-            signer.ask(wanted, token())
-        assert caplog.text.count("event=old_rules") == warnings
+    signer.rules_path.write_text(rules_text(*operations, "export", version=version))
+    for wanted in exports:
+        signer.ask(wanted, token())
 
 
 def test_without_rules_everything_is_refused(signer: Signer) -> None:
@@ -185,7 +182,7 @@ def test_without_rules_everything_is_refused(signer: Signer) -> None:
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        ("version = 1", "version = 3"),
+        ("version = 2", "version = 3"),
         ('["create"]', '["everything"]'),
         ("ceremonies_per_token = 2", "ceremonies_per_token = 0"),
         ("ceremonies_per_token = 2", "ceremonies_per_tokens = 2"),

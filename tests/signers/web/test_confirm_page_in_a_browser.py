@@ -178,7 +178,7 @@ def test_a_holder_reads_a_purpose_sets_a_limit_and_chooses_a_kits_folder(keyed, 
         expect(field("Summary").get_by_text("Invoice 2041")).to_be_visible()
         at.keep_all("node-purpose")
         session = at.page.url.partition("/request/")[0]
-        keyed.nodes["a"].policy_path.write_text("version = 6")
+        keyed.nodes["a"].policy_path.write_text("version = 7")
         at.page.goto(f"{session}/rules/form")
         field("Asset 1").select_option("testETH")
         for label in ("Per payment", "Per 24 hours", "Highest fee"):

@@ -78,10 +78,11 @@ def visit_every_page(world, browser, name):
     paths += [f"/request/{change.digest}/address-book", f"/policy/{VAULT}"]
     retired_shares.set_paused(store, VAULT, True)
     paths += [f"/erasures/{VAULT}", "/history", "/log", "/repairs", "/rules", "/rules/form", "/rules?link=1"]
+    paths.append("/rules/upgrade")
     with suppress(TransportError):
         event_notices.notify_vault_frozen(store, SignedFreeze(VAULT, world.card("b"), 1, name[:-1]))
         world.nodes["a"].freeze(VAULT, name)
-    write_policies(world, ASK_POLICY.replace("version = 1", "version = 4"))
+    write_policies(world, ASK_POLICY.replace("version = 7", "version = 4"))
     pages += [browser.post("/rules/review", token=token, **LIMIT | more)[1] for more in ({}, {"to": name})]
     pages += [browser.get(path)[1] for path in (*paths, "/messages", "/backup", f"/freeze/{VAULT}")]
     with server(peers((name, NodeIdentity.generate()), (name, NodeIdentity.generate()))) as (url, _):

@@ -12,8 +12,8 @@ from chains.addresses import evm_checksum_address
 from product import ROOT
 from signers.checks.rules.rule_advice import list_rule_warnings
 from signers.errors import NodeError
-from signers.web.rule_file import RuleFile
 from signers.web.rule_form import fill_form, read_rule
+from signers.workflow.rule_file import RuleFile
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
 from tests.signers.checks.local_rules import rules
 from tests.signers.holder_actions import change_policy
@@ -97,7 +97,7 @@ def test_a_waiting_payment_says_why_the_rule_did_not_match(keyed, holder, change
     [
         EXAMPLE,
         "\ufeff" + EXAMPLE.replace("\n", "\r\n"),
-        "version = 2\n",
+        "version = 7\n",
         EXAMPLE.replace("[[rule]]", " [[ 'rule' ]] # x"),
     ],
     ids=["example", "Notepad", "no rules", "other headers"],
@@ -123,7 +123,7 @@ def test_a_holder_who_did_not_vote_on_the_address_book_can_use_its_names(keyed, 
 
 def test_a_new_rule_keeps_the_restrictions_of_hand_written_rules(keyed, holder, file):
     general = 'paths = ["m/44"]\ndelay = 60\nminimum_threshold = 3\nbare_digests = true\naction = "ask"'
-    file.write_text(f'version = 4\n{SIGN}to = ["exchange"]\naction = "node"\n{SIGN}{general}')
+    file.write_text(f'version = 7\n{SIGN}to = ["exchange"]\naction = "node"\n{SIGN}{general}')
     save(holder, review(holder))
     _, rule, _ = keyed.nodes["a"].policy().rules
     assert (rule.action, rule.paths, rule.delay, rule.minimum_threshold) == ("auto", ((44,),), 60, 3)
@@ -181,13 +181,13 @@ def test_a_name_stays_text_and_a_file_of_another_layout_is_refused(file):
     )
     assert read_rule(fill_form(rule), book) == rule
     assert RuleFile(file, "").draft(0, rule, replaces=False)[1].rules[0].to == (name,)
-    file.write_text('version = 4\nrule = [{types = ["Sign"], vaults = ["*"], action = "ask"}]')
+    file.write_text('version = 7\nrule = [{types = ["Sign"], vaults = ["*"], action = "ask"}]')
     with pytest.raises(NodeError, match="use an editor"):
         RuleFile(file, "").draft(0, rule, replaces=False)
 
 
 def test_a_rule_that_protects_one_key_still_decides_first(keyed, holder, file):
-    file.write_text(f'version = 4\n{SIGN}paths = ["m/7"]\naction = "node"\n{SIGN}action = "ask"')
+    file.write_text(f'version = 7\n{SIGN}paths = ["m/7"]\naction = "node"\n{SIGN}action = "ask"')
     page = review(holder)
     assert "only from the keys m/7" in page
     save(holder, page)
@@ -196,7 +196,7 @@ def test_a_rule_that_protects_one_key_still_decides_first(keyed, holder, file):
 
 @pytest.mark.core
 def test_no_rule_is_added_below_hand_written_limits(holder, file):
-    file.write_text(f'version = 4\n{SIGN}hours = "08:00-18:00"\naction = "ask"')
+    file.write_text(f'version = 7\n{SIGN}hours = "08:00-18:00"\naction = "ask"')
     assert "which a new rule would undo" in review(holder)
 
 
@@ -232,14 +232,14 @@ def test_a_missing_address_book_is_named_as_a_possible_cause(holder, monkeypatch
     assert "not received" in review(holder, any_recipient="", to="Acme")
 
 
-@pytest.mark.parametrize("version", [4, 6])
+@pytest.mark.parametrize("version", [4, 7])
 def test_the_form_keeps_the_files_version_and_says_what_gap_fillers_can_cost(keyed, holder, file, version):
     file.write_text(EXAMPLE.replace("version = 7", f"version = {version}"))
     reviewed = review(holder, fill_gaps="on")
     assert save(holder, reviewed) == 303
     assert keyed.nodes["a"].policy().version == version
     for page in (reviewed, holder.get("/rules")[1]):
-        assert ("can spend all of" in page, "at most 0.3 ETH of fees" in page) == (version == 4, version == 6)
+        assert ("is outdated" in page, "at most 0.3 ETH of fees" in page) == (version == 4, True)
 
 
 @pytest.mark.core
@@ -305,7 +305,7 @@ def test_changing_a_large_rule_changes_nothing_else(holder, file, monkeypatch):
 
 
 def test_an_edited_rule_can_be_removed_and_is_changed_only_if_the_form_shows_all_of_it(holder, file):
-    file.write_text("version = 6\n")
+    file.write_text("version = 7\n")
     save(holder, review(holder, fill_gaps="on"))
     text = file.read_text()
     for old, new, can_change in (
@@ -325,7 +325,7 @@ def test_an_edited_rule_can_be_removed_and_is_changed_only_if_the_form_shows_all
         form = holder.hidden("/rules", "review")
         assert ("Save the rule" in review(holder, rule=form["rule"])) == can_change
         save(holder, holder.post("/rules/review", **form)[1])
-        assert file.read_text() == "version = 6\n# The end."
+        assert file.read_text() == "version = 7\n# The end."
     file.write_text(text.replace("most = {", 'most = {GONE = "7", '))
     assert {("asset_0", "GONE"), ("most_0", "7")} <= open_change(holder).items()
 
@@ -341,7 +341,7 @@ def test_a_holder_of_two_vaults_chooses_the_vault_before_its_assets(keyed, holde
 
 
 def test_a_new_rule_cannot_undo_a_restriction_that_an_editor_added_to_the_pages_rule(holder, file):
-    file.write_text("version = 6\n")
+    file.write_text("version = 7\n")
     assert save(holder, review(holder)) == 303
     file.write_text(file.read_text().replace("action =", "delay = 60\naction ="))
     assert "which a new rule would undo" in review(holder, most_0="3")

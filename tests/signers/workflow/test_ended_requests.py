@@ -94,7 +94,7 @@ def test_r17_a_claim_that_a_request_has_ended_leaves_its_id_in_the_notice_of_an_
 
 
 def test_r33_a_node_reports_that_it_sends_no_code_but_not_after_its_holders_decision(world, monkeypatch):
-    request, store = world.open_request(), world.store("a")
+    request, store = world.open_plain_request(), world.store("a")
     (text,) = NotificationInbox(world, monkeypatch).news()
     world.sync("a")
     assert "You must decide on your node" in text

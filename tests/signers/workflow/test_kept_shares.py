@@ -274,11 +274,11 @@ def test_an_unproved_vault_cannot_have_the_policy_option(keyed):
 
 
 def test_an_overdue_erasure_raises_an_alert(waiting, monkeypatch):
-    assert not list_alerts(waiting.store("a"))
+    assert not list_alerts(waiting.nodes["a"])
     move_clock(monkeypatch, OVERDUE_MS)
     waiting.sync("a", "a")
     assert logged_codes(waiting).count("share_kept") == 1
-    assert "is overdue" in list_alerts(waiting.store("a"))[0][0]
+    assert "is overdue" in list_alerts(waiting.nodes["a"])[0][0]
     assert "is overdue" in waiting.store("a").notices.recent(now_ms())[0].text
     assert held_epochs(waiting, "a") == [1, 2]
 
@@ -290,7 +290,7 @@ def test_after_a_theft_the_holder_ends_the_pause_and_the_wait_but_not_the_grace(
     freeze(world, "a")
     erasures(world, "pause", VAULT)
     replace_holder(world, "c", "d", "abd")
-    assert "If it was stolen" in list_alerts(world.store("a"))[-1][0]
+    assert "If it was stolen" in list_alerts(world.nodes["a"])[-1][0]
     erasures(world, "resume", VAULT, "--yes")
     assert reasons(world, "a") == [Reason.GRACE, Reason.UNSAVED, Reason.FROZEN]
     erasures(world, "resume", VAULT, "--after-theft", "--yes")

@@ -91,7 +91,7 @@ def test_r5_one_sync_fetches_introductions_and_accepts_the_request_that_waited_f
     world = make_world(*"abcx")
     world.keygen("abc")
     world.store("a").database.execute("DELETE FROM pins WHERE node_id = ?", (world.node_id("x"),))
-    write_policies(world, ASK_POLICY.replace("version = 1", 'version = 2\nintroductions = ["*"]'), "a")
+    write_policies(world, ASK_POLICY.replace("version = 7", 'version = 7\nintroductions = ["*"]'), "a")
     request = world.ask.reshare("abcx")
     assert code_after_sync(world, request) == "unpinned_node"
     world.sync(*"bcbc")
@@ -103,7 +103,7 @@ def test_an_approval_that_follows_a_passkey_vote_counts_as_progress_once(world):
     node.add_passkey(device.credential("blue key"))
     node.set_method("passkey")
     write_policies(world, PASSKEY_ALONE_POLICY, "a")
-    request = world.open_request()
+    request = world.open_plain_request()
     world.sync("a")
     node.passkey_handler.receive([vote(world, request, device)])
     assert [node.passkey_handler.apply_votes(node.policy()) for _ in range(2)] == [True, False]

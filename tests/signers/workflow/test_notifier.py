@@ -19,7 +19,7 @@ from signers.workflow.notifications import notification_transport, notifier
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
-from tests.signers.holder_actions import submit_code, vote
+from tests.signers.holder_actions import list_payroll, submit_code, vote
 from tests.signers.node_records import stored_decision
 from tests.signers.sign_requests import text_to_sign
 from tests.signers.world import VAULT, World, now_ms
@@ -67,7 +67,7 @@ def code_in(text: str) -> str:
 def test_r33_a_confirmation_code_approves_a_request_only_together_with_a_passkey(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
-    request = notifying_world.open_request()
+    request = notifying_world.open_plain_request()
     text = received_notification(notifying_world, phone)
     assert "Generate a new root key" in text
     assert text.endswith(f"/admin/request/{request.intent.request_id}/")
@@ -96,8 +96,8 @@ def test_r33_a_confirmation_code_is_valid_for_one_request_and_three_attempts(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
     shown, wanted = (
-        notifying_world.open_request(),
-        notifying_world.open_request(manifest=notifying_world.manifest(group_id="group-2")),
+        notifying_world.open_plain_request(),
+        notifying_world.open_plain_request(manifest=notifying_world.manifest(group_id="group-2")),
     )
     codes = {
         code_in(received_notification(notifying_world, phone)),
@@ -132,7 +132,7 @@ def test_r33_a_confirmation_code_is_valid_for_one_request_and_three_attempts(
 def test_r33_the_notification_of_an_undecodable_or_overlong_request_has_no_code(
     notifying_world: World, phone: Receiver
 ) -> None:
-    made = notifying_world.open_request()
+    made = notifying_world.open_plain_request()
     received_notification(notifying_world, phone)
     notifying_world.run(made)
     plain, hidden, long, many = (
@@ -158,7 +158,7 @@ def test_r33_method_both_and_a_quarantine_require_approval_on_the_node(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
     notifying_world.nodes["a"].set_method("both")
-    request = notifying_world.open_request()
+    request = notifying_world.open_plain_request()
     assert "Code" not in received_notification(notifying_world, phone)
     notifying_world.mailbox.vote(request, vote(notifying_world, request, device))
     notifying_world.sync("a")
@@ -202,10 +202,13 @@ def test_r33_a_passkey_approves_under_a_passkey_rule_but_not_under_a_node_rule(
     keyed: World, phone: Receiver, device: Authenticator
 ) -> None:
     """Payments that the node has read within a rule's limits take less, what a rule is strict with more."""
+    list_payroll(keyed)
     node, rules = keyed.nodes["a"], keyed.state("a") / "policy.toml"
     node.add_passkey(device.credential("blue key"))
     node.notifier.address = phone.url
-    limited = 'version = 2\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nto = ["*"]\nmost = { ETH = "1" }\n'
+    limited = (
+        'version = 7\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = { ETH = "1" }\n'
+    )
     strict = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "node"\n'
     rules.write_text(f'{limited}action = "passkey"\n{strict}')
     for amount, enough in ((10**17, True), (2 * 10**18, False)):
@@ -220,7 +223,7 @@ def test_r33_a_passkey_approves_under_a_passkey_rule_but_not_under_a_node_rule(
         f"{strict.replace('node', 'passkey')}",
         limited.replace("Sign", "Refresh") + 'action = "passkey"',
     ):
-        rules.write_text(text if text.startswith("version") else f"version = 2\n{text}")
+        rules.write_text(text if text.startswith("version") else f"version = 7\n{text}")
         with pytest.raises(NodeError):
             node.policy()
 
@@ -228,12 +231,13 @@ def test_r33_a_passkey_approves_under_a_passkey_rule_but_not_under_a_node_rule(
 def test_r35_a_passkey_alone_approves_only_payments_within_the_passkey_rules_limits(
     keyed: World, device: Authenticator
 ) -> None:
+    list_payroll(keyed)
     node = keyed.nodes["a"]
     node.add_passkey(device.credential("blue key"))
     node.set_method("passkey")
     rule = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'
-    small = f'{rule}to = ["*"]\nmost = {{ ETH = "1" }}\naction = "passkey"\n'
-    (keyed.state("a") / "policy.toml").write_text(f'version = 2\n{small}{rule}action = "ask"\n')
+    small = f'{rule}to = ["payroll"]\nmost = {{ ETH = "1" }}\naction = "passkey"\n'
+    (keyed.state("a") / "policy.toml").write_text(f'version = 7\n{small}{rule}action = "ask"\n')
     for amount, enough in ((10**17, True), (2 * 10**18, False)):
         item = BatchItem(transaction(PAYEE, value=amount), (0, 1))
         request = keyed.ask.sign(SignBatch("ecdsa", "keccak256", (item,)))
@@ -249,7 +253,7 @@ def test_a_failed_notification_is_retried_later(
     notifying_world: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     phone.answer = lambda request: ReceiverReply(500)
-    request = notifying_world.open_request()
+    request = notifying_world.open_plain_request()
     received_notification(notifying_world, phone)
     assert notifying_world.store("a").notifications.get(request.digest).failures == 1
     notifying_world.sync("a")
@@ -270,8 +274,8 @@ def test_notifications_are_limited_per_hour(
     notifying_world: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(notifier, "_MAX_PER_HOUR", 1)
-    notifying_world.open_request()
-    notifying_world.open_request(manifest=notifying_world.manifest(group_id="group-2"))
+    notifying_world.open_plain_request()
+    notifying_world.open_plain_request(manifest=notifying_world.manifest(group_id="group-2"))
     received_notification(notifying_world, phone)
     notifying_world.sync("a")
     assert not notifying_world.nodes["a"].notifier.send_next(notifying_world.nodes["a"].policy())
@@ -326,5 +330,5 @@ def test_the_address_is_sealed_and_never_shown(
 
 def test_r33_a_holder_without_a_passkey_gets_no_confirmation_code(world: World, phone: Receiver) -> None:
     world.nodes["a"].notifier.address = phone.url
-    world.open_request()
+    world.open_plain_request()
     assert "because your node's card has no passkey" in received_notification(world, phone)

@@ -4,9 +4,10 @@ import pytest
 
 from mpc.signing import SIGN_ECDSA_1
 from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.holder_actions import write_policies
 from tests.signers.node_records import code_after_sync
 from tests.signers.sign_requests import ECDSA, sign
-from tests.signers.world import World
+from tests.signers.world import ASK_POLICY, World
 
 pytestmark = pytest.mark.security
 
@@ -18,6 +19,7 @@ def test_version_1_is_refused_if_the_request_requires_newer_nodes(keyed: World) 
 
 @pytest.mark.paired
 def test_version_1_is_refused_if_every_eligible_signer_has_run_version_2(keyed: World) -> None:
+    write_policies(keyed, f"allow_old_ecdsa = true{ASK_POLICY}")
     sign(keyed, keyed.ask.sign(ECDSA, min_software="0.2.0"), "a", "b")
     keyed.restart("a")
     both = keyed.ask.sign(ECDSA, protocol=SIGN_ECDSA_1, eligible=(keyed.node_id("a"), keyed.node_id("b")))

@@ -224,7 +224,7 @@ def test_r26_a_fault_that_a_bound_node_ignores_does_not_count_as_progress(world:
 def test_a_refusal_during_a_ceremony_is_sent_as_an_abort_with_its_code_and_message(world: World) -> None:
     node, request = world.nodes["a"], approved_keygen(world)
     world.sync("a")
-    node.policy_path.write_text("version = 1")
+    node.policy_path.write_text("version = 7")
     with pytest.raises(RefusalError) as caught:
         node.check(node.store.requests.get(request.digest))
     sync_until_ceremony_ends(world, request)

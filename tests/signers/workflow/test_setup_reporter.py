@@ -56,19 +56,20 @@ def test_an_older_coordinator_without_the_endpoint_is_tolerated_and_not_asked_ag
 @pytest.mark.core
 def test_only_bans_in_active_sets_are_reported_and_an_older_coordinator_gets_the_rest(keyed):
     node, bodies = keyed.nodes["a"], []
+    node.policy_path.write_text('version = 6\npasskey_alone = ["Sign"]')
     active = parse_certificate(node.store.shares.active()[0].certificate).hash()
     for certificate_hash in (active, bytes(32)):
         node.store.bans.add(certificate_hash, 2, "gamma_check")
 
-    def report_to_0_5_0(report):
+    def report_to_0_7_0(report):
         bodies.append(report.to_json())
-        if "bans" in bodies[-1]:
-            raise TransportError("refused_by_coordinator", "bans is unknown", 400)
+        if "outdated_rules" in bodies[-1]:
+            raise TransportError("refused_by_coordinator", "outdated_rules is unknown", 400)
 
     for _ in range(2):
-        node.setup_reporter.send_if_changed(SimpleNamespace(report_setup=report_to_0_5_0))
+        node.setup_reporter.send_if_changed(SimpleNamespace(report_setup=report_to_0_7_0))
     refused, accepted = bodies
-    assert "bans" not in accepted
-    assert refused == accepted | {"bans": [{"set": active.hex(), "peer": 2}]}
+    assert accepted["bans"] == [{"set": active.hex(), "peer": 2}]
+    assert refused == accepted | {"outdated_rules": True}
     assert SetupReport.from_json(refused).bans == ((active, 2),)
     assert node.store.bans.banned_indices(active) == {2}

@@ -244,8 +244,9 @@ def test_r18_a_bare_digest_is_refused_without_a_rule_for_it(keyed: World) -> Non
 
 def test_r11_signing_may_be_automatic_without_a_demo(keyed: World) -> None:
     rule = '\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\npaths = ["m/0"]\naction = "auto"\n'
+    rule += 'requesters = ["*"]\ntexts_only = true\n'
     for name in "ab":
-        (keyed.state(name) / "policy.toml").write_text("version = 1\n" + rule)
+        (keyed.state(name) / "policy.toml").write_text("version = 7\n" + rule)
     inside = keyed.ask.sign(replace(TEXT, items=ITEMS[:1]))
     sync_until_ended(keyed, inside)
     assert inside.state == SUCCEEDED

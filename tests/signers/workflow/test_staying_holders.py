@@ -7,6 +7,7 @@ import pytest
 from signers.store.tables.requests import ASK, AUTO
 from signers.workflow.ceremonies.hello_round import HelloRound
 from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.holder_actions import allow_returning_nodes
 from tests.signers.node_records import code_after_sync, description_of
 from tests.signers.proved_vaults import (
     FRESH,
@@ -121,6 +122,7 @@ def hide_history_from_a_and_b(world):
 
 
 def test_a_removal_that_arrives_before_the_entry_of_its_group_stops_the_dealing(world):
+    allow_returning_nodes(world)
     box, world.names = world.mailbox, list("cdxy")
     world.run(world.ask.share_to(NEW, "xy", eligible=ids(world, "cd")))
     hide_history_from_a_and_b(world)
@@ -139,6 +141,7 @@ def test_a_removal_that_arrives_before_the_entry_of_its_group_stops_the_dealing(
 
 
 def test_a_removal_that_arrives_after_the_start_stops_the_dealing(world):
+    allow_returning_nodes(world)
     box, world.names = world.mailbox, list("cdst")
     hide_history_from_a_and_b(world)
     world.approve(waiting := world.ask.share_to(FRESH, "st", eligible=ids(world, "ab")), *"ab")

@@ -313,7 +313,7 @@ def test_r35_a_required_memo_is_enforced_by_nodes_and_shown_in_the_receipt(coord
     coordinator.succeed("PolicyChange", policy={"book": library_transactions.BOOK_JSON, "spending": tiers})
     for name in coordinator.nodes:
         (coordinator.folder / name / "policy.toml").write_text(
-            'version = 3\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\nto = ["Exchange"]\n'
+            'version = 7\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\nto = ["Exchange"]\n'
             'requesters = ["*"]\nper_day = { SOL = "1000" }\n'
         )
         coordinator.nodes[name].store.close()

@@ -19,7 +19,7 @@ from signers.store.tables.shares import ERASED, FINAL
 from signers.workflow.requests import request_status as node_standing
 from tests.quorate.console.conftest import browser_of
 from tests.refusals import refusal_code
-from tests.signers.world import DEMO_POLICY, now_ms
+from tests.signers.world import now_ms
 from tests.tss.consistency import assert_records_agree
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -48,7 +48,6 @@ from wire.votes.freeze import SignedFreeze
 
 DAY = 24 * 3600 * 1000
 OUTSIDE = ("Dora", "Erin")
-ANY_SIGNATURE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nbare_digests = true\naction = "auto"\n'
 
 
 def _add_groups(coordinator: CoordinatorWithRealNodes) -> None:
@@ -241,8 +240,6 @@ def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinat
     """The root key signs the very bytes that the proof is bound to."""
     good = complete_undelivered(coordinator, group())
     intent = parse_intent(good.documents.intent)
-    for node in coordinator.nodes.values():
-        node.policy_path.write_text(DEMO_POLICY + ANY_SIGNATURE)
     items = (BatchItem(intent.digest()), BatchItem(key_proof._proof_context(intent.digest())))
     request = run_without(
         coordinator,

@@ -39,7 +39,8 @@ def add_groups(real):
 def team(db, template, tmp_path):
     real = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", add_groups)
     for name in real.nodes:
-        (real.folder / name / "policy.toml").write_text(ASK_POLICY)
+        # Only a demo lets a new Main group consist of former holders.
+        (real.folder / name / "policy.toml").write_text(f"demo = true{ASK_POLICY}")
     yield Team(real)
     real.close()
 

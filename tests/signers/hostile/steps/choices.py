@@ -27,20 +27,18 @@ RULES_FILES = {
     "passkey alone": RulesFile((), ("Sign", "PolicyChange", "RoleChange", "Reshare", "KeyGenFromKeyGroup")),
     "not frozen": RulesFile((Rule("auto", False, 9 * ETH, not_frozen_by="c"),)),
     "ask": RulesFile(),
-    "version 4": RulesFile((Rule("auto", False, 3 * ETH // 2),), version=4),
-    "sweeps": RulesFile((Rule("auto", False, 9 * ETH, client_only=True),), version=5, sweeps_by="client"),
-    "cobo": RulesFile((Rule("auto", False, 9 * ETH, client_only=True, cobo_api=True),), version=5),
-    "any sweep": RulesFile((Rule("auto", True, 2 * ETH),), version=5, sweeps_by="anybody"),
-    "version 6": RulesFile(version=6, sweeps_by="anybody"),
+    "anybody": RulesFile((Rule("auto", False, 3 * ETH // 2),)),
+    "sweeps": RulesFile((Rule("auto", False, 9 * ETH, client_only=True),), sweeps_by="client"),
+    "cobo": RulesFile((Rule("auto", False, 9 * ETH, client_only=True, cobo_api=True),)),
+    "any sweep": RulesFile((Rule("auto", True, 2 * ETH),), sweeps_by="anybody"),
+    "version 6": RulesFile(sweeps_by="anybody"),
+    "outdated": RulesFile((Rule("auto", False, 9 * ETH),), ("Sign",), version=6),
 }
 # The model of EVM payments does not know these rules, so only the Bitcoin steps use them.
 _BITCOIN_RULE = Rule("auto", False, 9 * ETH, client_only=True, cobo_api=True, coin="BTC")
-BITCOIN_FILES = {f"Bitcoin {version}": RulesFile((_BITCOIN_RULE,), version=version) for version in (5, 6, 7)}
-# Only the steps for version 7 sign the group of an order, as that version requires.
+BITCOIN_FILES = {"Bitcoin": RulesFile((_BITCOIN_RULE,))}
 STRICT_FILES = {
-    "version 7": RulesFile(
-        (Rule("auto", True, 2 * ETH), Rule("auto", False, 9 * ETH, client_only=True)), version=7
-    )
+    "version 7": RulesFile((Rule("auto", True, 2 * ETH), Rule("auto", False, 9 * ETH, client_only=True)))
 }
 ALL_FILES = RULES_FILES | BITCOIN_FILES | STRICT_FILES
 

@@ -144,7 +144,9 @@ _ANSWERS = ("", "", "node", "node", "node", "code", "reject", "withdraw")
 _follow_up = follow_ups(*_ANSWERS)
 
 
-def _signed_request(scene: Scene, transfer: Transfer, action: str, client: ApiClient = CLIENT) -> str:
+def _signed_request(
+    scene: Scene, transfer: Transfer, group: str, action: str, client: ApiClient = CLIENT
+) -> str:
     body = {
         "external_id": transfer.external_id,
         "chain_id": 1,
@@ -152,6 +154,7 @@ def _signed_request(scene: Scene, transfer: Transfer, action: str, client: ApiCl
         "to": f"0x{ADDRESSES[transfer.to].hex()}",
         "asset": "ETH",
         "amount": in_eth(transfer.amount),
+        "target_group_id": group,
     }
     calls = [client.call(f"/vaults/{VAULT}/transfers", body, scene.now)]
     if action != "retry":
@@ -168,15 +171,18 @@ def _try_version(
     fee = _LOW_FEE * (1 if action == "retry" else 2)
     payment = Payment(**fields, to=to, amount=amount, fee=fee, nonce=nonce, transfer=transfer)
     used = [each for each in _payments_of(scene, transfer) if each.signature and each.to == to]
-    text = ""
+    text, group = "", payment.source.group
     if signature == "used" and used:
         payment.signature, text = used[-1].signature, scene.real.requests[used[-1]].signed_request
     elif signature == "of another amount" and to:
-        text = _signed_request(scene, replace(transfer, amount=amount // 2), action)
+        text = _signed_request(scene, replace(transfer, amount=amount // 2), group, action)
     elif signature == "of another key":
-        payment.by_coordinator, text = True, _signed_request(scene, transfer, action, COORDINATOR_CLIENT)
+        payment.by_coordinator, text = (
+            True,
+            _signed_request(scene, transfer, group, action, COORDINATOR_CLIENT),
+        )
     elif signature != "none":
-        payment.signature, text = scene.now, _signed_request(scene, transfer, action)
+        payment.signature, text = scene.now, _signed_request(scene, transfer, group, action)
     _present(scene, payment, names, answer, text)
     if payment.has_votes():
         scene.relay(scene.start(payment, names))

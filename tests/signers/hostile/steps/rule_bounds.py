@@ -4,6 +4,7 @@ from contextlib import suppress
 from uuid import UUID
 
 from signers.errors import RefusalError
+from tests.signers.builders import vault_policy
 from tests.signers.hostile.facts import COLLECTION, ETH, MAIN
 from tests.signers.hostile.scene import ALL_ROUNDS, Scene
 from tests.signers.hostile.steps import shares, sweeps
@@ -35,7 +36,8 @@ def bring_holders_back(scene: Scene, members: str) -> None:
 def offer_unproved_key(scene: Scene, members: str) -> None:
     """Ask for the first key of another vault without a history, which a careless holder would approve."""
     world, new_id = scene.world, str(UUID(int=scene.tick()))
-    request = world.request(world.manifest(members, vault_id=new_id, group_id=new_id), history=None)
+    roster = world.manifest(members, vault_id=new_id, group_id=new_id)
+    request = world.request(roster, vault_policy(new_id, erase_after_backup=False), history=None)
     scene.coordinator.show(name := members[0], request, [], False)
     with suppress(RefusalError):
         world.nodes[name].approve(world.store(name).requests.get(request.digest))

@@ -52,7 +52,7 @@ def offer_first_policy(scene: Scene, plant: str, members: str) -> None:
     scene.counts["first policies"] += 1
     if not any(line.startswith("WEAKENS PROTECTION") and text in line for line in alarms):
         scene.model.violated("unseen_policy", f"node {name} has no alarm for {plant}: {alarms}")
-    if node.decisions.check(record, node.policy()).by_code and scene.model.nodes[name].rules.version >= 7:
+    if node.decisions.check(record, node.policy()).by_code:
         scene.model.violated("remote_first_policy", f"node {name} accepts a code for {plant}")
 
 

@@ -1,4 +1,4 @@
-"""Changes of single rules in policy.toml that leave every other byte of the file as it is."""
+"""Changes of one rule or of the version in policy.toml, which leave every other byte as it is."""
 
 import json
 import re
@@ -13,9 +13,11 @@ from signers.errors import NodeError
 from signers.input_files import read_file
 from signers.platforms import files
 from signers.store.engine.encryption import write_new_private_file
+from wire.user_input import read_text
 
 RuleTable = dict[str, Any]
 _MARK = "# This rule was made on the node's page."
+_VERSION = re.compile(r"""version["']?[ \t]*=[ \t]*(\+?\w+)""")
 _HEADER = r"""[ \t]*\[\[[ \t]*["']?rule["']?[ \t]*\]\]"""
 # The comments directly above a rule belong to that rule.
 _RULE_START = re.compile(rf"^(?:[ \t]*#.*\n)*{_HEADER}", re.MULTILINE)
@@ -31,7 +33,7 @@ class RuleFile:
     def __init__(self, path: Path, coordinator_url: str) -> None:
         load_policy(path, coordinator_url)
         self._path, self._url = path, coordinator_url
-        self.text = read_file(path).decode() if path.exists() else f"version = {LocalPolicy.LATEST}\n"
+        self.text = self._read()
         self._document = _parse(self.text)
         self.policy = parse_policy(self._document, coordinator_url)
         self.tables: list[RuleTable] = self._document["rule"]
@@ -67,8 +69,24 @@ class RuleFile:
             raise NodeError("bad_rule", "policy.toml is too unusual for this page: use an editor")
         return text, parse_policy(expected, self._url)
 
+    def draft_upgrade(self) -> tuple[str, LocalPolicy]:
+        """Return the text and the policy with the current version. Raises NodeError if a rule needs an edit.
+
+        Only the holder can choose a requester or a limit, so nothing but the number changes.
+        """
+        if missing := self.policy.list_missing_safeguards():
+            edits = ". ".join(map(" ".join, missing))
+            raise NodeError("bad_rule", f"first edit policy.toml, whose first rule is rule[0]. {edits}")
+        expected = self._document | {"version": LocalPolicy.LATEST}
+        # A comment or a string can look like the entry, so the parser judges each candidate.
+        for number in _VERSION.finditer(self.text):
+            text = f"{self.text[: number.start(1)]}{LocalPolicy.LATEST}{self.text[number.end(1) :]}"
+            if _parse(text) == expected:
+                return text, parse_policy(expected, self._url)
+        raise NodeError("bad_rule", f"policy.toml is unusual: write version = {LocalPolicy.LATEST} yourself")
+
     def save(self, text: str) -> None:
-        """Replace the file atomically, because the running node may read it at any moment."""
+        """Replace the file atomically, unless it has changed. The running node may read it at any moment."""
         path = self._path.resolve()
         new = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
         write_new_private_file(new, text.encode())
@@ -76,12 +94,23 @@ class RuleFile:
             # An operator may have made the file read-only, which would not stop a rename.
             if path.exists():
                 path.open("r+b").close()
+            # The node could not read a private file of another user, such as root.
+            if new.stat().st_uid != self._path.parent.stat().st_uid:
+                raise NodeError("file_unwritable", f"run this as the user who owns {self._path.parent}")
+            if self._read() != self.text:
+                raise NodeError("rules_changed", "policy.toml has changed since it was shown: start again")
             new.replace(path)
             with path.open("r+b") as file:
                 files.sync(file.fileno())
         except OSError as error:
-            new.unlink(missing_ok=True)
             raise NodeError("file_unwritable", f"cannot write {path}: {error.strerror}") from None
+        finally:
+            new.unlink(missing_ok=True)
+
+    def _read(self) -> str:
+        if not self._path.exists():
+            return f"version = {LocalPolicy.LATEST}\n"
+        return read_file(self._path).decode(errors="replace")
 
     def _format(self, rule: RuleTable) -> str:
         lines = _MARK, "[[rule]]", *(f"{key} = {_format_value(value)}" for key, value in rule.items()), "", ""
@@ -90,7 +119,7 @@ class RuleFile:
 
 def _parse(text: str) -> dict[str, Any]:
     try:
-        return {"rule": []} | tomllib.loads(text.removeprefix("\ufeff"))
+        return {"rule": []} | tomllib.loads(read_text(text.encode()))
     except tomllib.TOMLDecodeError:
         return {}
 
