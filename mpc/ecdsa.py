@@ -8,11 +8,11 @@ The nonce is r = sum of r_i, and phi = sum of phi_i is a mask that nobody knows.
 times its Lagrange coefficient, plus its part of a random sharing of zero. The products give additive shares
 u_i of r * phi and v_i of sk * phi. Then w_i = hash * phi_i + R.x * v_i.
 
-In addition to the paper, round 1 begins with an echo of all round 0 announcements (only their hash in
-protocol version 1). If a signer commits to two different nonce points, or is shown other announcements than
-the rest, the run ends before any product is opened. The hash of the announcements is the ssid for all later
-hashes, and covers a fresh nonce from every signer (R20). docs/specification/protocol.md specifies every
-transcript, and docs/specification/cryptography.md lists the security assumptions.
+In addition to the paper, round 1 begins with an echo of all signed round 0 announcements. If a signer commits
+to two different nonce points, or is shown other announcements than the rest, the run ends before any product
+is opened. The hash of the announcements is the ssid for all later hashes, and covers a fresh nonce from every
+signer (R20). docs/specification/protocol.md specifies every transcript, and
+docs/specification/cryptography.md lists the security assumptions.
 """
 
 import hmac
@@ -20,6 +20,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from mpc import vole
 from mpc.curves import SECP256K1, Point
 from mpc.ecdsa_messages import (
     ANNOUNCEMENT_SIZE,
@@ -29,13 +30,11 @@ from mpc.ecdsa_messages import (
     ROUND_REQUEST,
     SALT_SIZE,
     SIGNED_SIZE,
-    VERSIONS,
     Announcement,
     Factor,
     Multiplication,
     OtRequest,
     Partial,
-    Version,
     announced_bytes,
     parse_multiplication,
     parse_request,
@@ -166,16 +165,13 @@ class EcdsaSigning:
         items = _draw_items(context, share, random)
         salt, nonce, ephemeral = random(SALT_SIZE), random(NONCE_SIZE), _random_scalar(random)
         commitment = _nonce_commitment(session, index, salt, [item.nonce_point for item in items])
-        version = VERSIONS[context.protocol]
-        announcement = Announcement(nonce, SECP256K1.base_multiply(ephemeral), commitment)
-        if version.signed:
-            signature = sign(announced_bytes(context, index, announcement.encode()))
-            announcement = announcement._replace(signature=signature)
+        unsigned = Announcement(nonce, SECP256K1.base_multiply(ephemeral), commitment, b"")
+        announcement = unsigned._replace(signature=sign(announced_bytes(context, index, unsigned.encode())))
         bob_secrets, outgoing = {}, []
         for other in context.others(index):
             offered = pairs.by_index[other].offered
             transfer = OtContext(session, other, index)
-            bob_secrets[other], message = version.products.want(transfer, nonce, offered, len(items), random)
+            bob_secrets[other], message = vole.want(transfer, nonce, offered, len(items), random)
             outgoing.append(Outgoing(ROUND_REQUEST, other, OtRequest(announcement, message).encode()))
         state = _AfterRound0(announcement, salt, ephemeral, items, bob_secrets)
         return cls(context, index, ROUND_REQUEST, share, pairs, random, state), SigningStep(tuple(outgoing))
@@ -219,7 +215,7 @@ class EcdsaSigning:
         announcements[own_index] = state.announcement
         ordered = [announcements[index] for index in context.indices]
         ssid = tagged_hash("quorate/ecdsa-session/v1", session, *(each.encode() for each in ordered))
-        echo = b"".join(each.encode() + each.signature for each in ordered) if self._version.signed else ssid
+        echo = b"".join(each.encode() + each.signature for each in ordered)
         # Every OT request is verified before a product is computed from any of them.
         correlations = {
             other: accept(
@@ -232,12 +228,12 @@ class EcdsaSigning:
         }
         items = self._add_zero_shares(ssid, state, announcements)
         public_shares = tuple(SECP256K1.base_multiply(item.share) for item in items)
-        products, outgoing, products_of = {}, [], self._version.products
+        products, outgoing = {}, []
         for other, correlation in correlations.items():
             transfer, item_products, factors = OtContext(ssid, own_index, other), [], []
             for at, item in enumerate(items):
                 inputs = item.nonce, item.share
-                shares, message = products_of.multiply(transfer, correlation, at, inputs, self._random)
+                shares, message = vole.multiply(transfer, correlation, at, inputs, self._random)
                 gammas = SECP256K1.base_multiply(shares[0]), SECP256K1.base_multiply(shares[1])
                 psi = SECP256K1.scalar_add(item.mask, _negate(state.wanted[other].factors[at]))
                 factors.append(Factor(item.nonce_point, public_shares[at], gammas, psi, message))
@@ -285,37 +281,27 @@ class EcdsaSigning:
         self._state = _AfterRound2(body)
         return SigningStep((Outgoing(ROUND_FINISH, BROADCAST, body),))
 
-    @property
-    def _version(self) -> Version:
-        return VERSIONS[self.context.protocol]
-
     def _check_echo(self, state: _AfterRound1, other: int, echo: bytes) -> None:
         """Check that signer `other` has seen the same round 0 announcements.
 
         Raises `TwoAnnouncements` if the signatures prove who equivocated, and
         `FaultyParticipantOrCoordinator` for any other mismatch.
         """
-        if echo == state.ssid:
-            return
-        if self._version.signed:
-            for at, index in enumerate(self.context.indices):
-                seen = state.announcements[index].encode() + state.announcements[index].signature
-                echoed = echo[at * SIGNED_SIZE : (at + 1) * SIGNED_SIZE]
-                if proves_two_announcements(self.context, index, (seen, echoed)):
-                    raise TwoAnnouncements(index, (seen, echoed))
-                if echoed[:ANNOUNCEMENT_SIZE] != seen[:ANNOUNCEMENT_SIZE]:
-                    break
-            else:
-                return
-        raise FaultyParticipantOrCoordinator(
-            other, ECHO_MISMATCH, "the participant has seen different announcements"
-        )
+        for at, index in enumerate(self.context.indices):
+            seen = state.announcements[index].encode() + state.announcements[index].signature
+            echoed = echo[at * SIGNED_SIZE : (at + 1) * SIGNED_SIZE]
+            if proves_two_announcements(self.context, index, (seen, echoed)):
+                raise TwoAnnouncements(index, (seen, echoed))
+            if echoed[:ANNOUNCEMENT_SIZE] != seen[:ANNOUNCEMENT_SIZE]:
+                raise FaultyParticipantOrCoordinator(
+                    other, ECHO_MISMATCH, "the participant has seen different announcements"
+                )
 
     def _complete_products(
         self, transfer: OtContext, bob_secrets: BobSecrets, item: int, factor: Factor
     ) -> Scalars:
         """Return this signer's shares of both products as Bob. Raises `BannedParticipant`."""
-        shares = self._version.products.complete(transfer, bob_secrets, item, factor.product)
+        shares = vole.complete(transfer, bob_secrets, item, factor.product)
         # Check that the peer's inputs to the products are the discrete logarithms of R_j and pk_j. The points
         # are compared by their hashes, because ECDH is the library's only constant-time multiplication of an
         # arbitrary point by a secret.

@@ -1,5 +1,4 @@
-"""The messages of the three ECDSA signing rounds, their parsers, and the differences between protocol
-versions.
+"""The messages of the three ECDSA signing rounds, and their parsers.
 
 Parsing checks layout and sizes. It raises `MalformedMessage`, which does not ban the sender.
 """
@@ -13,8 +12,8 @@ from mpc.curves import SCALAR_SIZE, SECP256K1, Point
 from mpc.encoding import HASH_SIZE, Reader, parse_record, tagged_hash
 from mpc.errors import EncodingError, MalformedMessage
 from mpc.ot_extension import request_size
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, SigningContext
-from mpc.vole import Products
+from mpc.signing import SigningContext
+from mpc.vole import PRODUCT_SIZE, TRANSFERS
 
 ROUND_REQUEST, ROUND_MULTIPLY, ROUND_FINISH = range(3)
 NONCE_SIZE = SALT_SIZE = 32
@@ -24,39 +23,17 @@ SIGNED_SIZE = ANNOUNCEMENT_SIZE + SIGNATURE_SIZE
 T = TypeVar("T")
 
 
-class Version(NamedTuple):
-    """The parameters of one version of the ECDSA protocol.
-
-    `products` defines how two signers multiply. If `signed` is set, each signer signs its announcement and
-    echoes all announcements that it received. Without that, nobody can prove who equivocated.
-    """
-
-    products: Products
-    signed: bool
-
-    def echo_size(self, signers: int) -> int:
-        """Return the size in bytes of the echo of round 0 with which a round 1 message begins."""
-        return signers * SIGNED_SIZE if self.signed else HASH_SIZE
-
-
-VERSIONS = {
-    SIGN_ECDSA_1: Version(Products(416, bound=False), signed=False),
-    SIGN_ECDSA: Version(Products(456, bound=True), signed=True),
-}
-
-
 class Announcement(NamedTuple):
     """The part of a signer's round 0 message that is the same for all recipients.
 
     `nonce` has 32 fresh bytes. `ephemeral` is the point for a Diffie-Hellman exchange with each other signer.
-    `commitment` commits to the nonce points. `signature` is made with the signer's identity key, and is empty
-    in protocol version 1.
+    `commitment` commits to the nonce points. `signature` is made with the signer's identity key.
     """
 
     nonce: bytes
     ephemeral: Point
     commitment: bytes
-    signature: bytes = b""
+    signature: bytes
 
     def encode(self) -> bytes:
         """Encode the announcement without its signature."""
@@ -91,8 +68,8 @@ class Factor:
 class Multiplication(NamedTuple):
     """The round 1 message to each other signer.
 
-    `echo` is the ssid in protocol version 1. In later versions it lists all signed announcements that the
-    sender saw, including its own, in index order. `salt` opens the nonce commitment.
+    `echo` lists all signed announcements that the sender saw, including its own, in index order. `salt` opens
+    the nonce commitment.
     """
 
     echo: bytes
@@ -122,34 +99,30 @@ class Partial(NamedTuple):
 
 
 def parse_request(context: SigningContext, sender: int, body: bytes) -> OtRequest:
-    """Parse a round 0 message and verify its announcement's signature, if any. Raises `MalformedMessage`."""
-    version, transfers = VERSIONS[context.protocol], len(context.items)
-    size = request_size(version.products.transfers * transfers)
+    """Parse a round 0 message and verify its announcement's signature. Raises `MalformedMessage`."""
+    size = request_size(TRANSFERS * len(context.items))
 
     def read(reader: Reader) -> OtRequest:
         nonce, ephemeral = reader.fixed(NONCE_SIZE, "nonce"), _read_point(reader, "ephemeral")
         commitment = reader.fixed(HASH_SIZE, "commitment")
-        signature = reader.fixed(SIGNATURE_SIZE, "signature") if version.signed else b""
+        signature = reader.fixed(SIGNATURE_SIZE, "signature")
         announcement = Announcement(nonce, ephemeral, commitment, signature)
         return OtRequest(announcement, reader.fixed(size, "transfers"))
 
     request = _parse(sender, body, read)
     announced = request.announcement
-    if version.signed and not is_announced(context, sender, announced.encode() + announced.signature):
+    if not is_announced(context, sender, announced.encode() + announced.signature):
         raise MalformedMessage(sender, "signature", "is not the sender's signature for this session")
     return request
 
 
 def parse_multiplication(context: SigningContext, sender: int, body: bytes) -> Multiplication:
     """Parse the round 1 message of `sender`. Raises `MalformedMessage`."""
-    version = VERSIONS[context.protocol]
-    echo_size = version.echo_size(len(context.signers))
+    echo_size = len(context.signers) * SIGNED_SIZE
 
     def read(reader: Reader) -> Multiplication:
         echo, salt = reader.fixed(echo_size, "echo"), reader.fixed(SALT_SIZE, "salt")
-        return Multiplication(
-            echo, salt, tuple(_read_factor(reader, version.products.size) for _ in context.items)
-        )
+        return Multiplication(echo, salt, tuple(_read_factor(reader) for _ in context.items))
 
     return _parse(sender, body, read)
 
@@ -195,11 +168,11 @@ def parse_partials(sender: int, body: bytes, items: int) -> tuple[Partial, ...]:
     return _parse(sender, body, read)
 
 
-def _read_factor(reader: Reader, product_size: int) -> Factor:
+def _read_factor(reader: Reader) -> Factor:
     nonce_point, public_share = _read_point(reader, "nonce_point"), _read_point(reader, "public_share")
     gammas = _read_point(reader, "gammas"), _read_point(reader, "gammas")
     return Factor(
-        nonce_point, public_share, gammas, _read_scalar(reader, "psi"), reader.fixed(product_size, "product")
+        nonce_point, public_share, gammas, _read_scalar(reader, "psi"), reader.fixed(PRODUCT_SIZE, "product")
     )
 
 

@@ -23,8 +23,6 @@ from mpc.xpub import COBO, ExtendedPublicKey
 SIGN_ECDSA, SIGN_BIP340, SIGN_ED25519 = "sign-ecdsa/2", "sign-bip340/1", "sign-ed25519/1"
 # This equals sign-ed25519/1, but derives child keys by Cobo's rule.
 SIGN_ED25519_COBO = "sign-ed25519-cobo/1"
-# Nodes of release 0.1 sign with this version. `mpc.ecdsa_messages.VERSIONS` lists the differences.
-SIGN_ECDSA_1 = "sign-ecdsa/1"
 # An export signs nothing, but runs in the same kind of session with the same holders and shares
 # (`mpc.export`).
 EXPORT = "export/1"
@@ -62,15 +60,9 @@ class Scheme(NamedTuple):
 
 
 _FROST = (RoundDelivery.BROADCAST, RoundDelivery.BROADCAST)
-_ECDSA = Scheme(
-    "secp256k1",
-    (RoundDelivery.PAIRWISE, RoundDelivery.PAIRWISE, RoundDelivery.BROADCAST),
-    paired=True,
-    early=True,
-)
+_DKLS = (RoundDelivery.PAIRWISE, RoundDelivery.PAIRWISE, RoundDelivery.BROADCAST)
 SCHEMES = {
-    SIGN_ECDSA: _ECDSA,
-    SIGN_ECDSA_1: _ECDSA,
+    SIGN_ECDSA: Scheme("secp256k1", _DKLS, paired=True, early=True),
     SIGN_BIP340: Scheme("secp256k1", _FROST, early=True),
     SIGN_ED25519: Scheme("ed25519", _FROST, early=True),
     SIGN_ED25519_COBO: Scheme("ed25519", _FROST, rule=COBO, early=True),

@@ -34,6 +34,11 @@ from mpc.transfer import OtContext
 from mpc.universal_hash import HASH_SIZE as MASK_SIZE
 
 ORDER = SECP256K1.order
+# The number of oblivious transfers for one b.
+TRANSFERS = 456
+CHOICES_SIZE, CORRECTIONS_SIZE = TRANSFERS // 8, TRANSFERS * PAD_SIZE
+# The size of Alice's message for one item.
+PRODUCT_SIZE = CORRECTIONS_SIZE + SCALAR_SIZE + HASH_SIZE
 
 Scalars = tuple[bytes, bytes]
 Random = Callable[[int], bytes]
@@ -48,118 +53,90 @@ class BobSecrets:
 
 
 @cache
-def gadget(transfers: int) -> Limbs:
+def gadget() -> Limbs:
     """Return the public gadget vector, whose uniform scalars are derived from a fixed hash."""
-    size = transfers * SCALAR_SIZE
-    return decode(hashlib.shake_256(encode_fields("quorate/gadget/v1")).digest(size))
+    return decode(hashlib.shake_256(encode_fields("quorate/gadget/v1")).digest(TRANSFERS * SCALAR_SIZE))
 
 
-@dataclass(frozen=True)
-class Products:
-    """The VOLE of one protocol version.
+def want(
+    transfer: OtContext, nonce: bytes, seeds: OtSenderSeeds, items: int, random: Random
+) -> tuple[BobSecrets, bytes]:
+    """Run Bob's first step: draw b for each item, and return his secrets and his OT extension request.
 
-    `transfers` is the number of oblivious transfers for one b, a multiple of 8. `bound` says whether the
-    challenge of the consistency check depends on Bob's whole request.
+    `nonce` is Bob's fresh nonce.
     """
+    choices = random(CHOICES_SIZE * items)
+    columns, message = request(transfer, nonce, seeds, choices, random(MASK_SIZE))
+    bits = unpack(choices).reshape(items, TRANSFERS)
+    return BobSecrets(columns, _encode_scalars(bits @ gadget())), message
 
-    transfers: int
-    bound: bool
 
-    @property
-    def choices_size(self) -> int:
-        return self.transfers // 8
+def multiply(
+    transfer: OtContext,
+    correlation: Correlation,
+    item: int,
+    inputs: Sequence[bytes],
+    random: Random,
+) -> tuple[Scalars, bytes]:
+    """Run Alice's step for one item: return her shares of `inputs` times Bob's b, and her message.
 
-    @property
-    def corrections_size(self) -> int:
-        return self.transfers * PAD_SIZE
+    The session of `transfer` must cover a fresh nonce of Alice.
+    """
+    binding = _pad_binding(transfer, correlation.challenge, item)
+    zeros, ones = (b"".join(each) for each in sender_pads(binding, correlation, _item_transfers(item)))
+    added = b"".join([*inputs, random(SCALAR_SIZE)])
+    # These values are not used. The published vectors (docs/vectors.json) fix the sequence of all draws.
+    for _ in range(3):
+        random(8)
+    corrections = differences(zeros, ones, decode(added))
+    challenges = _challenges(transfer, correlation.transcript, item, corrections)
+    # The last row holds Alice's scalars and her mask, whose check value she opens.
+    rows = decode(zeros + added, PAD_SIZE)
+    checks = encode(_check_values(rows, challenges))
+    proof = _check_digest(transfer, item, checks[:-SCALAR_SIZE])
+    left, right = _encode_scalars(-_gadget_sums(rows[:-1]))
+    return (left, right), corrections + checks[-SCALAR_SIZE:] + proof
 
-    @property
-    def size(self) -> int:
-        """Return the size in bytes of Alice's message for one item."""
-        return self.corrections_size + SCALAR_SIZE + HASH_SIZE
 
-    def want(
-        self, transfer: OtContext, nonce: bytes, seeds: OtSenderSeeds, items: int, random: Random
-    ) -> tuple[BobSecrets, bytes]:
-        """Run Bob's first step: draw b for each item, and return his secrets and his OT extension request.
+def complete(transfer: OtContext, wanted: BobSecrets, item: int, message: bytes) -> Scalars:
+    """Run Bob's last step for one item: return his shares of Alice's two scalars times his b.
 
-        `nonce` is Bob's fresh nonce.
-        """
-        choices = random(self.choices_size * items)
-        columns, message = request(transfer, nonce, seeds, choices, random(MASK_SIZE))
-        bits = unpack(choices).reshape(items, self.transfers)
-        return BobSecrets(columns, _encode_scalars(bits @ gadget(self.transfers))), message
-
-    def multiply(
-        self,
-        transfer: OtContext,
-        correlation: Correlation,
-        item: int,
-        inputs: Sequence[bytes],
-        random: Random,
-    ) -> tuple[Scalars, bytes]:
-        """Run Alice's step for one item: return her shares of `inputs` times Bob's b, and her message.
-
-        The session of `transfer` must cover a fresh nonce of Alice.
-        """
-        binding = _pad_binding(transfer, correlation.challenge, item)
-        zeros, ones = (
-            b"".join(each) for each in sender_pads(binding, correlation, self._item_transfers(item))
+    `message` is Alice's message of `PRODUCT_SIZE` bytes. Raises `BannedParticipant` if she did not use the
+    same two scalars in all transfers.
+    """
+    corrections, proof = message[:CORRECTIONS_SIZE], message[-HASH_SIZE:]
+    opened = decode(message[CORRECTIONS_SIZE:-HASH_SIZE])
+    challenges = _challenges(transfer, wanted.columns.transcript, item, corrections)
+    used = _item_transfers(item)
+    bits = unpack(wanted.columns.choices)[used].reshape(-1, 1)
+    own_pads = pads(_pad_binding(transfer, wanted.columns.challenge, item), wanted.columns.rows[used])
+    shares = decode(b"".join(own_pads), PAD_SIZE) + bits * decode(corrections, PAD_SIZE)
+    checks = encode(_check_values(shares, challenges) - bits * opened)
+    if not hmac.compare_digest(_check_digest(transfer, item, checks), proof):
+        raise BannedParticipant(
+            transfer.sender,
+            "product_check",
+            "the participant used different scalars in different transfers",
         )
-        added = b"".join([*inputs, random(SCALAR_SIZE)])
-        # These values are not used. The published vectors (docs/vectors.json) fix the sequence of all draws.
-        for _ in range(3):
-            random(8)
-        corrections = differences(zeros, ones, decode(added))
-        challenges = self._challenges(transfer, correlation.transcript, item, corrections)
-        # The last row holds Alice's scalars and her mask, whose check value she opens.
-        rows = decode(zeros + added, PAD_SIZE)
-        checks = encode(_check_values(rows, challenges))
-        proof = _check_digest(transfer, item, checks[:-SCALAR_SIZE])
-        left, right = _encode_scalars(-self._gadget_sums(rows[:-1]))
-        return (left, right), corrections + checks[-SCALAR_SIZE:] + proof
+    left, right = _encode_scalars(_gadget_sums(shares))
+    return left, right
 
-    def complete(self, transfer: OtContext, wanted: BobSecrets, item: int, message: bytes) -> Scalars:
-        """Run Bob's last step for one item: return his shares of Alice's two scalars times his b.
 
-        `message` is Alice's message of `size` bytes. Raises `BannedParticipant` if she did not use the same
-        two scalars in all transfers.
-        """
-        corrections, proof = message[: self.corrections_size], message[-HASH_SIZE:]
-        opened = decode(message[self.corrections_size : -HASH_SIZE])
-        challenges = self._challenges(transfer, wanted.columns.transcript, item, corrections)
-        used = self._item_transfers(item)
-        bits = unpack(wanted.columns.choices)[used].reshape(-1, 1)
-        own_pads = pads(_pad_binding(transfer, wanted.columns.challenge, item), wanted.columns.rows[used])
-        shares = decode(b"".join(own_pads), PAD_SIZE) + bits * decode(corrections, PAD_SIZE)
-        checks = encode(_check_values(shares, challenges) - bits * opened)
-        if not hmac.compare_digest(_check_digest(transfer, item, checks), proof):
-            raise BannedParticipant(
-                transfer.sender,
-                "product_check",
-                "the participant used different scalars in different transfers",
-            )
-        left, right = _encode_scalars(self._gadget_sums(shares))
-        return left, right
+def _item_transfers(item: int) -> slice:
+    """Return the slice of the batch's transfers that belongs to `item`."""
+    return slice(item * TRANSFERS, (item + 1) * TRANSFERS)
 
-    def _item_transfers(self, item: int) -> slice:
-        """Return the slice of the batch's transfers that belongs to `item`."""
-        return slice(item * self.transfers, (item + 1) * self.transfers)
 
-    def _gadget_sums(self, rows: Limbs) -> Limbs:
-        """Return the inner products of the gadget vector with the first two columns of scalars."""
-        return inner_residues(gadget(self.transfers), rows[:, : 2 * LIMBS])
+def _gadget_sums(rows: Limbs) -> Limbs:
+    """Return the inner products of the gadget vector with the first two columns of scalars."""
+    return inner_residues(gadget(), rows[:, : 2 * LIMBS])
 
-    def _challenges(
-        self, transfer: OtContext, transcript: bytes, item: int, corrections: bytes
-    ) -> tuple[int, int]:
-        """Return the two Fiat-Shamir coefficients of the consistency check."""
-        number = item.to_bytes(2, "big")
-        if self.bound:
-            wide = transfer.uniform("quorate/product-challenge/v2", transcript, number, corrections)
-        else:
-            wide = transfer.uniform("quorate/product-challenge/v1", number, corrections)
-        return int.from_bytes(wide[:SCALAR_SIZE], "big"), int.from_bytes(wide[SCALAR_SIZE:], "big")
+
+def _challenges(transfer: OtContext, transcript: bytes, item: int, corrections: bytes) -> tuple[int, int]:
+    """Return the two Fiat-Shamir coefficients of the consistency check."""
+    number = item.to_bytes(2, "big")
+    wide = transfer.uniform("quorate/product-challenge/v2", transcript, number, corrections)
+    return int.from_bytes(wide[:SCALAR_SIZE], "big"), int.from_bytes(wide[SCALAR_SIZE:], "big")
 
 
 def _pad_binding(transfer: OtContext, challenge: bytes, item: int) -> bytes:

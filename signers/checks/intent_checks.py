@@ -1,13 +1,12 @@
 """Checks of the intent and of the vault policy that apply to every type of request."""
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from signers import __version__
 from signers.errors import RefusalError
 from signers.store.tables.attachments import AttachmentStore
-from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.ceremonies.ceremony_context import protocol_for
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import CURVES, KEY_CREATION_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, SIGN, Intent
@@ -20,8 +19,6 @@ from wire.software_version import parse_version
 # A request's not-before time may be this far in the future, in case the node's clock is slow. Expiry has no
 # tolerance.
 CLOCK_SKEW_MS = 60_000
-# Every node of this version or later runs SIGN_ECDSA.
-_ECDSA_2_SINCE = "0.2.0"
 MISSING_ATTACHMENT = "missing_attachment"
 _MEMBER_ROLES = {"admin", "operator", "approver"}
 
@@ -69,7 +66,7 @@ def check_protocol(intent: Intent) -> None:
     invalid.
     """
     check_is_proved(intent)
-    if intent.protocol not in allowed_protocols(intent.type, intent.sign):
+    if intent.protocol != protocol_for(intent.type, intent.sign):
         raise RefusalError(
             "unknown_protocol",
             f"this node does not support the protocol {intent.protocol} for {intent.type} requests",
@@ -90,17 +87,6 @@ def check_payloads(intent: Intent) -> None:
         check_networks(intent.decoded_payloads)
     except WireError as error:
         raise RefusalError("mixed_networks", str(error)) from None
-
-
-def check_no_downgrade(intent: Intent, have_run_version_2: Collection[str]) -> None:
-    """Refuse the first ECDSA protocol, which has a smaller security margin, unless a signer may need it."""
-    if parse_version(intent.min_software) >= parse_version(_ECDSA_2_SINCE):
-        reason = f"the request requires nodes of version {intent.min_software}"
-    elif all(node_id in have_run_version_2 for node_id in intent.eligible):
-        reason = "every eligible signer has already run the newer protocol"
-    else:
-        return
-    raise RefusalError("protocol_downgrade", f"{SIGN_ECDSA_1} is refused, because {reason}: use {SIGN_ECDSA}")
 
 
 def check_time(intent: Intent, now: int) -> None:

@@ -14,7 +14,7 @@ from dataclasses import replace
 from mpc.errors import InvalidParameters
 from mpc.keyshare import KeyShare
 from mpc.session import SessionContext
-from mpc.signing import EARLY, SIGN_ECDSA, SIGN_ECDSA_1, SigningContext
+from mpc.signing import EARLY, SigningContext
 from signers.checks import decision_facts, verdict
 from signers.checks import intent_checks as intents
 from signers.checks.checked_request import Attempt, CheckedRequest
@@ -226,8 +226,6 @@ class RequestChecks:
         intents.check_software(intent)
         intents.check_protocol(intent)
         intents.check_payloads(intent)
-        if intent.protocol == SIGN_ECDSA_1:
-            intents.check_no_downgrade(intent, self._store.peer_protocols.nodes_that_ran(SIGN_ECDSA))
         # The share sets of a request that is over are usually outdated, which would be the wrong reason.
         self.check_not_ended(documents.digest)
         self._check_organisation(intent)

@@ -8,7 +8,7 @@ from signers.rooms.errors import CeremonyFailed
 from signers.rooms.join_room import JoinedRoom, RoomJoinParams, to_ceremony_failure
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 
-# The room's first rounds belonged to `sign-ecdsa/1`, and released browser wallets begin at this round.
+# Released browser wallets begin ECDSA at this round of a room.
 _FIRST_ROUND = {SIGN_ECDSA: 16}
 
 

@@ -30,7 +30,6 @@ from signers.store.tables.introductions import IntroductionStore
 from signers.store.tables.notice_queue import NoticeQueue
 from signers.store.tables.notification_log import NotificationLog
 from signers.store.tables.passkey_votes import PasskeyVoteStore
-from signers.store.tables.peer_protocols import PeerProtocols
 from signers.store.tables.pending_changes import PendingChanges
 from signers.store.tables.pins import PinStore
 from signers.store.tables.policy_status import PolicyStatuses
@@ -109,7 +108,6 @@ class NodeStore:
         self.approved_payments = ApprovedPayments(database)
         self.policy_status = PolicyStatuses(database)
         self.notices = NoticeQueue(database)
-        self.peer_protocols = PeerProtocols(database)
         self.attachments = AttachmentStore(database)
         self.facts = Facts(database)
         self.vault_kinds = VaultKinds(database)

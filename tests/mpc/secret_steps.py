@@ -20,7 +20,7 @@ from mpc.keyshare import KeyShare
 from mpc.ot_extension import accept
 from mpc.pairs import Pair, Pairs
 from mpc.secp256k1 import UNIFORM_SIZE
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, SigningContext, SigningItem
+from mpc.signing import SIGN_ECDSA, SigningContext, SigningItem
 from mpc.transfer import OtContext
 
 Call = Callable[[], object]
@@ -80,7 +80,7 @@ def _returning(owner: Any, name: str, result: object) -> Iterator[None]:
 
 def _fixed_challenges() -> Any:
     """Fix the Fiat-Shamir challenges of products, which are hashes of the messages and Python integers."""
-    return _returning(vole.Products, "_challenges", (3**161, 5**110))
+    return _returning(vole, "_challenges", (3**161, 5**110))
 
 
 def _seeds(kind: str, label: str) -> tuple[OtReceiverSeeds, OtSenderSeeds]:
@@ -133,12 +133,11 @@ def products(kind: str) -> Call:
 def _run_products(
     chosen: OtReceiverSeeds, offered: OtSenderSeeds, inputs: Sequence[bytes], random: vole.Random
 ) -> None:
-    version = ecdsa_messages.VERSIONS[SIGN_ECDSA].products
     with _fixed_challenges():
-        wanted, request = version.want(_TRANSFER, _MESSAGE, offered, 1, random)
+        wanted, request = vole.want(_TRANSFER, _MESSAGE, offered, 1, random)
         correlation = accept(_TRANSFER, _MESSAGE, chosen, request)
-        _, message = version.multiply(_TRANSFER, correlation, 0, inputs, random)
-        version.complete(_TRANSFER, wanted, 0, message)
+        _, message = vole.multiply(_TRANSFER, correlation, 0, inputs, random)
+        vole.complete(_TRANSFER, wanted, 0, message)
 
 
 @cache
@@ -160,9 +159,9 @@ def _shares_of(key: int, kind: str) -> tuple[bytes, bytes]:
     return first, SECP256K1.encode_int(2 * SECP256K1.decode_int(first) - key)
 
 
-def ecdsa_signer(kind: str, protocol: str = SIGN_ECDSA) -> Call:
+def ecdsa_signer(kind: str) -> Call:
     """Prepare all rounds of signer 1 up to its partial signature. The rest uses only public values."""
-    context, statement, key = _key(protocol)
+    context, statement, key = _key(SIGN_ECDSA)
     shares = [KeyShare(index, statement, (each,)) for index, each in enumerate(_shares_of(key, kind), 1)]
     (chosen_1, offered_2), (chosen_2, offered_1) = _seeds(kind, "first"), _seeds(kind, "second")
     pairs = [
@@ -241,7 +240,6 @@ STEPS: dict[str, Callable[[str], Call]] = {
     "base-ot-receiver": base_ot_receiver,
     "base-ot-sender": base_ot_sender,
     "products": products,
-    "ecdsa-1": partial(ecdsa_signer, protocol=SIGN_ECDSA_1),
     "ecdsa-2": ecdsa_signer,
     "bip340": bip340_signer,
     "ed25519": ed25519_signer,

@@ -9,13 +9,11 @@ from typing import Any
 
 import pytest
 
-from mpc import ecdsa
+from mpc import ecdsa, vole
 from mpc.curves import SCALAR_SIZE, SECP256K1
 from mpc.ecdsa_messages import (
-    ANNOUNCEMENT_SIZE,
     SALT_SIZE,
     SIGNED_SIZE,
-    VERSIONS,
     announced_bytes,
     parse_partials,
     proves_two_announcements,
@@ -24,7 +22,6 @@ from mpc.ecdsa_signature import combine
 from mpc.errors import (
     BannedParticipant,
     FaultyParticipant,
-    FaultyParticipantOrCoordinator,
     InvalidParameters,
     ProtocolAbort,
     RefreshNeeded,
@@ -34,12 +31,11 @@ from mpc.errors import (
 )
 from mpc.keyshare import KeyShare
 from mpc.ot_extension import request_size
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, SigningItem
+from mpc.signing import SIGN_ECDSA, SigningItem
 from tests.mpc.ceremony import Ceremony, reshare, run_ecdsa_keygen, run_keygen, signer
 from tests.mpc.signing import SigningSession, signing_context
 
 ITEMS = (SigningItem(b"\x01" * 32), SigningItem(b"\x02" * 32, (5,)))
-PROTOCOLS = (SIGN_ECDSA, SIGN_ECDSA_1)
 
 
 @cache
@@ -47,30 +43,15 @@ def cached_keygen() -> Ceremony:
     return run_ecdsa_keygen(2, 3)
 
 
-class FieldOffsets:
-    """The offsets of a protocol version's fields with two signers. `factor` and `product` are the second
-    item's.
-    """
-
-    def __init__(self, protocol: str) -> None:
-        version = VERSIONS[protocol]
-        self.corrections = version.products.corrections_size
-        self.request = SIGNED_SIZE if version.signed else ANNOUNCEMENT_SIZE
-        self.last = self.request + request_size(2 * version.products.transfers) - 1
-        self.salt = version.echo_size(2)
-        before_product = 4 * SECP256K1.point_size + SCALAR_SIZE
-        self.factor = self.salt + SALT_SIZE + before_product + version.products.size
-        self.product = self.factor + before_product
+# The offsets of the fields with two signers. FACTOR and PRODUCT are those of the second item.
+REQUEST, SALT, BEFORE_PRODUCT = SIGNED_SIZE, 2 * SIGNED_SIZE, 4 * SECP256K1.point_size + SCALAR_SIZE
+FACTOR = SALT + SALT_SIZE + BEFORE_PRODUCT + vole.PRODUCT_SIZE
+PRODUCT = FACTOR + BEFORE_PRODUCT
 
 
-REQUEST, PRODUCT = FieldOffsets(SIGN_ECDSA).request, FieldOffsets(SIGN_ECDSA).product
-
-
-def session(
-    base: Ceremony | None = None, signers: tuple[int, ...] = (1, 2), protocol: str = SIGN_ECDSA
-) -> SigningSession:
+def session(base: Ceremony | None = None, signers: tuple[int, ...] = (1, 2)) -> SigningSession:
     base = base or cached_keygen()
-    context = signing_context(base, protocol, signers, ITEMS)
+    context = signing_context(base, SIGN_ECDSA, signers, ITEMS)
     return SigningSession(context, base.shares, pairs=base.pairs).start()
 
 
@@ -86,41 +67,35 @@ def flip(number: int, at: int, bit: int = 1) -> Callable[[int, int, int, bytes],
 
 
 # Round, place and what comes of a changed bit there.
-CHANGES: list[tuple[int, Callable[[FieldOffsets], int], str]] = [
-    (0, lambda at: at.request, "ot_extension_check"),  # first correction
-    (0, lambda at: at.last, "ot_extension_check"),  # hash of the check
-    (1, lambda at: 0, "echo_mismatch"),
-    (1, lambda at: at.salt, "nonce_opening"),
-    (1, lambda at: at.factor, "nonce_opening"),  # R_i: its negative
-    (1, lambda at: at.factor + 33, "gamma_check"),  # pk_i
-    (1, lambda at: at.factor + 66, "gamma_check"),  # both gammas
-    (1, lambda at: at.factor + 99, "gamma_check"),
-    (1, lambda at: at.factor + 132 + 31, "invalid_signature"),  # psi: only the sum shows it
-    (1, lambda at: at.product, "product_check"),  # first correction
-    (1, lambda at: at.product + at.corrections, "product_check"),  # opened combination
-    (1, lambda at: at.product + at.corrections + SCALAR_SIZE, "product_check"),
-    (2, lambda at: 97, "nonce_mismatch"),  # R: its negative
-    (2, lambda at: 97 + 33 + 31, "invalid_signature"),  # w, u
-    (2, lambda at: 97 + 65 + 31, "invalid_signature"),
+CHANGES = [
+    (0, REQUEST, "ot_extension_check"),  # first correction
+    (0, REQUEST + request_size(2 * vole.TRANSFERS) - 1, "ot_extension_check"),  # hash of the check
+    (1, 0, "echo_mismatch"),
+    (1, SALT, "nonce_opening"),
+    (1, FACTOR, "nonce_opening"),  # R_i: its negative
+    (1, FACTOR + 33, "gamma_check"),  # pk_i
+    (1, FACTOR + 66, "gamma_check"),  # both gammas
+    (1, FACTOR + 99, "gamma_check"),
+    (1, FACTOR + 132 + 31, "invalid_signature"),  # psi: only the sum shows it
+    (1, PRODUCT, "product_check"),  # first correction
+    (1, PRODUCT + vole.CORRECTIONS_SIZE, "product_check"),  # opened combination
+    (1, PRODUCT + vole.CORRECTIONS_SIZE + SCALAR_SIZE, "product_check"),
+    (2, 97, "nonce_mismatch"),  # R: its negative
+    (2, 97 + 33 + 31, "invalid_signature"),  # w, u
+    (2, 97 + 65 + 31, "invalid_signature"),
 ]
 ANNOUNCED = {0: "nonce", 32: "E: its negative", 65: "commitment"}
 
 
 @pytest.mark.core
-@pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.parametrize(("number", "place", "code"), CHANGES)
-def test_a_changed_message_field_prevents_the_signature(
-    number: int, place: Callable[[FieldOffsets], int], code: str, protocol: str
-) -> None:
-    running = session(protocol=protocol)
-    expect_no_signature(running, flip(number, place(FieldOffsets(protocol))), code)
+def test_a_changed_message_field_prevents_the_signature(number: int, place: int, code: str) -> None:
+    expect_no_signature(session(), flip(number, place), code)
 
 
 @pytest.mark.parametrize("at", ANNOUNCED, ids=ANNOUNCED.values())
 def test_a_changed_announcement_prevents_the_signature(at: int) -> None:
     expect_no_signature(session(), flip(0, at), "malformed_message")
-    before = "echo_mismatch" if at else "ot_extension_check"
-    expect_no_signature(session(protocol=SIGN_ECDSA_1), flip(0, at), before)
 
 
 def expect_no_signature(
@@ -144,16 +119,16 @@ def test_r31_a_round_cannot_be_retried_after_a_failed_check() -> None:
         running.deliver(1, 0)
 
 
-def equivocate_on_nonces(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
+def equivocate_on_nonces() -> tuple[SigningSession, ProtocolAbort]:
     """Let signer 2 of 3 commit to different nonce points towards signer 3, with valid signatures."""
-    running = session(signers=(1, 2, 3), protocol=protocol)
+    running = session(signers=(1, 2, 3))
 
     def tamper(number: int, sender: int, receiver: int, body: bytes) -> bytes:
         if (number, sender, receiver) != (0, 2, 3):
             return body
         said = body[:65] + bytes(32)
-        signature = signer(2)(announced_bytes(running.context, 2, said)) if protocol == SIGN_ECDSA else b""
-        return said + signature + body[FieldOffsets(protocol).request :]
+        signature = signer(2)(announced_bytes(running.context, 2, said))
+        return said + signature + body[REQUEST:]
 
     with pytest.raises(ProtocolAbort) as caught:
         running.run(tamper)
@@ -162,7 +137,7 @@ def equivocate_on_nonces(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
 
 @pytest.mark.core
 def test_announcing_two_different_nonces_leaves_signed_proof_against_the_sender() -> None:
-    running, error = equivocate_on_nonces(SIGN_ECDSA)
+    running, error = equivocate_on_nonces()
     assert isinstance(error, TwoAnnouncements)
     assert error.index == 2
     assert proves_two_announcements(running.context, 2, error.signed)
@@ -171,13 +146,6 @@ def test_announcing_two_different_nonces_leaves_signed_proof_against_the_sender(
     assert not proves_two_announcements(running.context, 1, error.signed)
     altered = bytes([second[0] ^ 1]) + second[1:]
     assert not proves_two_announcements(running.context, 2, (first, altered))
-
-
-@pytest.mark.core
-def test_two_different_nonces_abort_protocol_version_1_without_proof_of_the_culprit() -> None:
-    _, error = equivocate_on_nonces(SIGN_ECDSA_1)
-    assert isinstance(error, FaultyParticipantOrCoordinator)
-    assert error.code == "echo_mismatch"
 
 
 def cheat_with_share(running: SigningSession, index: int) -> None:

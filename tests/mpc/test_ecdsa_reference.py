@@ -180,9 +180,9 @@ class Request:
 
 
 class Product:
-    """The message of s about its two scalars, and both sides' shares. bound: the second version."""
+    """The message of s about its two scalars, and both sides' shares."""
 
-    def __init__(self, names: SessionHashes, request: Request, inputs: Sequence[int], *, bound: bool) -> None:
+    def __init__(self, names: SessionHashes, request: Request, inputs: Sequence[int]) -> None:
         gadget = scalars(shake_256(encode_fields("quorate/gadget/v1")).digest(32 * len(request.rows)))
         binding, item = names.h("quorate/product-pads/v1", request.challenge, u16(0)), u16(0)
 
@@ -198,8 +198,7 @@ class Product:
         ordered = [(u, k) if x else (k, u) for x, k, u in zip(request.choices, known, unknown, strict=True)]
         corrections = [[zero[m] - one[m] + inputs[m] for m in range(3)] for zero, one in ordered]
         encoded = b"".join(scalar(each) for three in corrections for each in three)
-        fields = (request.transcript, item, encoded) if bound else (item, encoded)
-        first, second = scalars(names.h2(f"quorate/product-challenge/v{2 if bound else 1}", *fields))
+        first, second = scalars(names.h2("quorate/product-challenge/v2", request.transcript, item, encoded))
         checked = b"".join(scalar(zero[2] + first * zero[0] + second * zero[1]) for zero, _ in ordered)
         opened = scalar(inputs[2] + first * inputs[0] + second * inputs[1])
         self.message = encoded + opened + names.h("quorate/product-check/v1", item, checked)
@@ -232,11 +231,10 @@ def child_tweak() -> int:
     return total
 
 
-@pytest.mark.parametrize("protocol", ["sign-ecdsa/1", "sign-ecdsa/2"])
 def test_an_implementation_of_the_written_specification_reproduces_the_test_vectors(
-    pairs: dict[tuple[int, int], Pair], protocol: str
+    pairs: dict[tuple[int, int], Pair],
 ) -> None:
-    run, second = VECTORS["runs"][protocol], protocol.endswith("/2")
+    run = VECTORS["runs"]["sign-ecdsa/2"]
     session = tagged_hash("quorate/signing-session/v1", bytes.fromhex(run["context"]))
     drawn = {index: [bytes.fromhex(each) for each in run["drawn"][index - 1]] for index in SIGNERS}
     nonce, phi, ephemeral = ({index: uniform(drawn[index][at]) for index in SIGNERS} for at in (0, 1, 4))
@@ -250,7 +248,7 @@ def test_an_implementation_of_the_written_specification_reproduces_the_test_vect
         said[index] = fresh + point_multiply(ephemeral[index]) + commitment
         message = tagged_hash("quorate/ecdsa-announcement/v1", session, u16(index), said[index])
         key = SigningKey(bytes.fromhex(SET["signing_seeds"][index - 1]))
-        signed[index] = said[index] + (key.sign(message).signature if second else b"")
+        signed[index] = said[index] + key.sign(message).signature
         other = 3 - index
         # Who asks here was the sender of the base transfers.
         names = SessionHashes(session, other, index)
@@ -267,7 +265,6 @@ def test_an_implementation_of_the_written_specification_reproduces_the_test_vect
             SessionHashes(ssid, index, 3 - index),
             requests[index, 3 - index],
             (nonce[index], secret[index], number(drawn[index][7])),
-            bound=second,
         )
         for index in SIGNERS
     }
@@ -279,7 +276,7 @@ def test_an_implementation_of_the_written_specification_reproduces_the_test_vect
             + point_multiply(secret[index])
             + b"".join(map(point_multiply, product.sender))
         )
-        echo = signed[1] + signed[2] if second else ssid
+        echo = signed[1] + signed[2]
         whole = echo + drawn[index][2] + points + scalar(psi[index]) + product.message
         assert body(whole) == run["bodies"][1][index - 1]
 

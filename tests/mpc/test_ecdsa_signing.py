@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, utils
 from cryptography.hazmat.primitives.hashes import SHA256
 from embit import bip32
 
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, Signature, SigningItem, is_low
+from mpc.signing import SIGN_ECDSA, Signature, SigningItem, is_low
 from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen, run_keygen
 from tests.mpc.signing import SigningSession, dealt_pairs, sign, signing_context
 
@@ -69,13 +69,6 @@ def test_a_batch_signs_under_the_keys_that_the_extended_public_key_gives(two_of_
     xpub = bip32.HDKey.from_string(two_of_three.statement.root_extended_public_keys()["secp256k1"])
     for item, signature in zip(items, sign(two_of_three, SIGN_ECDSA, (1, 3), *items), strict=True):
         assert_valid(signature, item.message, xpub.derive(list(item.path)).key.sec())
-
-
-def test_protocol_version_1_still_produces_a_valid_signature(two_of_three: Ceremony) -> None:
-    """Nodes of software 0.1 know no other."""
-    item = SigningItem(digest(), (7,))
-    (signature,) = sign(two_of_three, SIGN_ECDSA_1, (2, 3), item)
-    assert_valid(signature, item.message, signature.public_key)
 
 
 def test_signing_the_same_message_repeatedly_never_reuses_a_nonce_point(two_of_three: Ceremony) -> None:

@@ -24,13 +24,10 @@ from mpc.base_ot import (
 )
 from mpc.bits import unpack
 from mpc.curves import SCALAR_SIZE, SECP256K1, Point
-from mpc.ecdsa_messages import VERSIONS
 from mpc.errors import BannedParticipant
 from mpc.limbs import Limbs, differences
 from mpc.ot_extension import PAD_SIZE, accept, pads, request, request_size, sender_pads
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from mpc.transfer import OtContext
-from mpc.vole import Products
 
 SESSION = bytes(range(32))
 BASE, EXTENSION = OtContext(SESSION, 2, 1), OtContext(SESSION, 1, 2)
@@ -192,68 +189,54 @@ scalars = st.integers(1, SECP256K1.order - 1).map(SECP256K1.encode_int)
 @settings(max_examples=15)
 @given(st.lists(st.tuples(scalars, scalars), min_size=1, max_size=3))
 def test_both_shares_of_a_product_add_up_to_it(inputs: list[tuple[bytes, bytes]]) -> None:
-    for version in VERSIONS.values():
-        check_products(version.products, inputs)
-
-
-def check_products(products: Products, inputs: list[tuple[bytes, bytes]]) -> None:
     nonce = secrets.token_bytes(32)
-    wanted, message = products.want(EXTENSION, nonce, OFFERED, len(inputs), secrets.token_bytes)
+    wanted, message = vole.want(EXTENSION, nonce, OFFERED, len(inputs), secrets.token_bytes)
     correlation = accept(EXTENSION, nonce, CHOSEN, message)
     for item, pair in enumerate(inputs):
-        left, product = products.multiply(EXTENSION, correlation, item, pair, secrets.token_bytes)
-        assert len(product) == products.size
-        right = products.complete(EXTENSION, wanted, item, product)
+        left, product = vole.multiply(EXTENSION, correlation, item, pair, secrets.token_bytes)
+        assert len(product) == vole.PRODUCT_SIZE
+        right = vole.complete(EXTENSION, wanted, item, product)
         for scalar, c, d in zip(pair, left, right, strict=True):
             expected = integer(scalar) * integer(wanted.factors[item]) % SECP256K1.order
             assert (integer(c) + integer(d)) % SECP256K1.order == expected
 
 
-@pytest.mark.parametrize(
-    ("protocol", "known"),
-    [
-        (SIGN_ECDSA, "f91938a40ac8f3b7fe76c38e0ee7c82c5c5fe345a72fb3b71ef34e866d311e0b"),
-        (SIGN_ECDSA_1, "03f870ee54331cebaddb45ec94ad8a66f5d9f949e856dff199a8284e543c36df"),
-    ],
-)
-def test_a_batch_gives_the_known_bytes(protocol: str, known: str) -> None:
+def test_a_batch_gives_the_known_bytes() -> None:
     """Of three items, where docs/vectors.json has one: all messages and shares under one hash."""
-    products, drawn = VERSIONS[protocol].products, count()
+    known, drawn = "f91938a40ac8f3b7fe76c38e0ee7c82c5c5fe345a72fb3b71ef34e866d311e0b", count()
 
     def random(size: int) -> bytes:
         return hashlib.shake_128(seeded(next(drawn))).digest(size)
 
-    wanted, message = products.want(EXTENSION, seeded(3), OFFERED, 3, random)
+    wanted, message = vole.want(EXTENSION, seeded(3), OFFERED, 3, random)
     correlation, said = accept(EXTENSION, seeded(3), CHOSEN, message), [message, *wanted.factors]
     for item in range(3):
         inputs = SECP256K1.encode_int(5 + item), SECP256K1.encode_int(-1 - item)
-        shares, product = products.multiply(EXTENSION, correlation, item, inputs, random)
-        said += [*shares, product, *products.complete(EXTENSION, wanted, item, product)]
+        shares, product = vole.multiply(EXTENSION, correlation, item, inputs, random)
+        said += [*shares, product, *vole.complete(EXTENSION, wanted, item, product)]
     assert hashlib.sha256(b"".join(said)).hexdigest() == known
 
 
 def test_the_challenge_of_a_product_depends_on_the_whole_request() -> None:
     """Also on what the check of the transfers adds to it (ePrint 2026/976)."""
-    products = VERSIONS[SIGN_ECDSA].products
-    columns, _ = request(EXTENSION, seeded(3), OFFERED, seeded_bytes(products.choices_size), seeded(4))
-    others = request(EXTENSION, seeded(3), OFFERED, seeded_bytes(products.choices_size), seeded(5))[0]
+    columns, _ = request(EXTENSION, seeded(3), OFFERED, seeded_bytes(vole.CHOICES_SIZE), seeded(4))
+    others = request(EXTENSION, seeded(3), OFFERED, seeded_bytes(vole.CHOICES_SIZE), seeded(5))[0]
     assert columns.transcript != others.transcript
     first, second = (
-        products._challenges(EXTENSION, each.transcript, 0, b"the same") for each in (columns, others)
+        vole._challenges(EXTENSION, each.transcript, 0, b"the same") for each in (columns, others)
     )
     assert first != second
 
 
-@pytest.mark.parametrize("protocol", [SIGN_ECDSA, SIGN_ECDSA_1])
 def test_a_multiplier_that_cheats_in_one_transfer_is_banned_exactly_if_the_choice_bit_is_1(
-    protocol: str, monkeypatch: pytest.MonkeyPatch
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """It passes where the other's choice is 0 and is banned where it is 1."""
-    products, nonce = VERSIONS[protocol].products, seeded(3)
-    wanted, message = products.want(EXTENSION, nonce, OFFERED, 1, seeded_bytes)
+    nonce = seeded(3)
+    wanted, message = vole.want(EXTENSION, nonce, OFFERED, 1, seeded_bytes)
     correlation = accept(EXTENSION, nonce, CHOSEN, message)
     bets = set()
-    for transfer in range(0, products.transfers, 32):
+    for transfer in range(0, vole.TRANSFERS, 32):
 
         def cheat(left: bytes, right: bytes, added: Limbs, at: int = transfer * PAD_SIZE) -> bytes:
             corrections = differences(left, right, added)
@@ -262,23 +245,22 @@ def test_a_multiplier_that_cheats_in_one_transfer_is_banned_exactly_if_the_choic
 
         monkeypatch.setattr(vole, "differences", cheat)
         inputs = SECP256K1.encode_int(5), SECP256K1.encode_int(6)
-        _, product = products.multiply(EXTENSION, correlation, 0, inputs, secrets.token_bytes)
+        _, product = vole.multiply(EXTENSION, correlation, 0, inputs, secrets.token_bytes)
         monkeypatch.undo()
         choice = int(unpack(wanted.columns.choices)[transfer])
         bets.add(choice)
         if choice:
             with pytest.raises(BannedParticipant) as caught:
-                products.complete(EXTENSION, wanted, 0, product)
+                vole.complete(EXTENSION, wanted, 0, product)
             assert (caught.value.index, caught.value.code) == (1, "product_check")
         else:
-            products.complete(EXTENSION, wanted, 0, product)
+            vole.complete(EXTENSION, wanted, 0, product)
     assert bets == {0, 1}
 
 
 def test_the_gadget_vector_has_uniform_looking_scalars_that_never_change() -> None:
-    transfers = VERSIONS[SIGN_ECDSA].products.transfers
-    vector = vole.gadget(transfers)
-    assert (vector[:416] == vole.gadget(416)).all()
+    transfers = vole.TRANSFERS
+    vector = vole.gadget()
     assert len({row.tobytes() for row in vector}) == transfers
     ones = sum(int(limb).bit_count() for limb in vector.flat)
     total = transfers * 8 * SCALAR_SIZE

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from tests import fixture_cache
 from tests.signers.fake_coordinator import Group, Request
-from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.ceremonies.ceremony_context import protocol_for
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.intents.intent import (
@@ -167,7 +167,7 @@ class RequestBuilder:
         return replace(request, new_policy=new)
 
     def sign(self, batch: SignBatch, group_id: str = GROUP, **changes: Any) -> Request:
-        fields = {"sign": batch, "protocol": allowed_protocols(SIGN, batch)[0], **changes}
+        fields = {"sign": batch, "protocol": protocol_for(SIGN, batch), **changes}
         return self._from(SIGN, group_id, self._group(group_id).manifest, **fields)
 
     # parts
@@ -224,7 +224,7 @@ def _intent(type: str, manifest: Manifest, policy: VaultPolicy, date: int, **cha
         type=type,
         target=_reference(manifest),
         curves=CURVES,
-        protocol=allowed_protocols(type)[0],
+        protocol=protocol_for(type),
         min_software="0.1.0",
         policy_hash=policy.hash(),
         requester=IntentRequester("robot", "robot-1", "ab" * 32),

@@ -33,7 +33,7 @@ from signers.workflow.node import SignerNode
 from signers.workflow.shares.share_lifecycle import record_certified_set
 from tests.signers.builders import first_link, next_request_date, now_ms
 from tests.signers.empty_store import create_empty_store
-from wire.ceremonies.ceremony_context import allowed_protocols, session_context
+from wire.ceremonies.ceremony_context import protocol_for, session_context
 from wire.history import proofs
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
@@ -294,7 +294,7 @@ class VaultHistory:
     def sign(self, group: str = MAIN) -> Proposal:
         batch = SignBatch("ecdsa", "sha256", (BatchItem(b"pay 1"),))
         proposal = self._propose(SIGN, self.sets[group].manifest, group, sign=batch)
-        return proposal.but(protocol=allowed_protocols(SIGN, batch)[0])
+        return proposal.but(protocol=protocol_for(SIGN, batch))
 
     def erase(self, group: str, source: str = MAIN) -> Proposal:
         held = self.sets[group]
@@ -343,7 +343,7 @@ class VaultHistory:
                 held.certificate.hash() if held else b"",
             ),
             curves=CURVES,
-            protocol=allowed_protocols(type)[0],
+            protocol=protocol_for(type),
             min_software="0.1.0",
             policy_hash=self.policy.hash(),
             requester=IntentRequester("robot", "robot-1", "ab" * 32),

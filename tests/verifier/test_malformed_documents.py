@@ -480,12 +480,11 @@ def test_r8_a_duplicate_json_key_fails_verification() -> None:
 
 def test_an_intent_with_either_ecdsa_protocol_version_is_accepted() -> None:
     batch = SignBatch("ecdsa", "sha256", (BATCH.items[1],))
-    for protocol in batch.protocols:
+    for protocol in ("sign-ecdsa/2", "sign-ecdsa/1"):
         wanted = intent("Sign", sign=batch, protocol=protocol)
         shown = {"intent": wanted.to_json(), "canonical": wanted.encode().decode()}
         _, digest = check_intent(shown | {"digest": wanted.digest().hex()})
         assert digest == wanted.digest()
-    assert len(batch.protocols) == 2
 
 
 def test_the_conditions_of_an_allowed_call_are_texts_or_nested_conditions() -> None:

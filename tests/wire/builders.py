@@ -15,7 +15,7 @@ from nacl.signing import SigningKey
 from chains.addresses import evm_checksum_address
 from mpc.signing import Tweak
 from wire.audit_checkpoint import SEEN, Checkpoint, WitnessStatement
-from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.ceremonies.ceremony_context import protocol_for
 from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.holders.holder_card import HolderCard
 from wire.holders.introduction import SignedIntroduction
@@ -219,7 +219,7 @@ def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
         "original_main": RETIRED if type == ROLE_CHANGE else "",
         "operators_needed": 2,
         "curves": CURVES,
-        "protocol": allowed_protocols(type, batch)[0],
+        "protocol": protocol_for(type, batch),
         "min_software": "0.1.0",
         "policy_hash": policy().hash(),
         "requester": IntentRequester(

@@ -23,7 +23,6 @@ from mpc.session import PairSetup
 from mpc.signing import (
     SIGN_BIP340,
     SIGN_ECDSA,
-    SIGN_ECDSA_1,
     SIGN_ED25519,
     SigningContext,
     SigningItem,
@@ -288,7 +287,6 @@ def _signing() -> Json:
         SIGN_BIP340: _sign(paired, SIGN_BIP340, (tweaked, SigningItem(b"pay 2"))),
         SIGN_ED25519: _sign(plain, SIGN_ED25519, (SigningItem(b"pay 1", (0, 7)), SigningItem(b"pay 2"))),
         SIGN_ECDSA: _sign(paired, SIGN_ECDSA, (SigningItem(sha256(b"pay 1").digest(), (0, 7)),)),
-        SIGN_ECDSA_1: _sign(paired, SIGN_ECDSA_1, (SigningItem(sha256(b"pay 1").digest(), (0, 7)),)),
     }
     return {"sets": sets, "runs": runs}
 

@@ -12,7 +12,7 @@ from tss.documents import parse_policy
 from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_main_since
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
-from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.ceremonies.ceremony_context import protocol_for
 from wire.intents.intent import (
     CURVES,
     POLICY_CHANGE,
@@ -48,7 +48,7 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
     not_before = (
         max(now, load_main_since(context.vault.pk) + 1) if context.type in MAIN_CHANGING_TYPES else now
     )
-    source, protocols = draft.source, allowed_protocols(context.type, draft.batch)
+    source = draft.source
     lifts_by_age = context.type == POLICY_CHANGE and draft.lifts is None
     return Intent(
         organisation_id=str(context.vault.organisation_id),
@@ -67,7 +67,7 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
         operators_needed=count_operators_needed(draft.manifest, context),
         overlap_accepted=context.params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
-        protocol=protocols[0],
+        protocol=protocol_for(context.type, draft.batch),
         min_software=_LIFTS_BY_AGE if lifts_by_age else find_min_software(),
         policy_hash=context.policy.hash(),
         requester=_build_requester(context.params.actor),

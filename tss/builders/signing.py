@@ -3,7 +3,7 @@
 from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
 from mpc.session import MAX_PAIRED
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
+from mpc.signing import SIGN_ECDSA
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.rosters import get_holder_info
@@ -34,7 +34,7 @@ def build_sign(context: CreationContext) -> Draft:
     expected = get_expected_keys(active_set)
     with as_api_errors():
         batch = resolve_batch(context.params.batch, expected)
-    if batch.protocol in (SIGN_ECDSA, SIGN_ECDSA_1) and group.participants > MAX_PAIRED:
+    if batch.protocol == SIGN_ECDSA and group.participants > MAX_PAIRED:
         raise wrong_state(
             f"This group has {group.participants} holders, but only a group of at most {MAX_PAIRED} can sign "
             "ECDSA. Add a smaller Signing group.",

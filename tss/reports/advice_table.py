@@ -204,11 +204,6 @@ _ROWS: dict[str, Advice] = {
         Retry.NO,
         "create a new group, because a node has already activated shares of this group",
     ),
-    "protocol_downgrade": Advice(
-        Who.REQUESTER,
-        Retry.NO,
-        "have the oldest nodes upgraded if they must sign. Otherwise a new request leaves them out",
-    ),
     # The vault
     FROZEN: Advice(
         Who.GROUP,

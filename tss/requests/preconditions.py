@@ -14,6 +14,7 @@ from tss.vote_tally import tally_votes
 from vaults import upgrades
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
 from vaults.selectors import retired_nodes
+from wire.ceremonies.ceremony_context import protocol_for
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import PROVED_HISTORY_SINCE, Intent
@@ -44,7 +45,8 @@ def find_unsatisfiable_reason(request: TssRequest, vault: VaultSnapshot | None =
         if state_problem or request.state == State.RUNNING:
             return state_problem
         problem = (
-            _find_freeze_problem(request, vault)
+            _find_protocol_problem(intent)
+            or _find_freeze_problem(request, vault)
             or _find_policy_problem(request, vault)
             or _find_history_problem(request, intent, vault)
             or _find_roster_problem(request, intent)
@@ -143,6 +145,12 @@ def _find_source_problem(request: TssRequest, intent: Intent) -> str:
         if erases.exists():
             return "the key shares of the source group are being erased"
     return ""
+
+
+def _find_protocol_problem(intent: Intent) -> str:
+    if intent.protocol == protocol_for(intent.type, intent.sign):
+        return ""
+    return f"nodes no longer run its protocol, {intent.protocol}"
 
 
 def _find_freeze_problem(request: TssRequest, vault: VaultSnapshot) -> str:

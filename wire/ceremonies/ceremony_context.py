@@ -29,17 +29,11 @@ MAX_ATTEMPTS = 5  # R20
 _MAX_EARLY_ITEMS, _MAX_EARLY_SIGNERS = 4, 3
 
 
-def allowed_protocols(type: str, batch: SignBatch | None = None) -> tuple[str, ...]:
-    """Return the protocols that a request may run, newest first, or ("",) if it runs none.
-
-    `batch` is the batch of a Sign request. Nodes accept any of these protocols. The coordinator chooses one
-    that all involved nodes support (`tss.builders.node_versions`).
-    """
+def protocol_for(type: str, batch: SignBatch | None = None) -> str:
+    """Return the protocol that a request runs, or "" if it runs none. `batch` is that of a Sign request."""
     if type in GOVERNANCE_TYPES:
-        return ("",)
-    if batch is not None:
-        return batch.protocols
-    return (_PROTOCOLS.get(type, RESHARE_PROTOCOL),)
+        return ""
+    return _PROTOCOLS.get(type, RESHARE_PROTOCOL) if batch is None else batch.protocol
 
 
 def choose_dealers(intent: Intent, willing: Collection[str]) -> tuple[str, ...]:
@@ -72,11 +66,13 @@ def signing_context(
     """Return the protocol context for attempt 0 to 5 of a Sign, an Export or an Erase.
 
     `signers` are the node ids of the source holders that take part. Every party that derives the context
-    hashes the messages itself (R18). Raises `WireError` if a signer is not a source holder, and
-    `InvalidParameters` if the context is invalid.
+    hashes the messages itself (R18). Raises `WireError` if a signer is not a source holder or the
+    protocol is unknown, and `InvalidParameters` if the context is invalid.
     """
     if intent.source is None:
         raise WireError("intent.source", "is missing")
+    if intent.sign is not None and intent.protocol != intent.sign.protocol:
+        raise WireError("intent.protocol", "is not the protocol that this release runs for the request")
     unknown_ids = set(signers) - set(source_manifest.node_ids)
     if unknown_ids:
         raise WireError("dealers", f"{min(unknown_ids)} is not a holder of the source group")

@@ -15,7 +15,6 @@ from mpc.signing import (
     SCHEMES,
     SIGN_BIP340,
     SIGN_ECDSA,
-    SIGN_ECDSA_1,
     SIGN_ED25519,
     SIGN_ED25519_COBO,
     Tweak,
@@ -102,13 +101,8 @@ class SignBatch(Record):
 
     @property
     def protocol(self) -> str:
-        """Return the name of the newest signing protocol for the batch's scheme."""
+        """Return the name of the signing protocol for the batch's scheme."""
         return PROTOCOLS[self.scheme]
-
-    @property
-    def protocols(self) -> tuple[str, ...]:
-        """Return all signing protocols that can sign this batch, newest first."""
-        return (self.protocol, *((SIGN_ECDSA_1,) if self.protocol == SIGN_ECDSA else ()))
 
     @property
     def curve(self) -> str:

@@ -243,8 +243,8 @@ _REQUEST_IDS = (
         WHEN state IN ('open', 'Failed', 'AwaitingApproval') THEN '' ELSE state END
         FROM requests WHERE request_id <> '' ORDER BY received_at ON CONFLICT DO NOTHING""",
 )
-# See pending_changes.py, approved_payments.py, `signers/store/tables/notice_queue.py`, peer_protocols.py and
-# policy_status.py.
+# See pending_changes.py, approved_payments.py, `signers/store/tables/notice_queue.py` and policy_status.py.
+# Only releases before 0.8.0 use `peer_protocols`.
 _GOVERNANCE_AND_NOTICES = (
     """CREATE TABLE pending_changes (
         digest TEXT PRIMARY KEY, vault_id TEXT NOT NULL, request_id TEXT NOT NULL, outcome TEXT NOT NULL,

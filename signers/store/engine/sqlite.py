@@ -36,7 +36,6 @@ _TABLES_WITHOUT_REVISION = frozenset(
         "passkey_counters",
         "passkey_votes",
         "payments",
-        "peer_protocols",
         "policy_status",
         "request_ids",
         "requests",

@@ -22,7 +22,7 @@ from mpc.errors import MPCError, ProtocolAbort, TwoAnnouncements
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
 from mpc.protocol import BROADCAST
-from mpc.signing import EARLY, SCHEMES, SIGN_ECDSA, RoundDelivery, SigningContext, SigningMachine, SigningStep
+from mpc.signing import EARLY, SCHEMES, RoundDelivery, SigningContext, SigningMachine, SigningStep
 from signers.checks import CheckedRequest
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import RefusalError, SessionAbort, sanitize
@@ -365,8 +365,6 @@ class SigningSessions(NodePart):
         envelopes = channel.verify_round(messages.envelopes, round_number, recipient)
         if set(envelopes) != set(context.others(channel.index)):
             raise SessionAbort("incomplete_round", f"messages of round {round_number} are missing")
-        if context.protocol == SIGN_ECDSA:
-            self._store.peer_protocols.add(SIGN_ECDSA, (signer.node_id for signer in context.signers))
         bodies = {sender: channel.read(envelope) for sender, envelope in envelopes.items()}
         step = self._store.bans.receive(context, machine, bodies)  # R31
         # The coordinator can hold a round back for ten minutes. The last message has the signature shares.

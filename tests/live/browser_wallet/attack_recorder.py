@@ -10,13 +10,12 @@ import secrets
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
-from mpc import export, ot_extension, schemes
+from mpc import export, ot_extension, schemes, vole
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.errors import EncodingError, InvalidCertificate, ProtocolAbort
 from mpc.session import IMPORT
-from mpc.signing import SIGN_BIP340, SIGN_ECDSA_1, SIGN_ED25519
-from mpc.vole import Products
+from mpc.signing import SIGN_BIP340, SIGN_ED25519
 
 RECORDS = []
 MOSTLY_HONEST = ("_end_to_end", "_epochs", "_resume", "_secrets")
@@ -38,8 +37,7 @@ def pytest_collection_modifyitems(config, items):
         return values and not item.path.stem.endswith(MOSTLY_HONEST)
 
     if config.option.sample:
-        # The wallet never signs with the old ECDSA.
-        items[:] = [item for item in items if SIGN_ECDSA_1 not in item.name and is_new(item)]
+        items[:] = filter(is_new, items)
 
 
 def pytest_configure():
@@ -48,7 +46,7 @@ def pytest_configure():
     wrap(export, "open_export", open_export)
     wrap(Certificate, "verify", verify_certificate)
     wrap(ot_extension, "accept", accept_request)
-    wrap(Products, "complete", complete_product)
+    wrap(vole, "complete", complete_product)
 
 
 def pytest_unconfigure(config):
@@ -160,9 +158,7 @@ def accept_request(original, transfer, *arguments):
         return original(transfer, *arguments)
 
 
-def complete_product(original, products, transfer, wanted, item, message):
+def complete_product(original, transfer, wanted, item, message):
     columns = {**vars(wanted.columns), "rows": [row.tobytes() for row in wanted.columns.rows]}
-    with recording(
-        "product", {**vars(products), "transfer": transfer, "parameters": (columns, item, message)}
-    ):
-        return original(products, transfer, wanted, item, message)
+    with recording("product", {"transfer": transfer, "parameters": (columns, item, message)}):
+        return original(transfer, wanted, item, message)

@@ -58,7 +58,7 @@ from tests.wire import batch_builders, builders
 from tests.wire.builders import DAY, NOW, anchor, approval, card, intent, node_ids
 from tests.wire.signed_requests import evm_body, forwarded
 from tests.wire.signing import request_samples
-from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, allowed_protocols
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, protocol_for
 from wire.intents.intent import MAX_LIFETIME_MS, Intent, RetiredSets
 from wire.intents.payloads import derive_items
 from wire.intents.sign_batch import SignBatch, SignPayload
@@ -392,7 +392,7 @@ def test_r34_a_psbt_that_mixes_networks_is_refused_before_any_other_document_is_
     root = builders.EXPECTED[0].extended()
     psbt = payment(root, [Coin(10**8), Coin(600, path="m/84/1/0/0/0")], [Coin(10**8, path="m/84/1/0/1/0")])
     batch = derive_items(SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize()),)), root)
-    text = intent("Sign", sign=batch, protocol=allowed_protocols("Sign", batch)[0]).encode().decode()
+    text = intent("Sign", sign=batch, protocol=protocol_for("Sign", batch)).encode().decode()
     documents = RequestDocuments(text, "", "", "", "", (), (), ())
     assert check_result(lone.checks.check_request, documents, RULES) == "mixed_networks"
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from coincurve import PrivateKey, PublicKeyXOnly
 
-from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ECDSA_1, SIGN_ED25519, SigningItem
+from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, SigningItem
 from signers.errors import NodeError
 from signers.rooms.errors import CeremonyFailed
 from signers.rooms.key_store import RoomKey
@@ -214,19 +214,6 @@ def test_an_import_of_an_invalid_private_key_fails_and_creates_no_key(
     )
     assert error_codes(results) == ["invalid_parameters", "peer_left"]
     assert key_states(group, keys) == {"new"}
-
-
-@pytest.mark.security
-def test_a_party_cannot_make_a_room_sign_with_the_weaker_ecdsa(tmp_path: Path, relay: HttpRelay) -> None:
-    group, item = holders(tmp_path, 2), SigningItem(bytes(range(32)))
-    keys, room = key_gen(group, relay), open_room(relay, 2, 2)
-
-    def act(holder: Holder, key: RoomKey) -> object:
-        return holder.ceremonies.sign(
-            key, room(), SIGN_ECDSA_1 if holder is group[0] else SIGN_ECDSA, (item,)
-        )
-
-    assert error_codes(run_concurrently(group, keys, act)) == ["timed_out"] * 2
 
 
 def test_r31_a_party_that_fails_an_ecdsa_check_is_banned_until_a_refresh(

@@ -23,7 +23,7 @@ from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.interruptions import Killed, all_activated, old_set_is_whole, states
 from tests.signers.tampering import Answers, sync_until_round
 from tests.signers.world import GROUP, VAULT, World
-from wire.ceremonies.ceremony_context import allowed_protocols, session_context
+from wire.ceremonies.ceremony_context import protocol_for, session_context
 from wire.ceremonies.share_set_statement import ERASED as SAID_ERASED
 from wire.intents.intent import IMPORT, RetiredSets
 from wire.intents.key_import_export import Importer
@@ -319,7 +319,7 @@ def test_r26_an_imported_private_key_is_erased_once_its_shares_exist(world: Worl
     keys = key_import_export.load_keys_for_import(node, VAULT, brought)
     others = key_import_export.load_keys_for_import(node, "vault-2", brought)
     request = world.open_request(importer=Importer(node.identity.node_id), expected=keys)
-    request.intent = replace(request.intent, type=IMPORT, protocol=allowed_protocols(IMPORT)[0])
+    request.intent = replace(request.intent, type=IMPORT, protocol=protocol_for(IMPORT))
     world.approve(request)
     sync_until_round(world, "a", 3)
     waiting = node.store.private_keys.get(import_name(VAULT, keys))

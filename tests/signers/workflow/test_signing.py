@@ -13,7 +13,7 @@ from embit.transaction import Transaction
 from benchmarks.sign_throughput import verify
 from mpc.curves import SECP256K1
 from mpc.errors import FaultyParticipant
-from mpc.signing import SIGN_ECDSA, SigningStep, Tweak
+from mpc.signing import SigningStep, Tweak
 from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.store.store import HIGH_WATER
@@ -209,13 +209,6 @@ def test_a_round_that_lacks_a_signer_gets_no_signature_share(keyed: World) -> No
     sign(keyed, request, "a", "b")
     assert (request.ceremony.state, request.ceremony.reason) == (FAILED, "incomplete_round")
     assert not any(request.ceremony.spoke(index, 1) for index in (1, 2))
-
-
-def test_only_an_ecdsa_session_shows_that_a_peer_has_the_new_ecdsa_protocol(keyed: World) -> None:
-    for batch, peer in ((TEXT, "c"), (ECDSA, "b")):
-        sign(keyed, request := keyed.ask.sign(batch), "a", peer)
-        assert request.state == SUCCEEDED
-    assert keyed.store("a").peer_protocols.nodes_that_ran(SIGN_ECDSA) == {*map(keyed.node_id, "ab")}
 
 
 def test_r35_a_payment_counts_as_spent_only_with_its_signature_share(keyed: World) -> None:

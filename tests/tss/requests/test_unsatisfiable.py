@@ -5,6 +5,7 @@ from django.db import transaction
 
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import replace_holder
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
 from tss import services
 from tss.ceremonies import driver
@@ -57,6 +58,13 @@ def test_request_becomes_unsatisfiable_when_the_policy_changes(
     request = sharing_request(keyed, "Dora", "Erin", approve=approve)
     change_policy(keyed)
     assert_ended(request, "the vault policy has changed")
+
+
+def test_a_request_that_an_earlier_release_made_for_the_first_ecdsa_protocol_ends(keyed, monkeypatch):
+    monkeypatch.setattr("tss.builders.intents.protocol_for", lambda *_: "sign-ecdsa/1")
+    request = keyed.approved(**sign_params())
+    run_job(JobKind.START_CEREMONY, request.id)
+    assert_ended(request, "nodes no longer run its protocol, sign-ecdsa/1")
 
 
 def test_policy_change_leaves_a_cancelled_request_unchanged(keyed: SimulatedCoordinator) -> None:

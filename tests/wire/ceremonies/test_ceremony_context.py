@@ -14,9 +14,9 @@ from wire.ceremonies.ceremony_context import (
     IMPORT_PROTOCOL,
     KEYGEN_PROTOCOL,
     RESHARE_PROTOCOL,
-    allowed_protocols,
     choose_dealers,
     early_signer_sets,
+    protocol_for,
     session_context,
     signing_context,
 )
@@ -33,7 +33,7 @@ def context_of(type: str, dealers: Sequence[str] = (), attempt: int = 1) -> Sess
 
 
 def test_the_protocol_follows_from_the_type() -> None:
-    assert {type: allowed_protocols(type)[0] for type in SHARING_TYPES} == {
+    assert {type: protocol_for(type) for type in SHARING_TYPES} == {
         "KeyGen": KEYGEN_PROTOCOL,
         "KeyGenFromKeyGroup": RESHARE_PROTOCOL,
         "Recovery": RESHARE_PROTOCOL,

@@ -5,15 +5,13 @@ import { SECP256K1 as curve, encodePoints, type Point } from "./curves.js";
 import {
   announcedBytes,
   checkAnnouncements,
-  type EcdsaSession,
   type Factor,
   parseMultiplication,
   parseRequest,
-  versionOf,
   withoutSignature,
 } from "./ecdsa_messages.js";
 import { combine } from "./ecdsa_signature.js";
-import { type Bytes, concat, EMPTY, equal, taggedHash, u16 } from "./encoding.js";
+import { type Bytes, concat, equal, taggedHash, u16 } from "./encoding.js";
 import { BannedParticipant, MpcError, ProtocolAbort, requireParameter } from "./errors.js";
 import { secretShare } from "./keyshare.js";
 import { accept } from "./ot_extension.js";
@@ -23,14 +21,14 @@ import { type Bodies, BROADCAST, checkSenders, type Random, type Sign } from "./
 import { diffieHellman, residue } from "./secp256k1.js";
 import type { SigningMachine, SigningSession } from "./signing.js";
 import { OtContext } from "./transfer.js";
+import * as vole from "./vole.js";
 import { derive } from "./xpub.js";
 
 type AfterRound0 = ReturnType<typeof announce>;
 type AfterRound1 = ReturnType<typeof multiply>;
 
 /** Sign. After a `BannedParticipant`, the runner must store the ban before it sends anything (R31). */
-export function* ecdsa(base: SigningSession, sign: Sign, random: Random, pairs?: Pairs): SigningMachine {
-  const session = { ...base, ...versionOf(base.context.protocol) };
+export function* ecdsa(session: SigningSession, sign: Sign, random: Random, pairs?: Pairs): SigningMachine {
   if (!pairs) throw new MpcError("refresh_needed", "this share set has no pairwise setup for ECDSA");
   // With the pairs of another set every check would fail, and honest holders would ban each other.
   const isOwn =
@@ -48,7 +46,7 @@ export function* ecdsa(base: SigningSession, sign: Sign, random: Random, pairs?:
 }
 
 /** Round 0: commit to the nonce points, and request transfers from each other signer. */
-function announce(session: EcdsaSession, pairs: Pairs, sign: Sign, random: Random) {
+function announce(session: SigningSession, pairs: Pairs, sign: Sign, random: Random) {
   const { share, index, others, id } = session;
   const randomScalar = () => curve.scalarFromUniform(random(64));
   const items = session.context.items.map(({ message, path }) => {
@@ -65,27 +63,24 @@ function announce(session: EcdsaSession, pairs: Pairs, sign: Sign, random: Rando
     curve.baseMultiply(ephemeral).toBytes(),
     nonceCommitment(id, index, salt, items),
   );
-  const announcement = concat(
-    unsigned,
-    session.signed ? sign(announcedBytes(session, index, unsigned)) : EMPTY,
-  );
+  const announcement = concat(unsigned, sign(announcedBytes(session, index, unsigned)));
   const seeds = new Map(pairs.peers.map((peer) => [peer.index, peer]));
   const wanted = byIndex(others, (other) => {
     const transfer = new OtContext(id, other, index);
-    return session.products.want(transfer, nonce, get(seeds, other).offered, items.length, random);
+    return vole.want(transfer, nonce, get(seeds, other).offered, items.length, random);
   });
   const outgoing = byIndex(others, (other) => concat(announcement, get(wanted, other).message));
   return { items, salt, ephemeral, announcement, seeds, wanted, outgoing };
 }
 
 /** Round 1: verify all requests, and then multiply r_i and sk_i with each other signer's random factor. */
-function multiply(session: EcdsaSession, first: AfterRound0, bodies: Bodies, random: Random) {
+function multiply(session: SigningSession, first: AfterRound0, bodies: Bodies, random: Random) {
   const { index, others, id } = session;
   checkSenders(bodies, others);
   const requests = byIndex(others, (other) => parseRequest(session, other, get(bodies, other)));
   const announcements = session.indices.map((signer) => (requests.get(signer) ?? first).announcement);
   const ssid = taggedHash("quorate/ecdsa-session/v1", id, ...announcements.map(withoutSignature));
-  const echo = session.signed ? concat(...announcements) : ssid;
+  const echo = concat(...announcements);
   const extensions = byIndex(others, (other) => {
     const { nonce, transfers } = get(requests, other);
     return accept(new OtContext(id, index, other), nonce, get(first.seeds, other).chosen, transfers);
@@ -99,13 +94,7 @@ function multiply(session: EcdsaSession, first: AfterRound0, bodies: Bodies, ran
   const products = byIndex(others, (other) =>
     items.map((item, k) => {
       const [transfer, inputs] = [new OtContext(ssid, index, other), [item.nonce, item.secret]];
-      const { shares, message } = session.products.multiply(
-        transfer,
-        get(extensions, other),
-        k,
-        inputs,
-        random,
-      );
+      const { shares, message } = vole.multiply(transfer, get(extensions, other), k, inputs, random);
       const points = encodePoints([item.noncePoint, item.publicShare, ...shares.map(curve.baseMultiply)]);
       const psi = item.mask - at(get(first.wanted, other).factors, k);
       return { shares, factor: concat(points, curve.encodeInt(psi), message) };
@@ -119,7 +108,7 @@ function multiply(session: EcdsaSession, first: AfterRound0, bodies: Bodies, ran
 
 /** Round 2: verify the other signers' products, and return R, w_i and u_i of each item. */
 function computePartials(
-  session: EcdsaSession,
+  session: SigningSession,
   first: AfterRound0,
   second: AfterRound1,
   bodies: Bodies,
@@ -137,7 +126,7 @@ function computePartials(
   const completed = others.map((other) =>
     get(received, other).factors.map((factor, k) => {
       const [transfer, wanted] = [new OtContext(second.ssid, other, session.index), get(first.wanted, other)];
-      const shares = session.products.complete(transfer, wanted, k, factor.product);
+      const shares = vole.complete(transfer, wanted, k, factor.product);
       checkGammas(other, factor, shares, at(wanted.factors, k));
       return { shares };
     }),

@@ -8,7 +8,6 @@ import type { Bodies } from "./protocol.js";
 import { type Participant, receiverIndices } from "./session.js";
 
 export const SIGN_ECDSA = "sign-ecdsa/2";
-export const SIGN_ECDSA_1 = "sign-ecdsa/1";
 export const SIGN_BIP340 = "sign-bip340/1";
 export const SIGN_ED25519 = "sign-ed25519/1";
 const MAX_ITEMS = 64;

@@ -11,6 +11,8 @@ import type { Random } from "./protocol.js";
 import type { OtContext } from "./transfer.js";
 
 const PAD_SIZE = 96;
+export const TRANSFERS = 456;
+export const PRODUCT_SIZE = TRANSFERS * PAD_SIZE + 64;
 const { decodeInt, encodeInt, scalarSum } = SECP256K1;
 
 /** Decode a list of scalars. A signature has over 5,000, for which `decodeInt` would build hex strings. */
@@ -22,88 +24,73 @@ function scalars(data: Bytes): bigint[] {
   return values;
 }
 
-/** The multiplication of one protocol version. With `bound`, the challenge covers Bob's whole request. */
-export class Products {
-  readonly size: number;
-  private readonly gadget: bigint[];
+let gadget: bigint[] | undefined;
 
-  constructor(
-    readonly transfers: number,
-    private readonly bound: boolean,
-  ) {
-    this.size = transfers * PAD_SIZE + 64;
-    this.gadget = scalars(shake256(encodeFields("quorate/gadget/v1"), { dkLen: 32 * transfers }));
-  }
+/** Run Bob's first step: return his request, with his random factor b for each item. */
+export function want(transfer: OtContext, nonce: Bytes, seeds: OtSenderSeeds, items: number, random: Random) {
+  const extension = request(transfer, nonce, seeds, random((items * TRANSFERS) / 8), random(MASK_SIZE));
+  return { ...extension, factors: range(items).map((item) => gadgetSum(choiceBits(extension, item))) };
+}
 
-  /** Run Bob's first step: return his request, with his random factor b for each item. */
-  want(transfer: OtContext, nonce: Bytes, seeds: OtSenderSeeds, items: number, random: Random) {
-    const extension = request(
-      transfer,
-      nonce,
-      seeds,
-      random((items * this.transfers) / 8),
-      random(MASK_SIZE),
-    );
-    return { ...extension, factors: range(items).map((item) => this.gadgetSum(this.bits(extension, item))) };
-  }
+/** Run Alice's step: return her shares of both `inputs` times b, and her message. */
+export function multiply(
+  transfer: OtContext,
+  extension: Extension,
+  item: number,
+  inputs: bigint[],
+  random: Random,
+) {
+  const zeros = itemPads(transfer, extension, item, (row) => row);
+  const ones = itemPads(transfer, extension, item, (row) => xor(row, extension.choices));
+  const added = [...inputs, decodeInt(random(32))];
+  const corrections = concat(
+    ...zeros.flatMap((pad, j) => pad.map((zero, k) => encodeInt(zero - at(at(ones, j), k) + at(added, k)))),
+  );
+  const combine = checkCombination(transfer, extension, item, corrections);
+  const message = concat(
+    corrections,
+    encodeInt(combine(added)),
+    checkDigest(transfer, item, zeros.map(combine)),
+  );
+  return { shares: productShares(zeros).map((share) => SECP256K1.reduce(-share)), message };
+}
 
-  /** Run Alice's step: return her shares of both `inputs` times b, and her message. */
-  multiply(transfer: OtContext, extension: Extension, item: number, inputs: bigint[], random: Random) {
-    const zeros = this.pads(transfer, extension, item, (row) => row);
-    const ones = this.pads(transfer, extension, item, (row) => xor(row, extension.choices));
-    const added = [...inputs, decodeInt(random(32))];
-    const corrections = concat(
-      ...zeros.flatMap((pad, j) => pad.map((zero, k) => encodeInt(zero - at(at(ones, j), k) + at(added, k)))),
-    );
-    const combine = this.checkCombination(transfer, extension, item, corrections);
-    const message = concat(
-      corrections,
-      encodeInt(combine(added)),
-      checkDigest(transfer, item, zeros.map(combine)),
-    );
-    return { shares: this.shares(zeros).map((share) => SECP256K1.reduce(-share)), message };
+/** Run Bob's last step: check Alice's message, and return his shares of both products. */
+export function complete(transfer: OtContext, extension: Extension, item: number, message: Bytes): bigint[] {
+  const [corrections, opened] = [message.subarray(0, -64), decodeInt(message.subarray(-64, -32))];
+  const [bits, offsets] = [choiceBits(extension, item), scalars(corrections)];
+  const pads = itemPads(transfer, extension, item, (row) => row);
+  const rows = pads.map((pad, j) => pad.map((value, k) => value + at(bits, j) * at(offsets, 3 * j + k)));
+  const combine = checkCombination(transfer, extension, item, corrections);
+  const checks = rows.map((row, j) => combine(row) - at(bits, j) * opened);
+  if (!equal(checkDigest(transfer, item, checks), message.subarray(-32))) {
+    throw new BannedParticipant(transfer.sender, "product_check", "the transfers use different scalars");
   }
+  return productShares(rows);
+}
 
-  /** Run Bob's last step: check Alice's message, and return his shares of both products. */
-  complete(transfer: OtContext, extension: Extension, item: number, message: Bytes): bigint[] {
-    const [corrections, opened] = [message.subarray(0, -64), decodeInt(message.subarray(-64, -32))];
-    const [bits, offsets] = [this.bits(extension, item), scalars(corrections)];
-    const pads = this.pads(transfer, extension, item, (row) => row);
-    const rows = pads.map((pad, j) => pad.map((value, k) => value + at(bits, j) * at(offsets, 3 * j + k)));
-    const combine = this.checkCombination(transfer, extension, item, corrections);
-    const checks = rows.map((row, j) => combine(row) - at(bits, j) * opened);
-    if (!equal(checkDigest(transfer, item, checks), message.subarray(-32))) {
-      throw new BannedParticipant(transfer.sender, "product_check", "the transfers use different scalars");
-    }
-    return this.shares(rows);
-  }
+function choiceBits({ choices }: Extension, item: number): bigint[] {
+  return range(TRANSFERS, item * TRANSFERS).map((j) => BigInt(bitAt(choices, j)));
+}
 
-  private bits({ choices }: Extension, item: number): bigint[] {
-    return range(this.transfers, item * this.transfers).map((j) => BigInt(bitAt(choices, j)));
-  }
+function itemPads(transfer: OtContext, extension: Extension, item: number, shift: (row: Bytes) => Bytes) {
+  const binding = transfer.hash("quorate/product-pads/v1", extension.challenge, u16(item));
+  const rows = extension.rows.slice(item * TRANSFERS, (item + 1) * TRANSFERS);
+  return rows.map((row, j) => scalars(shake128(concat(binding, u32(j), shift(row)), { dkLen: PAD_SIZE })));
+}
 
-  private pads(transfer: OtContext, extension: Extension, item: number, shift: (row: Bytes) => Bytes) {
-    const binding = transfer.hash("quorate/product-pads/v1", extension.challenge, u16(item));
-    const rows = extension.rows.slice(item * this.transfers, (item + 1) * this.transfers);
-    return rows.map((row, j) => scalars(shake128(concat(binding, u32(j), shift(row)), { dkLen: PAD_SIZE })));
-  }
+function gadgetSum(values: bigint[]): bigint {
+  gadget ??= scalars(shake256(encodeFields("quorate/gadget/v1"), { dkLen: 32 * TRANSFERS }));
+  return scalarSum(gadget.map((factor, j) => factor * at(values, j)));
+}
 
-  private gadgetSum(values: bigint[]): bigint {
-    return scalarSum(values.map((value, j) => value * at(this.gadget, j)));
-  }
+function productShares(rows: bigint[][]): bigint[] {
+  return [0, 1].map((k) => gadgetSum(rows.map((row) => at(row, k))));
+}
 
-  private shares(rows: bigint[][]): bigint[] {
-    return [0, 1].map((k) => this.gadgetSum(rows.map((row) => at(row, k))));
-  }
-
-  private checkCombination(transfer: OtContext, { transcript }: Extension, item: number, corrections: Bytes) {
-    const e = scalars(
-      this.bound
-        ? transfer.uniform("quorate/product-challenge/v2", transcript, u16(item), corrections)
-        : transfer.uniform("quorate/product-challenge/v1", u16(item), corrections),
-    );
-    return (row: bigint[]) => at(row, 2) + at(e, 0) * at(row, 0) + at(e, 1) * at(row, 1);
-  }
+function checkCombination(transfer: OtContext, { transcript }: Extension, item: number, corrections: Bytes) {
+  const e = scalars(transfer.uniform("quorate/product-challenge/v2", transcript, u16(item), corrections));
+  return (row: bigint[]) => at(row, 2) + at(e, 0) * at(row, 0) + at(e, 1) * at(row, 1);
 }
 
 function checkDigest(transfer: OtContext, item: number, checks: bigint[]): Bytes {

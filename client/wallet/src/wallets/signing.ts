@@ -16,7 +16,7 @@ import { CHAINS, formatPrivateKey, type Payload, walletKey } from "./chains.js";
 import { acceptInvitation, requireSet, type Terms } from "./invitation.js";
 import { eraseSuperseded, type ShareSet, shareOf, type WalletRecord } from "./records.js";
 
-// The room's first rounds belong to `sign-ecdsa/1`, to which this device never falls back.
+// The wallet signer begins ECDSA at this round of a room.
 const ECDSA_ROUNDS = { firstRound: 16, rounds: 3 };
 const FROST_ROUNDS = { firstRound: 0, rounds: 2 };
 

@@ -13,7 +13,7 @@ const { accept } = await internal("mpc/ot_extension");
 const { start } = await internal("mpc/schemes");
 const { parseContext } = await internal("mpc/session");
 const { OtContext } = await internal("mpc/transfer");
-const { Products } = await internal("mpc/vole");
+const { complete } = await internal("mpc/vole");
 
 const BANNING = ["ot_extension_check", "product_check", "gamma_check"];
 const REPLAYS = {
@@ -45,8 +45,7 @@ const REPLAYS = {
     openExport(digest, parseStatement(statement), key, new Map(sealed)),
   certificate: ({ certificate }) => verifyCertificate(certificate),
   request: ({ transfer, parameters }) => accept(new OtContext(...transfer), ...parameters),
-  product: ({ transfers, bound, transfer, parameters }) =>
-    new Products(transfers, bound).complete(new OtContext(...transfer), ...parameters),
+  product: ({ transfer, parameters }) => complete(new OtContext(...transfer), ...parameters),
 };
 
 const revive = (_name, value) => (typeof value?.hex === "string" ? fromHex(value.hex) : value);
