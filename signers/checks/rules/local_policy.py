@@ -50,7 +50,6 @@ from typing import Annotated, Any, Self
 
 from chains.amounts import Amounts
 from chains.decoders.effects import UnknownEffect
-from mpc.signing import SIGN_ECDSA_1
 from signers.checks.rules.rule_input import RuleInput
 from signers.checks.rules.rule_refusals import explain_call_or_login, explain_refusal
 from signers.checks.rules.signing_conditions import SigningConditions
@@ -396,10 +395,9 @@ class LocalPolicy(TomlTable):
         """Return the first rule that matches the request.
 
         Raises RefusalError: no_rule, bare_digest, gives_account_away, threshold_below_floor,
-        protocol_downgrade, or `NOT_NOW` if a rule will match later.
+        or `NOT_NOW` if a rule will match later.
         """
         intent = request.intent
-        self._check_not_weakened(intent)
         request = request.with_complete_requester()
         applicable = [rule for rule in self.rules if rule.applies_to(intent)]
         candidates = self._list_candidates(applicable, request)
@@ -417,16 +415,6 @@ class LocalPolicy(TomlTable):
             )
         rule.check_threshold(intent)
         return rule
-
-    def _check_not_weakened(self, intent: Intent) -> None:
-        """Refuse the mechanisms for older nodes that the file does not allow. Raises RefusalError."""
-        if intent.protocol == SIGN_ECDSA_1 and not self.allow_old_ecdsa:
-            raise RefusalError(
-                "protocol_downgrade",
-                f"policy.toml does not allow {SIGN_ECDSA_1}, which only nodes of release 0.1.0 need: send the"
-                " request again, so that the coordinator leaves those nodes out. If they must sign, upgrade"
-                " them, or write `allow_old_ecdsa = true` at the top of policy.toml",
-            )
 
     def _list_candidates(self, rules: Sequence[LocalRule], request: RuleInput) -> list[LocalRule]:
         """Return those of `rules` that may decide the request if their limits allow it, in order."""
