@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import socket
+import sqlite3
 import subprocess
 import sys
 import tarfile
@@ -253,6 +254,9 @@ class Installation:
         self._manage("restored", "access", "--reviewed")
 
     def sql(self, query: str, *parameters: Any) -> list[tuple[Any, ...]]:
+        if self._embedded:
+            with closing(sqlite3.connect(self.folder / "site" / "coordinator.sqlite3")) as database:
+                return database.execute(query, parameters).fetchall()
         with psycopg.connect(self.environment["DATABASE_URL"]) as connection:
             return connection.execute(query, parameters).fetchall()
 
@@ -301,12 +305,23 @@ class Installation:
             self.programs[name] = program
             arguments = ("-m", "signers", *self._where(name), "run", "--coordinator", self.url)
             self.processes.start(f"node-{name}", program.argv(*arguments))
+        # The coordinator refuses a request while it takes the voters for outdated nodes.
+        if "site" in self.processes.children:
+            self.wait_for_versions(*names)
 
     def wait_for_versions(self, *names: str) -> None:
         """Wait until these nodes have reported the version that they were last started as."""
-        query = "SELECT 1 FROM vaults_node WHERE name = %s AND software = %s"
+
+        def has_reported(name: str) -> bool:
+            rows = self.sql("SELECT name, software FROM vaults_node")
+            return all(
+                software == self.programs[name].version
+                for each, software in rows
+                if each.lower().split()[0] == name
+            )
+
         for name in names:
-            self.wait_for(f"{name}'s node", partial(self.sql, query, name, self.programs[name].version))
+            self.wait_for(f"{name}'s node", partial(has_reported, name))
 
     def stop_nodes(self, *names: str) -> None:
         for name in names:
