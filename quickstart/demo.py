@@ -92,6 +92,7 @@ class Demo:
         api = Quorate(
             self.record.data["base_url"], setup["api_secret"], self.record.data["response_public_key"]
         )
+        self.processes.wait_for(lambda: self._have_nodes_reported(api), "the nodes to connect", 120)
         scenario = DemoScenario(
             api=api,
             record=self.record,
@@ -323,6 +324,12 @@ class Demo:
             child = self.processes.children.get(f"node-{entry['name']}")
             entry["pid"] = child.pid if child else None
         self.record.update(nodes=self.record.data["nodes"], site_pid=self.processes.children["site"].pid)
+
+    def _have_nodes_reported(self, api: Quorate) -> bool:
+        """Return False while the coordinator knows a running node only as that of an earlier release."""
+        running = {each["tss_node_id"] for each in self.record.data["nodes"] if each["pid"]}
+        nodes = api.get("/nodes", limit="50")["data"]
+        return all(each["software"] == product.VERSION for each in nodes if each["tss_node_id"] in running)
 
 
 def _is_manual_approval(options: DemoOptions) -> bool:

@@ -12,7 +12,7 @@ from tss.history_sides import map_dealings
 from tss.models import OPEN_STATES, ShareSet, TssRequest
 from tss.restore.verification import load_entry
 from tss.vault_snapshot import GOVERNING_TYPES
-from vaults import selectors, upgrades
+from vaults import selectors
 from vaults.models import Node, Vault
 from vaults.representation import list_nodes_to_upgrade
 from vaults.responses import OutdatedNode
@@ -35,13 +35,12 @@ class HistoryPanel:
 
     * `request_id` names the open request that would prove the history or settle its conflict. `form_url`
       leads to the form for such a request, and is "" if the viewer may not create requests.
-    * `old_nodes` and `is_upgrading` are what must be finished before the history can be proved.
+    * `old_nodes` must be upgraded to `version` before the history can be proved.
     """
 
     request_id: str = ""
     form_url: str = ""
     old_nodes: Sequence[OutdatedNode] = ()
-    is_upgrading: bool = False
     sides: Sequence[ConflictSide] = ()
     version: str = PROVED_HISTORY_SINCE
 
@@ -58,7 +57,7 @@ def load_history_panel(viewer: Viewer, vault: Vault) -> HistoryPanel | None:
     if vault.history_conflict:
         return HistoryPanel(request_id, form_url, sides=_list_sides(vault))
     old_nodes = list_nodes_to_upgrade(selectors.groups_with_nodes(vault))
-    return HistoryPanel(request_id, form_url, old_nodes, not upgrades.is_finished(PROVED_HISTORY_SINCE))
+    return HistoryPanel(request_id, form_url, old_nodes)
 
 
 def find_open_request(vault: Vault) -> str:

@@ -66,8 +66,7 @@ class SetupReporter:
         except TransportError as error:
             if may_fail and not error.status:
                 raise
-            # Coordinators of 0.1.0 and 0.2.0 do not have the endpoint.
-            self._next_check_at = now + (_REPEAT_S if error.status == 404 else _RETRY_S)
+            self._next_check_at = now + _RETRY_S
             log.debug("event=setup_not_reported code=%s detail=%s", error.code, sanitize(error.message))
             return
         self._sources, self._repeat_at = sources, now + _REPEAT_S

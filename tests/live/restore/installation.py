@@ -27,8 +27,9 @@ from quorate.deposits import tasks as deposit_tasks  # noqa: F401 (It adds the s
 from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow
 from quorate.payments import restore_guard
+from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
-from quorate.payments.tasks import advance_sweeps, poll_due_chains
+from quorate.payments.tasks import poll_due_chains
 from quorate.webhooks.representation import event_fields
 from signers.store.tables.requests import ASK
 from tests.due_jobs import run_lane
@@ -145,7 +146,7 @@ class Installation:
             model.objects.exclude(**{column: None}).update(**{column: timezone.now()})
         advance_orders()
         poll_due_chains()
-        advance_sweeps()
+        sweep_worker.JOB.dispatch_due()
         follow_networks()
 
     def take_events(self):

@@ -232,7 +232,7 @@ def test_many_questions_take_several_calls_but_never_endless_ones(vault, monkeyp
     assert transport.not_frozen.call_count == 16
 
 
-def test_with_an_older_coordinator_the_rule_asks(vault):
+def test_the_rule_asks_if_the_coordinator_refuses_the_question(vault):
     missing = TransportError("refused_by_coordinator", "not found", 404)
     vault.world.nodes["a"].transport.not_frozen = endpoint = Mock(side_effect=missing)
     assert (vault.action(), vault.action(), endpoint.call_count) == ("node", "node", 1)

@@ -238,7 +238,7 @@ def test_r10_a_valid_pushed_passkey_vote_makes_the_node_approve_without_a_sync(p
     passkey_world.sync("a")
     node = listening_node(passkey_world, "a")
     for signer, is_followed in ((Authenticator(), False), (device, True)):
-        event = StreamEvent(passkeys=(vote(passkey_world, request, signer),), look=True)
+        event = StreamEvent(passkeys=(vote(passkey_world, request, signer),))
         node.handle_events([event])
         assert (node.identity.node_id in request.decisions) == is_followed
         assert not node.has_more

@@ -44,7 +44,7 @@ def test_the_page_reports_a_change_at_once_and_only_once(world):
 
 
 @pytest.mark.core
-def test_an_older_coordinator_without_the_endpoint_is_tolerated_and_not_asked_again(world):
+def test_a_refused_report_is_tolerated_and_not_repeated_at_once(world):
     node = world.nodes["a"]
     with server(reply({}, 404)) as (url, received):
         transport = HttpTransport(url, node.identity.node_id, node.identity.sign)
