@@ -15,6 +15,7 @@ from django.db.models import QuerySet
 from quorate.payments import restore_guard
 from quorate.payments.models import AccessCheck, VaultRestore
 from quorate.payments.restore import detection
+from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import AccessChange, Organisation
@@ -91,7 +92,9 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
     is_current = restore_guard.read_mark(counter.key) >= counter.count + (not is_copy and not _is_copy())
     since = _find_marker_time(recorded)
     covers_backup = since is not None and since <= counter.counted_at.timestamp() * 10**6
-    is_complete = is_current and covers_backup and not _was_interrupted(server, recorded)
+    # Releases before 0.7.0 record nothing, and an interrupted `migrate` has not marked that gap yet.
+    is_complete = is_current and covers_backup and not upgrades.list_skipped()
+    is_complete = is_complete and not _was_interrupted(server, recorded)
     return _catch_up(server, recorded, has_gap=not is_complete), is_complete
 
 

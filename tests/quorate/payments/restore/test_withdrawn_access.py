@@ -29,7 +29,7 @@ from tests.quorate.payments.restore.dumps import lose_redis, manage
 from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client
 from vaults import services
-from vaults.models import AccessChange, ApiKey, EnrolmentCode, Member, Node, ReadToken
+from vaults.models import AccessChange, ApiKey, EnrolmentCode, Member, Node, ReadToken, ReleaseUpgrade
 from vaults.scopes import ALL_SCOPES
 from vaults.services.nodes import expire_enrolment_codes
 from vaults.withdrawals import changes, kinds, record
@@ -351,7 +351,7 @@ def test_the_record_is_complete_for_a_dump_unless_it_may_have_missed_something(
     team, monkeypatch, flaw, is_stated
 ):
     if flaw == "older processes":
-        monkeypatch.setattr(access.upgrades, "is_finished", lambda _: False)
+        ReleaseUpgrade.objects.create(version="0.7.0")
     elif flaw:
         changes.mark_gap()
         CommitCounter.objects.update(counted_at=timezone.now() - timedelta(hours=1))
