@@ -78,7 +78,7 @@ def test_the_address_list_is_paged_up_to_the_last_valid_index(
     "query", ["addresses=doge/x", "addresses=btc", "from=-1", "from=x", f"from={2**31}", f"from={'9' * 5000}"]
 )
 def test_an_invalid_chain_or_index_returns_404(keyed: SimulatedCoordinator, ann: Browser, query: str) -> None:
-    address = reverse("admin:vault", args=[keyed.vault.pk])
+    address = reverse("admin:vault_receive", args=[keyed.vault.pk])
     assert ann.get(f"{address}?{query}").status_code == 404
 
 
