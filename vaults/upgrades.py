@@ -16,7 +16,7 @@ from django.utils import timezone
 from product import VERSION
 from vaults.actors import Actor
 from vaults.errors import wrong_state
-from vaults.models import ReleaseUpgrade, RootKey, Upgrade
+from vaults.models import ReleaseUpgrade, Upgrade
 from vaults.withdrawals import changes
 from wire.software_version import parse_version
 
@@ -92,9 +92,6 @@ def finish(actor: Actor) -> None:
     if skipped:
         # Releases before 0.7.0 withdraw access without recording it, so a restore could revive it unnoticed.
         changes.mark_gap()
-    if rows:
-        # Release 0.7.0 gives out a key's addresses without recording it (`tss.nodes.key_risk`).
-        RootKey.objects.filter(is_unused=True).update(is_unused=False)
 
 
 def needs_downtime(app: str, migration: str) -> bool:

@@ -241,12 +241,11 @@ def test_a_deposit_to_an_address_from_the_root_key_raises_the_alert(entrances):
 
 
 @pytest.mark.security
-def test_a_new_key_waits_for_backups_until_the_upgrade_is_finished(during_upgrade):
-    """A process of 0.7.0 may have given out its addresses, so it then counts as a key in use."""
+def test_a_new_key_waits_for_backups_during_an_upgrade_and_after_it(during_upgrade):
     SimulatedCoordinator.with_key(2, 2)
     assert withheld()
     upgrades.finish(SYSTEM)
-    assert (health().label, alerts(), withheld()) == ("Key at risk", 1, "")
+    assert withheld()
 
 
 @pytest.mark.security
