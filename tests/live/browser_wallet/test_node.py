@@ -1,4 +1,4 @@
-"""The TypeScript wallet in Node.js, with libraries and the recovery program."""
+"""The TypeScript wallet in Node.js, with libraries, the previous release and the recovery program."""
 
 import json
 import subprocess
@@ -7,14 +7,27 @@ from dataclasses import replace
 
 import pytest
 
+from bin._typescript import WALLET, provide_packages
 from product import ROOT
 from quickstart.nodes import DemoNode
+from tests.campaigns.releases import extract_release
 
 pytestmark = pytest.mark.campaign
 
 
 def test_the_whole_life_of_a_wallet_under_rules_1(project, application):
     project.run("lifecycle.mjs", **application)
+
+
+@pytest.mark.parametrize("version", ["0.5.0", "0.6.0"])
+def test_the_released_package_keeps_working_and_its_wallets_move(project, application, tmp_path, version):
+    extract_release(version, tmp_path / "release")
+    source, packages = tmp_path / "release/client/wallet", provide_packages(WALLET)
+    (source / "node_modules").symlink_to(packages)
+    project.run(packages / "typescript/bin/tsc", "--project", source)
+    project.run(
+        "released_package.mjs", released=source / "dist/node/index.js", version=version, **application
+    )
 
 
 def test_the_adapters_work_with_their_libraries(vite_project, application):
