@@ -7,7 +7,7 @@ choice gives no authority, because the nodes decide which settlement they vote f
 from collections.abc import Collection, Iterator, Mapping
 
 from wire.history.state import Entry, Side, VaultState, compute_side
-from wire.intents.intent import NamedSet
+from wire.intents.intent import ROLE_CHANGE, NamedSet
 
 
 def choose_side(state: VaultState, tip: bytes, own_sets: Collection[bytes], choice: bytes = b"") -> Side:
@@ -48,7 +48,7 @@ def list_unproved_groups(state: VaultState) -> set[str]:
     """Return the ids of the groups that only a switch names, possibly with an outdated or false set."""
     entries = state.entries.values()
     used = [each.intent.source for each in entries]
-    used += [each.intent.target for each in entries if each.set_hash or each.intent.extends_chain]
+    used += [each.intent.target for each in entries if each.set_hash or each.intent.type == ROLE_CHANGE]
     named = {each.group_id for entry in entries for each in entry.link.sets}
     return named - {each.group_id for each in used if each}
 

@@ -12,7 +12,7 @@ from django.utils.module_loading import import_string
 from tss.models import HistoryEntry, TssRequest
 from tss.upload import Upload
 from vaults.models import RootKey, Vault
-from wire.intents.intent import KEY_CREATION_TYPES, HistoryLink, Intent
+from wire.intents.intent import KEY_CREATION_TYPES, Intent
 
 # The package builds on most layers of `tss`, so it is above its callers, and is loaded by name.
 _IMPLEMENTATION = "tss.unproved.past.StoredPast"
@@ -49,10 +49,6 @@ class UnprovedPast(ABC):
     @abstractmethod
     def has_named_freezes(self) -> bool:
         """Return whether a policy change of the vault names freezes, which nodes before 0.4.0 cannot read."""
-
-    @abstractmethod
-    def build_switch(self) -> HistoryLink:
-        """Return the link of the PolicyChange that switches to a proved history. Raises ServiceError 2029."""
 
     @abstractmethod
     def find_problem(self, intent: Intent) -> str:

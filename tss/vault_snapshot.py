@@ -17,6 +17,7 @@ from tss.models import Freeze, ReportedSet, RequestType, ShareSet, State, TssReq
 from vaults.models import Holder, HolderStatus, Vault
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.intents.intent import NamedSet
 
 MAIN_CHANGING_TYPES = (RequestType.ROLE_CHANGE, RequestType.RECOVERY)
 GOVERNING_TYPES = (RequestType.POLICY_CHANGE, *MAIN_CHANGING_TYPES)
@@ -99,6 +100,13 @@ def load_main_since(vault_id: uuid.UUID) -> int:
     moves = select_governance_changes(vault_id).exclude(type=RequestType.POLICY_CHANGE)
     rows = [*TssRequest.objects.filter(pk__in=first).only("intent"), *moves.only("intent")]
     return max((parse_intent(each.intent).not_before for each in rows), default=0)
+
+
+def load_live_sets(vault_id: uuid.UUID) -> tuple[NamedSet, ...]:
+    """Return the active share set of each group in use, as the switch to a proved history names them."""
+    sets = ShareSet.objects.filter(group__vault=vault_id, group__retired_at=None, active=True)
+    rows = sets.order_by("pk").values_list("group", "epoch", "certificate_hash")
+    return tuple(NamedSet(str(group), epoch, bytes.fromhex(digest)) for group, epoch, digest in rows)
 
 
 def select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":

@@ -1498,9 +1498,11 @@ def check_policies(document: Mapping[str, Any], intent: Mapping[str, Any]) -> di
         return policy
 
     policy = check("policy", "policy_hash")
-    require(
-        intent["type"] in policy["creators"], "policy.creators", f"does not allow {intent['type']} requests"
-    )
+    kind = intent["type"]
+    if intent.get("history", {}).get("sets") and is_mere_settlement(intent, document["policy"]):
+        by_main = kind if policy["creators"].get(kind) else "Reshare"
+        kind = "Recovery" if intent["source"]["role"] == "recovery" else by_main
+    require(kind in policy["creators"], "policy.creators", f"does not allow {kind} requests")
     lifetime = intent["expires"] - intent["not_before"]
     require(lifetime <= policy["request_lifetime"], "intent.expires", "is later than the policy allows")
     if intent["type"] == "PolicyChange":
@@ -1522,10 +1524,11 @@ def allows_nodes_before(intent: Mapping[str, Any], version: list[int]) -> bool:
 
 
 def is_mere_settlement(intent: Mapping[str, Any], policy_text: str) -> bool:
-    """Return whether a PolicyChange settles a conflict, and neither changes a rule nor lifts a freeze."""
+    """Return whether a PolicyChange only settles a conflict or, since 0.8.0, only switches the history."""
     unchanged = canonical(parse_canonical(policy_text, "policy") | {"predecessor": intent["policy_hash"]})
+    link = intent.get("history", {})
     return (
-        bool(intent.get("history", {}).get("settles"))
+        bool(link.get("settles") or (link.get("sets") and not allows_nodes_before(intent, [0, 8, 0])))
         and not (intent.get("lifts") or allows_nodes_before(intent, [0, 4, 0]))
         and intent["new_policy_hash"] == tagged_hash("quorate/policy/v1", unchanged.encode()).hex()
     )
@@ -1557,6 +1560,10 @@ def required_votes(
         needed = min(max(needed, most), max(intent["source"]["participants"], 2))
         if "history" in intent and set(people) <= set(intent["eligible"]):
             needed = min(needed, max(len(intent["eligible"]), intent["source"]["threshold"]))
+        # The holders in `repairs` approve a switch without a share proof, so t others must too.
+        needed = max(
+            needed, intent["source"]["threshold"] + len(intent.get("history", {}).get("repairs", ()))
+        )
     if intent["type"] == "Sign" and "spending" in policy:
         reader = load_reader()
         require(
@@ -1579,16 +1586,18 @@ def required_votes(
     return [source, everyone]
 
 
-def check_share_proofs(approvals: Sequence[Any], key: str, share_set: Certificate | None) -> set[str]:
+def check_share_proofs(
+    approvals: Sequence[Any], key: str, share_set: Certificate | None, lacking: Sequence[str]
+) -> set[str]:
     """Verify the share proofs under `key` in the approvals, and return who has given one. Raises `Fault`.
 
-    Exactly the approving holders of `share_set` must have such a proof.
+    Exactly the approving holders of `share_set` must have one, unless they are `lacking` a share.
     """
     holders = [member.node_id for member in share_set.members[: share_set.holders]] if share_set else []
     proved = set()
     for position, approval in enumerate(approvals):
         what, node_id = f"approvals[{position}].{key}", approval["node_id"]
-        if share_set is None or node_id not in holders or approval["decision"] != "approve":
+        if share_set is None or node_id not in {*holders} - {*lacking} or approval["decision"] != "approve":
             require(key not in approval, what, "is not allowed in this decision")
             continue
         (name, result), index = next(iter(share_set.keys.items())), holders.index(node_id) + 1
@@ -1854,7 +1863,7 @@ def check_request(
     for key, side, types in SHARE_PROOFS:
         is_needed = "history" in intent and kind in types
         share_set = by_hash[bytes.fromhex(intent[side]["certificate_hash"])] if is_needed else None
-        proved |= check_share_proofs(by_kind[0], key, share_set)
+        proved |= check_share_proofs(by_kind[0], key, share_set, intent.get("history", {}).get("repairs", ()))
     if proved:
         report.add_passed("share proofs", f"{len(proved)} approvers have proved that they hold a key share")
     if kind == "Sign":

@@ -57,7 +57,14 @@ def _load_for_type(store: NodeStore, intent: Intent) -> VaultContext:
     if intent.type == POLICY_CHANGE:
         freezes = store.freezes.active(intent.vault_id)
         lifts_freeze = any(freeze.is_lifted_by(intent) for freeze in freezes)
-        return VaultContext(lifts_freeze=lifts_freeze, recovery=tuple(_load_recovery(store, intent.vault_id)))
+        anchor = store.anchors.unauthenticated(intent.vault_id) if intent.is_switch else None
+        return VaultContext(
+            lifts_freeze=lifts_freeze,
+            recovery=tuple(_load_recovery(store, intent.vault_id)),
+            is_policy_unknown=bool(
+                anchor and anchor.policy_hash not in (intent.policy_hash, intent.new_policy_hash)
+            ),
+        )
     if intent.type == RECOVERY and intent.retires:
         return _load_old_main(store, intent.retires[0].group_id)
     if intent.type == ROLE_CHANGE:

@@ -12,6 +12,7 @@ from wire.codec.fields import WireError
 from wire.intents.intent import CURVES, KEY_CREATION_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, SIGN, Intent
 from wire.intents.payloads import check_networks
 from wire.policy.attachments import MissingAttachmentError
+from wire.policy.required_approvals import find_requested_type
 from wire.policy.vault_policy import VaultPolicy, list_attachment_hashes
 from wire.signing.own_addresses import list_own_moves
 from wire.software_version import parse_version
@@ -139,17 +140,17 @@ def check_policy_is_current(intent: Intent, current_hash: bytes) -> None:
 
 def check_policy_allows(policy: VaultPolicy, intent: Intent) -> None:
     """Check that the vault policy lets this kind of requester create this type of request."""
-    if intent.type not in policy.request_types:
-        raise RefusalError("type_not_in_policy", f"the vault policy does not allow {intent.type} requests")
+    if (type := find_requested_type(intent, policy)) not in policy.request_types:
+        raise RefusalError("type_not_in_policy", f"the vault policy does not allow {type} requests")
     is_service_account = intent.requester.kind == "robot"
     # Only the coordinator knows a member's role. The node can check only that the policy admits some member
     # role, or service accounts (`robot`).
-    if not ({"robot"} if is_service_account else _MEMBER_ROLES) & set(policy.creators[intent.type]):
+    if not ({"robot"} if is_service_account else _MEMBER_ROLES) & set(policy.creators[type]):
         requester_kind = intent.requester.kind
         raise RefusalError(
             "requester_not_in_policy",
             f"the vault policy does not allow requesters of the kind `{requester_kind}` to create"
-            f" {intent.type} requests",
+            f" {type} requests",
         )
 
 

@@ -36,7 +36,12 @@ from wire.holders.holder_card import BOTH, PASSKEY
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
 from wire.node_api.setup_report import OUTDATED_RULES
-from wire.policy.required_approvals import check_can_be_changed, check_enough_holders, keeps_policy
+from wire.policy.required_approvals import (
+    check_can_be_changed,
+    check_enough_holders,
+    is_plain_switch,
+    keeps_policy,
+)
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 from wire.summaries.effects import is_fully_decoded
@@ -61,7 +66,9 @@ def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
     intent_checks.check_time(intent, known.now)
     check_link(intent, known.history)
     if intent.source is not None:
-        intent_checks.check_policy_is_current(intent, known.policy_hash)
+        # The holder may have waived another policy for a switch. Only an entry can change it meanwhile.
+        if not intent.is_switch:
+            intent_checks.check_policy_is_current(intent, known.policy_hash)
         if known.source_retired:
             raise RefusalError("source_retired", f"group {intent.source.group_id} was retired")
     freeze_checks.check_not_frozen(intent, known.freezes)
@@ -109,6 +116,8 @@ def check_not_ended(final_state: str, exclusions: Exclusions, own_id: str) -> No
 def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
     """Refuse a request after which the Main group, or a new Recovery group, could approve nothing (R12)."""
     intent, roster = request.intent, request.manifest
+    if is_plain_switch(intent, request.policy):
+        return  # It locks nothing, and must come before the request that unlocks a vault.
     # A node that is replaced in another group loses its vote in the Main group too (R6).
     groups = [known.main] if known.main else []
     # A promoted group keeps the role "signing" in its roster, and a former Main group keeps "main".
@@ -177,7 +186,7 @@ def _find_rules(request: CheckedRequest, known: NodeSnapshot) -> list[LocalRule]
 def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequence[LocalRule]) -> Verdict:
     """Return the least that approves a request which the `rules` allow (R10, R11, R33)."""
     action = max((rule.action for rule in rules), key=BY_STRICTNESS.index)
-    passkey_alone = known.card.method == PASSKEY and request.intent.type in known.rules.passkey_alone
+    passkey_alone = known.card.method == PASSKEY and request.intent.rule_type in known.rules.passkey_alone
     unattended = action in (AUTO, BY_PASSKEY)
     trusts_external_id = not all(rule.for_any_requester for rule in rules) and known.card.kind != "service"
     if silent := _find_silent_nodes(known, rules) if request.intent.sign else ():
@@ -232,7 +241,9 @@ def _lacks_overlap(request: CheckedRequest, known: NodeSnapshot, rules: Sequence
 
 def _gives_share_without_proof(intent: Intent, known: NodeSnapshot) -> bool:
     """Return whether the request may bring back a former holder, which only people can rule out (R11)."""
-    others = {*(intent.history.repairs if intent.history else ())} - {known.card.node_id}
+    others = {*(intent.history.repairs if intent.history and intent.makes_shares else ())} - {
+        known.card.node_id
+    }
     return bool(others) and known.card.kind != "service" and not known.rules.demo
 
 

@@ -16,11 +16,14 @@ have a demo's rules. `made.json` has each vault's id, groups and root keys.
 
 import json
 import sqlite3
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from product import ROOT
 from tests.campaigns.releases import TODAY, Installation, unpack
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.released, pytest.mark.story]
@@ -68,3 +71,28 @@ def test_the_backups_and_the_older_databases_of_unproved_vaults_open(at, made):
     for name, groups in (("first-keys", 3), ("three-groups", 7)):
         with closing(sqlite3.connect(at.folder / "dumps" / f"{name}.sqlite3")) as database:
             assert database.execute("SELECT COUNT(*) FROM tss_shareset").fetchone() == (groups,)
+
+
+def run_stories(archive, tmp_path, *stories):
+    unpack(archive, tmp_path / "state")
+    program = [sys.executable, "-m", "tests.live.released.unproved_stories", str(tmp_path / "state")]
+    result = subprocess.run([*program, *stories], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stdout.split()) == (0, [*stories]), result.stderr[-5000:]
+
+
+def test_unproved_vaults_switch_refresh_and_recover_after_each_kind_of_loss(tmp_path):
+    run_stories(
+        ARCHIVE,
+        tmp_path,
+        "main_is_intact",
+        "one_holder_is_lost_under_a_tier",
+        "main_is_lost",
+        "only_backups_are_left",
+        "the_database_is_restored",
+        "the_database_is_restored_and_main_is_lost",
+    )
+
+
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0"])
+def test_a_vault_of_a_release_before_proofs_switches_refreshes_and_recovers(tmp_path, version):
+    run_stories(ARCHIVE.with_name(f"{version}.tar.xz"), tmp_path, "a_release_before_proofs")

@@ -7,12 +7,14 @@
  *
  * Bounds: a Main, a Signing and a Recovery group, each 2 of 3, and then STEPS honest or forged requests. At most
  * FORMER_HOLDERS holders leave. With SECOND_VAULT, the node may join a vault that claims the same root keys.
+ * The Main group or a Recovery group decides a switch, and the node's holder waives every refusal of it.
  * With ALLOW_UNPROVED, the holders' nodes approve an unproved first key, as 0.5.0 and rules before version 6 do.
  */
 
 #define RELEASED 0 /* The rules of 0.4.0. */
-#define LEGACY 1   /* The rule for a vault from an earlier release, which may switch to a proved history. */
+#define LEGACY 1   /* The rule of 0.5.0 to 0.7.0 for an unproved vault, which may switch to a proved history. */
 #define NEW 2      /* A new vault. The coordinator chooses whether it asks for a proved first key. */
+#define SEALED 3   /* An unproved vault that 0.7.0 may have changed, on a node that accepts only its switch. */
 
 #define FIRST 3
 #define SLOTS (FIRST + STEPS)
@@ -90,7 +92,8 @@ inline run_honest_request() {
     source[count] = pick; signers[count] = holders[pick];
     if
     :: group[pick] == true_main -> kind[count] = POLICY
-    :: group[pick] == true_main && RULES != RELEASED && !has_switched -> kind[count] = SWITCH; has_switched = true
+    :: (group[pick] == true_main || IS_RECOVERY(pick)) && RULES != RELEASED && !has_switched ->
+        kind[count] = SWITCH; has_switched = true
     :: MAY_LEAVE(1) ->
         /* The holder with the lowest number leaves, and the Reshare may or may not revoke its id. */
         kind[count] = RESHARE; replaced[count] = holders[pick] & -holders[pick];
@@ -179,7 +182,7 @@ inline show_request() {
     if
     /* An entry is verified alone. Whether it then counts can only make the node accept less. */
     :: HAS(proved, pick) -> is_accepted = is_switched || kind[pick] == SWITCH
-    :: !HAS(proved, pick) && !SEEMS_UNPROVED -> is_accepted = 0
+    :: !HAS(proved, pick) && (RULES == SEALED || !SEEMS_UNPROVED) -> is_accepted = 0
     :: else -> check_unproved()
     fi;
     REACH(0, !is_accepted && HAS(forged, pick), "REACHED refused forgery\n");
@@ -196,6 +199,7 @@ inline show_request() {
         fi;
         REACH(1, kind[pick] == RECOVER && !HAS(forged, pick), "REACHED Recovery\n");
         REACH(2, kind[pick] == SWITCH, "REACHED switch\n");
+        REACH(3, kind[pick] == SWITCH && IS_RECOVERY(source[pick]), "REACHED Recovery group's switch\n");
         applied = applied | BIT(pick); revoked = revoked | replaced[pick];
         if
         :: HAS(sets, pick) ->

@@ -108,7 +108,9 @@ CASES = (
     # The rules of this release.
     _authority("new vault", reaches=("refused forgery", "Recovery"), RULES="NEW"),
     _authority(
-        "older vault", reaches=("refused forgery", "Recovery", "switch"), RULES="LEGACY", EXCUSE_NODE_BEHIND=1
+        "older vault",
+        reaches=("refused forgery", "Recovery", "switch", "Recovery group's switch"),
+        RULES="SEALED",
     ),
     _completion("proved vault", PROVED=1),
     _completion("older vault"),
@@ -163,18 +165,20 @@ CASES = (
     # A search with the way out includes every run in which nobody uses it.
     _honest("stalled ceremonies", reaches=(*_STALLS, "way out"), WAY_OUT=1),
     # The documented limits.
-    _authority("limit: unproved first key is allowed", "authority", RULES="NEW", ALLOW_UNPROVED=1),
     _honest(
         "limit: hostile participant after a way out", "no_conflict", STEPS=2, WAY_OUT=1, HOSTILE_PARTICIPANT=1
     ),
     _history("limit: no wait for backups", "no_loss", **_UNSAVED),
-    _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
     _authority("limit: attacker has t shares", "authority", RULES="NEW", WITHOUT_ASSUMPTION=1),
     _history("limit: restored node locks out", "no_lockout", STEPS=3, RESTORES=1),
     _history("limit: restored node erases", "no_loss", **_RESTORED),
     # Demanding a Refresh instead of a unanimous Erase helps only if the backup is newer than that Refresh.
     _history("Refresh first, new backup", reaches=_CONFLICTS, **_RESTORED, WITHOUT_UNANIMITY=1),
     _history("Refresh first, old backup", "no_loss", **_OLD_BACKUP, WITHOUT_UNANIMITY=1),
+    _authority("switch without share proofs", "authority", RULES="SEALED", WITHOUT_PROOFS=1),
+    # The rules of 0.7.0.
+    _authority("0.7.0: unproved first key is allowed", "authority", RULES="NEW", ALLOW_UNPROVED=1),
+    _authority("0.7.0: older vault, node is behind", "authority", RULES="LEGACY"),
     # The rules of 0.5.0.
     _authority(
         "0.5.0: new vault is kept unproved", "authority", RULES="NEW", ALLOW_UNPROVED=1, WITHOUT_PINNED_KIND=1

@@ -13,7 +13,7 @@ from tests.group_ids import numbered_group_id
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.world import GROUP, VAULT, World
-from wire.intents.intent import HistoryLink, NamedSet
+from wire.intents.intent import GroupReference, HistoryLink, NamedSet
 
 SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (numbered_group_id(number) for number in range(7))
 
@@ -120,6 +120,22 @@ def switch(world, groups=(GROUP, SIGNING, SPARE), **changes):
     held = [world.mailbox.groups[group] for group in groups]
     sets = tuple(NamedSet(x.manifest.group_id, x.manifest.epoch, x.certificate.hash()) for x in held)
     return with_intent(world, change_policy(world, **changes), history=HistoryLink(sets=sets))
+
+
+def plain_switch(world, groups=(GROUP, SIGNING, SPARE), by=GROUP, main=GROUP, repairs="", **changes):
+    """Return a switch that needs only the approvals of a Reshare, which the group `by` gives."""
+    held = world.mailbox.groups
+    sets = tuple(NamedSet(x, held[x].manifest.epoch, held[x].certificate.hash()) for x in groups)
+    source, request = held[by].manifest, change_policy(world, group_id=main, **changes)
+    request.source_manifest = source
+    return with_intent(
+        world,
+        request,
+        history=HistoryLink(sets=sets, repairs=ids(world, repairs)),
+        source=GroupReference.of(source, held[by].certificate.hash()),
+        eligible=source.node_ids,
+        min_software="0.8.0",
+    )
 
 
 def hide_rounds_from_x_and_y(world, after):

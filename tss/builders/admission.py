@@ -4,6 +4,7 @@ from tss.abilities import may_request
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.params import RequestParams
+from tss.builders.switch import find_requested_type
 from tss.freezes import is_stopped_by_freeze
 from tss.models import (
     OPEN_STATES,
@@ -59,12 +60,13 @@ def check_vault_allows(context: CreationContext) -> None:
 
 def _check_creator(context: CreationContext) -> None:
     """Raise ServiceError 2025 unless the vault's policy lets the actor create this type of request (R12)."""
-    allowed = context.policy.creators.get(context.type, ())
-    if not may_request(context.params.actor.member, context.policy, context.type):
+    type = find_requested_type(context)
+    allowed = context.policy.creators.get(type, ())
+    if not may_request(context.params.actor.member, context.policy, type):
         allowed_roles = f"only these roles: {', '.join(allowed)}" if allowed else "nobody"
         raise ServiceError(
             ErrorCode.FORBIDDEN,
-            f"Under the vault policy, a request of type {context.type} may be created by {allowed_roles}.",
+            f"Under the vault policy, a request of type {type} may be created by {allowed_roles}.",
             "type",
         )
 

@@ -15,7 +15,6 @@ from tss.builders.params import FieldNames, RequestParams
 from tss.documents import parse_manifest
 from tss.models import ProvedSet, RequestType, ShareSet
 from tss.proofs import VerifiedHistory
-from tss.unproved_gate import UnprovedPast, open_unproved_past
 from tss.vault_snapshot import VaultSnapshot, read_vault_snapshot
 from vaults.errors import wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Holder, Node, Vault
@@ -80,11 +79,6 @@ class CreationContext:
     def conflict(self) -> VaultState | None:
         """Return `history` if it has a conflict."""
         return self.history if self.state.history_conflict else None
-
-    @cached_property
-    def unproved(self) -> UnprovedPast | None:
-        """Return the additional rules if the vault has a key, but no proved history yet."""
-        return None if self.tip else open_unproved_past(self.vault)
 
     def target(self, *, retired_too: bool = False) -> Group:
         """Return the target group. Raises like `RequestParams.target`."""

@@ -61,7 +61,8 @@ class Draft:
     `seats` describes the target holders by node id. `told` maps node ids to the names of old holders who are
     notified but have no vote (R17). `batch` holds the messages of a Sign request. `lifts` holds the freezes
     that a PolicyChange names, or is None if it lifts all older freezes. `approvals` is the size of the
-    Main group if all its holders must approve an Erase.
+    Main group if all its holders must approve an Erase. `repairs` has the voters on a switch who lack their
+    share. `min_software` is set if the request needs a newer feature than all nodes have.
     """
 
     target: Group
@@ -80,6 +81,8 @@ class Draft:
     remaining_recovery: bytes = b""
     lifts: tuple[LiftedFreeze, ...] | None = None
     approvals: int = 0
+    repairs: tuple[str, ...] = ()
+    min_software: str = ""
 
     def target_reference(self) -> GroupReference:
         """Return the intent's reference to the target group, which names its current share set, if any."""

@@ -11,6 +11,7 @@ from tss.builders.draft import Draft
 from tss.builders.quorum_safety import check_enough_approvers
 from tss.builders.rosters import get_holder_info
 from tss.builders.source_holders import get_expected_keys, select_all_voters
+from tss.builders.switch import complete_switch
 from tss.documents import parse_manifest
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
@@ -80,26 +81,30 @@ def build_policy_change(context: CreationContext) -> Draft:
     lifted = [] if changes_no_rule and has_other_purpose else active
     if lifts_unknown_freeze and not freezes.is_reported_by_nodes(context.vault):
         raise invalid("policy", "is the same as the current vault policy")
+    is_plain_switch = changes_no_rule and context.params.prove_history
     try:
-        check_can_be_changed(policy)
+        if not is_plain_switch:
+            check_can_be_changed(policy)
     except WireError as error:
         raise invalid(error.field, error.message) from None
-    # Nothing may keep a conflict from being settled under the numbers that the policy already has.
-    if not (changes_no_rule and context.state.history_conflict):
+    # Nothing may keep a settlement or a switch from the numbers that the policy already has.
+    if not (changes_no_rule and has_other_purpose):
         _check_numbers(context, policy, active_set.manifest.participants)
     if policy.attachment_hashes != context.policy.attachment_hashes:
         policies.store_new_attachments(context.vault, policy)
-    return Draft(
+    draft = Draft(
         target=main,
         manifest=active_set.manifest,
         seats={},
         held=active_set,
-        source=select_all_voters(active_set, context),
         expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
         lifts=None if lifts_unknown_freeze else tuple(freeze.reference() for freeze in lifted),
     )
+    if context.params.prove_history:
+        return complete_switch(context, draft)
+    return replace(draft, source=select_all_voters(active_set, context))
 
 
 def _check_numbers(context: CreationContext, policy: VaultPolicy, holders: int) -> None:

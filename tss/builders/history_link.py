@@ -9,11 +9,12 @@ from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.source_holders import count_approvals_to_settle
 from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
+from tss.vault_snapshot import load_live_sets
 from vaults.errors import wrong_state
 from vaults.representation import to_milliseconds
 from wire.history.state import VaultState
 from wire.holders.manifest import is_bound_group_id
-from wire.intents.intent import PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
+from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
 from wire.policy.vault_policy import VaultPolicy
 
 
@@ -24,8 +25,13 @@ def build_history_link(context: CreationContext, draft: Draft) -> HistoryLink | 
         return None
     if draft.source is None:
         return HistoryLink()
-    if context.params.prove_history and context.unproved:
-        return context.unproved.build_switch()
+    if context.params.prove_history:
+        if len(sets := load_live_sets(context.vault.pk)) > MAX_NAMED_SETS:
+            raise wrong_state(
+                f"The vault has more than {MAX_NAMED_SETS} groups with key shares. Delete the unused groups.",
+                "prove_history",
+            )
+        return HistoryLink(sets=sets, repairs=draft.repairs)
     if not context.tip:
         return None
     if draft.held is None and not is_bound_group_id(str(context.vault.pk), str(draft.target.pk)):  # R36
@@ -40,7 +46,7 @@ def build_history_link(context: CreationContext, draft: Draft) -> HistoryLink | 
     link = HistoryLink(
         after=context.tip,
         approvals=draft.approvals,
-        repairs=_list_repairs(draft) if context.type in SHARING_TYPES else (),
+        repairs=list_repairs(draft) if context.type in SHARING_TYPES else (),
     )
     if context.conflict is None:
         is_in_place = context.type in (RequestType.REFRESH, RequestType.RESHARE)
@@ -62,7 +68,7 @@ def _check_has_proved_shares(state: VaultState | None, draft: Draft, field: str)
         return
     proved = {
         *history_sides.map_dealings(state),
-        *(x.chain[0].intent.target.certificate_hash for x in state.sides),
+        *(source.certificate_hash for x in state.sides if (source := x.chain[0].intent.source)),
     }
     if draft.target_reference().certificate_hash not in proved:
         raise wrong_state(
@@ -72,7 +78,7 @@ def _check_has_proved_shares(state: VaultState | None, draft: Draft, field: str)
         )
 
 
-def _list_repairs(draft: Draft) -> tuple[str, ...]:
+def list_repairs(draft: Draft) -> tuple[str, ...]:
     """Return the staying holders whose nodes have reported that they lack the share to be replaced."""
     if draft.held is None:
         return ()

@@ -17,9 +17,9 @@ from wire.software_version import parse_version
 PROVED_HISTORY, REQUESTER_VOTES = "0.5.0", "0.6.0"
 
 
-def find_min_software() -> str:
-    """Return the oldest version that a node may have to take part in a new request."""
-    return max(PREVIOUS_VERSION, app_settings.MIN_SOFTWARE, key=parse_version)
+def find_min_software(feature: str = "") -> str:
+    """Return the oldest node version for a new request. `feature` is the release of its newest feature."""
+    return max(PREVIOUS_VERSION, app_settings.MIN_SOFTWARE, feature, key=parse_version)
 
 
 def supports(node: Node, version: str) -> bool:

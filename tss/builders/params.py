@@ -105,7 +105,7 @@ class RequestParams:
     @property
     def counted_type(self) -> str:
         """Return what `wire.policy.required_approvals.find_counted_type` will return for the request."""
-        if self.type != POLICY_CHANGE or not self.vault.history_conflict:
+        if self.type != POLICY_CHANGE or not (self.vault.history_conflict or self.prove_history):
             return self.type
         current = self.vault_policy
         changed = policies.apply_changes(current, self.policy or {}, predecessor=current.predecessor)

@@ -47,7 +47,7 @@ def select_all_voters(
     proposal = _build_proposal(active_set, context)
     proposal = replace(proposal, needed=max(proposal.needed, approvals))
     source = replace(source, counts_own_vote=_check_enough_holders(valid, proposal, context).counts_own_vote)
-    if context.type == POLICY_CHANGE and context.tip:
+    if context.type == POLICY_CHANGE:
         # A service signer that is being replaced must not block the change that makes its vote needless.
         # The roster decides, because a restored database may not know the node's kind.
         people = {card.node_id for card in active_set.manifest.holders if card.kind != "service"}
@@ -114,7 +114,7 @@ def _build_proposal(
     needed = source_approvals_needed(
         context.params.counted_type, roster.threshold, roster.participants, context.policy, payloads
     )
-    needed = cap_approvals(needed, context.type, roster, active_set.holders, is_proved=bool(context.tip))
+    needed = cap_approvals(needed, context.type, roster, active_set.holders, is_proved=True)
     needed = max(needed, count_approvals_to_settle(active_set, context))
     named = context.params.source_node_ids or ()
     nodes = [each.node for each in active_set.holders if each.can_approve or each.node_id in named]

@@ -138,7 +138,7 @@ def _find_source_problem(request: TssRequest, intent: Intent) -> str:
     source = Group.objects.get(pk=request.source_group_id)
     if source.retired_at is not None:
         return "the source group has been deleted or replaced"
-    if source.type not in _SOURCE_GROUP_TYPES[RequestType(intent.type)]:
+    if source.type not in _SOURCE_GROUP_TYPES[RequestType(intent.rule_type)]:
         return f"the source group has become a {source.type}"
     if source.type == GroupType.RECOVERY and request.state != State.RUNNING:
         erases = TssRequest.objects.filter(target_group=source, type=RequestType.ERASE, state=State.RUNNING)

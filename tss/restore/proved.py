@@ -24,7 +24,7 @@ from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Vault
 from wire.history.state import Entry, Side, VaultState
 from wire.intents import erase_proof
-from wire.intents.intent import CONVERTED, ERASE, EXPORT, REFRESH, ROLE_CHANGE, NamedSet
+from wire.intents.intent import CONVERTED, ERASE, EXPORT, GOVERNANCE_TYPES, REFRESH, NamedSet
 
 
 def restore_entry(vault: Vault, upload: Upload) -> None:
@@ -143,7 +143,7 @@ class _Follower:
             if intent.source and intent.source.certificate_hash == set_hash:
                 completed = load_entry(entry.id)
                 return completed.named[set_hash], completed.texts["source_manifest"]
-            if intent.type == ROLE_CHANGE and intent.target.certificate_hash == set_hash:
+            if intent.type in GOVERNANCE_TYPES and intent.target.certificate_hash == set_hash:
                 certificate = load_entry(self._side.chain[0].id).named.get(set_hash)
                 if certificate and certificate.statement.context.manifest_hash == intent.target.manifest_hash:
                     return certificate, load_entry(entry.id).texts["manifest"]

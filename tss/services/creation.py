@@ -19,6 +19,7 @@ from tss.models import (
 from tss.models.requests import SHARED_DOCUMENTS
 from tss.models.shared_texts import TextPacker
 from tss.notes import NO_DETAILS, has_psbt
+from tss.requests.expiry import recheck_requests
 from tss.requests.lifecycle import record_creation
 from tss.requests.writes import batched_request_writes, defer_insert
 from tss.selectors import count_scope
@@ -45,6 +46,9 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
     admission.check_fields(wish)
     with transaction.atomic(savepoint=savepoint):
         context = lock_and_load_context(wish)
+        if wish.prove_history:
+            # An earlier release may have left an open request, which would block the group until it expires.
+            recheck_requests(context.vault)
         draft = build_draft(context)
         if context.type in KEY_CREATION_TYPES:
             complete_first_policy(context)

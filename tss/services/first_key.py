@@ -11,6 +11,7 @@ from django.utils import timezone
 from tss.builders import RequestParams
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
+from tss.requests.expiry import recheck_requests
 from tss.requests.preconditions import is_past_commit_point
 from tss.services.cancel_retry import retry_request
 from tss.services.creation import create_request
@@ -51,11 +52,15 @@ def request_first_key(
     if requester_votes and not current_policy(group.vault).requester_votes:
         set_first_policy(actor=actor, vault=group.vault, changes={"requester_votes": True})
     request = _newest_key_gen(group)
-    if request is not None and request.state in (*OPEN_STATES, State.SUCCEEDED):
+    if request is not None and request.state in (State.RUNNING, State.SUCCEEDED):
         return request
-    # An earlier release may have left a failed request for an unproved key, which cannot run again.
-    if request is not None and request.state == State.FAILED and parse_intent(request.intent).history:
-        return retry_request(actor=actor, request=request)
+    # An earlier release may have left a request for an unproved key, which cannot start.
+    if request is not None and parse_intent(request.intent).history:
+        if request.state in OPEN_STATES:
+            return request
+        if request.state == State.FAILED:
+            return retry_request(actor=actor, request=request)
+    recheck_requests(group.vault)
     return create_request(
         RequestParams(
             actor=actor,

@@ -21,6 +21,7 @@ from vaults.policies import parse_policy
 from vaults.services import HolderChoice
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.intents.intent import GOVERNANCE_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.policy.vault_policy import OPTIONS
 
@@ -134,8 +135,8 @@ def _choose_source_group(request: TssRequest) -> str:
     source = request.source_group
     if source is None:
         return ""
-    # A Recovery group approves a RoleChange in place of a lost Main group, but only if it is named.
-    replaces_main = request.type == RequestType.ROLE_CHANGE and source.type == GroupType.RECOVERY
+    # A Recovery group approves a RoleChange or a switch in place of a lost Main group, if it is named.
+    replaces_main = request.type in GOVERNANCE_TYPES and source.type == GroupType.RECOVERY
     return str(source.pk) if replaces_main or request.type in _TYPES_WITH_OTHER_SOURCE else ""
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from tss import proofs
 from tss.documents import parse_intent
 from tss.models import Freeze, TssRequest
-from tss.unproved import restore, switch
+from tss.unproved import restore
 from tss.unproved.changes import (
     add_confirmation,
     list_digests,
@@ -17,10 +17,10 @@ from tss.unproved.changes import (
 )
 from tss.unproved_gate import UnprovedPast
 from tss.upload import Upload
-from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_main_since
+from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_live_sets, load_main_since
 from vaults import selectors, upgrades
 from vaults.models import HolderStatus
-from wire.intents.intent import NAMED_FREEZES_SINCE, HistoryLink, Intent
+from wire.intents.intent import NAMED_FREEZES_SINCE, Intent
 from wire.software_version import parse_version
 
 
@@ -53,11 +53,8 @@ class StoredPast(UnprovedPast):
         was_frozen = Freeze.objects.filter(vault=self.vault).exists()
         return was_frozen and any(parse_intent(each.intent).lifts for each in self.list_changes())
 
-    def build_switch(self) -> HistoryLink:
-        return switch.build_switch(self.vault)
-
     def find_problem(self, intent: Intent) -> str:
-        if intent.history and set(intent.history.sets) != set(switch.load_live_sets(self.vault.pk)):
+        if intent.history and set(intent.history.sets) != set(load_live_sets(self.vault.pk)):
             return "the key shares of one of the vault's groups have changed since the request was created"
         if intent.type in MAIN_CHANGING_TYPES and intent.not_before <= load_main_since(self.vault.pk):
             return "the vault's Main group has changed since the request was created"

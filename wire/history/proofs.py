@@ -15,7 +15,8 @@ from wire.votes.approval import APPROVE, NodeApproval
 def needs_vote_proof(intent: Intent, node_id: str) -> bool:
     """Return whether this holder's approval counts only with a proof. Other types have other proofs."""
     is_decided_by_votes = intent.type in (*GOVERNANCE_TYPES, EXPORT)
-    return intent.history is not None and is_decided_by_votes and node_id in intent.eligible
+    link = intent.history
+    return link is not None and is_decided_by_votes and node_id in {*intent.eligible} - {*link.repairs}
 
 
 def needs_target_proof(intent: Intent, target: Manifest, node_id: str) -> bool:

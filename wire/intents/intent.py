@@ -67,6 +67,8 @@ MAX_LIFETIME_MS = 7 * 24 * 3600 * 1000  # The limit for `expires` minus `not_bef
 NAMED_FREEZES_SINCE = "0.4.0"
 # This is the first release that reads `history`.
 PROVED_HISTORY_SINCE = "0.5.0"
+# This is the first release in which a switch can do without the approvals of a PolicyChange.
+EASED_SWITCH_SINCE = "0.8.0"
 _MAX_RETIRED, _MAX_LIFTED, _MAX_SETTLED, MAX_NAMED_SETS = 16, 1024, 4096, 256
 _DIGEST_TAG = b"quorate/intent/v1"
 # Root keys are cached, because validating an Ed25519 point takes longer than parsing an intent.
@@ -201,7 +203,7 @@ class HistoryLink(Record):
     with rival share sets, `keeps` names the set that continues. The settlement needs at least `approvals` of
     its source holders, and an Erase can demand all of them in the same way. `starts_line` marks a Refresh or
     Reshare of a set from before the switch, which the switch does not name. `repairs` lists the staying
-    holders who get a new share without proving an old one.
+    holders who get a new share, or who approve a switch, without proving an old share.
     """
 
     after: OptionalHash = b""
@@ -278,6 +280,16 @@ class Intent(Record):
     def extends_chain(self) -> bool:
         """Return whether this becomes a governance entry, which later requests name in `history.after`."""
         return self.type in (*KEY_CREATION_TYPES, *GOVERNANCE_TYPES, RECOVERY)
+
+    @property
+    def is_switch(self) -> bool:
+        """Return whether this is the PolicyChange that gives an unproved vault a proved history."""
+        return bool(self.history and self.history.sets)
+
+    @property
+    def rule_type(self) -> str:
+        """Return the type whose rules and delay apply. A Recovery group's switch counts as a Recovery."""
+        return RECOVERY if self.is_switch and self.source and self.source.role == "recovery" else self.type
 
     @property
     def makes_shares(self) -> bool:
@@ -408,15 +420,15 @@ class Intent(Record):
             return False
         if link.starts_line and self.type not in (REFRESH, RESHARE):
             return False
-        if link.repairs and not (self.makes_shares and self.target.certificate_hash):
+        if link.repairs and not ((self.makes_shares or link.sets) and self.target.certificate_hash):
             return False
         if link.after:
             plain = HistoryLink(link.after, starts_line=link.starts_line, repairs=link.repairs)
             is_unanimous = self.type == ERASE and link == replace(plain, approvals=self.source.participants)
             is_settlement = bool(link.settles) and self.extends_chain
             return self.type != SIGN and not link.sets and (is_settlement or is_unanimous or link == plain)
-        is_switch = self.type == POLICY_CHANGE and link == HistoryLink(sets=link.sets)
-        return is_switch and self.source.named_set in link.sets
+        is_switch = self.type == POLICY_CHANGE and link == HistoryLink(sets=link.sets, repairs=link.repairs)
+        return is_switch and {self.source.named_set, self.target.named_set} <= {*link.sets}
 
     def _check_payloads(self, batch: SignBatch, path: str) -> None:
         """Check that the items follow from the payloads, so that what is shown is what is signed (R34)."""

@@ -18,9 +18,20 @@ from dataclasses import dataclass, replace
 
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
-from wire.intents.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, RESHARE, ROLE_CHANGE, SIGN, Intent
+from wire.intents.intent import (
+    EASED_SWITCH_SINCE,
+    ERASE,
+    EXPORT,
+    POLICY_CHANGE,
+    REFRESH,
+    RESHARE,
+    ROLE_CHANGE,
+    SIGN,
+    Intent,
+)
 from wire.intents.payloads import DecodedPayload
 from wire.policy.vault_policy import VaultPolicy
+from wire.software_version import parse_version
 
 SOURCE, TARGET = "source", "target"
 
@@ -63,6 +74,9 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
     if is_capped(intent.type, intent.source.role, is_proved=intent.history is not None):
         needed = min(needed, max(len(intent.eligible), intent.source.threshold))
     needed = max(needed, intent.history.approvals) if intent.history else needed
+    if intent.history and intent.is_switch:
+        # The holders in `repairs` approve without a share proof, so t others must give one.
+        needed = max(needed, intent.source.threshold + len(intent.history.repairs))
     source = RequiredVote(SOURCE, intent.eligible, needed)
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
         return (source,)
@@ -89,12 +103,26 @@ def keeps_policy(intent: Intent, policy: VaultPolicy) -> bool:
     return (intent.policy_hash, intent.new_policy_hash) == (policy.hash(), successor.hash())
 
 
+def is_plain_switch(intent: Intent, policy: VaultPolicy) -> bool:
+    """Return whether a request switches to a proved history, changes no rule and lifts no freeze."""
+    return intent.is_switch and intent.names_freezes and not intent.lifts and keeps_policy(intent, policy)
+
+
+def find_requested_type(intent: Intent, policy: VaultPolicy) -> str:
+    """Return the type whose `creators` may request this. Even a fixed policy allows a switch."""
+    is_fixed = not policy.creators.get(POLICY_CHANGE) and intent.rule_type == POLICY_CHANGE
+    return RESHARE if is_fixed and is_plain_switch(intent, policy) else intent.rule_type
+
+
 def find_counted_type(intent: Intent, policy: VaultPolicy) -> str:
     """Return the request type whose number of approvals applies.
 
-    A conflict forbids the Reshare that would replace a missing voter. So a settlement that changes no rule
-    and lifts no freeze needs only the approvals of a Reshare.
+    A conflict or an unproved history forbids the Reshare that would replace a missing voter. So a settlement
+    or a switch that changes no rule and lifts no freeze needs only the approvals of a Reshare.
     """
+    if is_plain_switch(intent, policy):
+        is_eased = parse_version(intent.min_software) >= parse_version(EASED_SWITCH_SINCE)
+        return RESHARE if is_eased else intent.type
     is_settlement = intent.history and intent.history.settles and intent.names_freezes
     return RESHARE if is_settlement and not intent.lifts and keeps_policy(intent, policy) else intent.type
 

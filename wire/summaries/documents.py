@@ -52,6 +52,7 @@ class VaultContext:
     unknown. `lifts_freeze` means that the request lifts a freeze that is in force. `vault_name` is the name
     that a holder has confirmed on their node. `recovery` has the voters of each known Recovery group.
     `earlier_policy` is that of a side which the request overrules, if it differs from the request's policy.
+    `is_policy_unknown` means that a switch keeps another policy than the one that the node enforces.
     """
 
     old_main: GroupQuorum | None = None
@@ -60,6 +61,7 @@ class VaultContext:
     recovery: tuple[GroupQuorum, ...] = ()
     earlier_policy: VaultPolicy | None = None
     old_main_holders: tuple[str, ...] = ()
+    is_policy_unknown: bool = False
 
 
 @dataclass(frozen=True)
@@ -98,8 +100,12 @@ class ParsedDocuments:
 
     @property
     def policy_before(self) -> VaultPolicy:
-        """Return the policy that holders know. Before a vault's first key, that is the built-in default."""
-        return self.policy if self.intent.source else default_policy(self.policy.vault_id)
+        """Return the policy that holders know. Before a vault's first key, that is the built-in default.
+
+        So it is for a switch whose voters may have missed changes, who are then shown the whole policy.
+        """
+        is_unknown = self.context.is_policy_unknown or self.intent.rule_type != self.intent.type
+        return self.policy if self.intent.source and not is_unknown else default_policy(self.policy.vault_id)
 
     def compare_policies(
         self, compare: Callable[[VaultPolicy, VaultPolicy], Iterable[ChangeRow]]
@@ -154,7 +160,7 @@ def verified_book(intent: Intent, policy: VaultPolicy) -> AddressBook:
 
 def describe_history_change(intent: Intent) -> str:
     """Return what a request does to the vault's history, apart from adding to it, or "" if nothing."""
-    if intent.history is not None and intent.history.sets:
+    if intent.is_switch:
         return "Switch to a proved history"
     return "Settle a conflict" if intent.history is not None and intent.history.settles else ""
 

@@ -87,7 +87,10 @@ def _describe_policy_change(documents: ParsedDocuments) -> str:
     if purpose := describe_history_change(documents.intent):
         policy = "stays the same" if keeps_policy(documents.intent, documents.policy) else "also changes"
         policy = "differs from that of the overruled side" if documents.context.earlier_policy else policy
-        return f"{purpose} in {documents.vault_phrase}. Its policy {policy}."
+        text = f"{purpose} in {documents.vault_phrase}. Its policy {policy}."
+        if documents.intent.rule_type == RECOVERY:
+            text += " A Recovery group decides this, because the Main group is said to be lost."
+        return text
     if keeps_policy(documents.intent, documents.policy):
         return f"Lift the freeze of {documents.vault_phrase}. Its policy stays the same."
     return f"Change the policy of {documents.vault_phrase}. The new policy applies to all later requests."

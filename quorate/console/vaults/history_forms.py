@@ -1,7 +1,8 @@
-"""The forms that ask a vault's Main group to switch to a proved history, or to settle a conflict."""
+"""The forms that ask a vault's holders to switch to a proved history, or to settle a conflict."""
 
 from typing import Any
 
+from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
@@ -11,9 +12,35 @@ from quorate.console.requests.request_actions import RequestForm, preview_or_sub
 from quorate.console.vaults.history_panel import find_open_request
 from quorate.console.vaults.vault_forms import require_vault_member
 from tss.models import RequestType, TssRequest
-from vaults.models import Vault
+from vaults import selectors
+from vaults.models import GroupStatus, GroupType, Vault
 
 _FINAL = "This cannot be undone."
+
+
+class SwitchForm(RequestForm):
+    """The form for the switch, with the group that approves it."""
+
+    group = forms.ChoiceField(
+        label="Approved by",
+        help_text="Choose a Recovery group only if too few holders of the Main group are left. Its nodes "
+        "then wait as long as for a recovery, usually one day. Start the recovery afterwards.",
+        required=False,
+        widget=forms.RadioSelect,
+    )
+    field_order = ("group", "description")
+
+    def __init__(self, data: Any, vault: Vault) -> None:
+        super().__init__(data)
+        groups = selectors.groups(vault=vault, types=[GroupType.RECOVERY]).filter(status=GroupStatus.VALID)
+        choices = [
+            (str(each.pk), f"The Recovery group of {', '.join(x.name for x in each.holders.all())}")
+            for each in groups.prefetch_related("holders")
+        ]
+        if choices:
+            self.fields["group"].choices = [("", "The Main group"), *choices]  # type: ignore[attr-defined]
+        else:
+            del self.fields["group"]
 
 
 @form_view
@@ -29,17 +56,20 @@ def prove_history(request: HttpRequest, vault_id: str) -> HttpResponse:
 
     def create(values: dict[str, Any]) -> TssRequest:
         return ctx.create_request(
-            vault, RequestType.POLICY_CHANGE, prove_history=True, description=values["description"]
+            vault,
+            RequestType.POLICY_CHANGE,
+            prove_history=True,
+            source_group_id=values.get("group", ""),
+            description=values["description"],
         )
 
     return preview_or_submit(
         ctx,
-        RequestForm(ctx.post_data),
+        SwitchForm(ctx.post_data, vault),
         create,
         title="Switch to a proved history",
-        lead=f"The holders of the Main group of {vault.name} must approve this. Afterwards, every change of "
-        "the vault needs proofs of key shares, and nodes of older releases can no longer take part. The "
-        "vault policy and any freeze stay as they are. Other open requests, including payments that are "
+        lead=f"Afterwards, {vault.name} can be changed again, and every change needs proofs of key shares. "
+        "The vault policy and any freeze stay as they are. Other open requests, including payments that are "
         "not signed yet, must be created again.",
         caution=_FINAL,
         back=reverse("admin:vault", args=[vault.id]),

@@ -24,7 +24,7 @@ def check_is_affected(
     group's old members, and an Erase to the holders of the erased group.
     """
     affected: Collection[str] = ()
-    if intent.type in (RECOVERY, ROLE_CHANGE):
+    if intent.rule_type in (RECOVERY, ROLE_CHANGE):
         affected = _main_holders(store, peers.data_key, intent)
     elif intent.type == RESHARE and source is not None:
         affected = source.node_ids

@@ -14,7 +14,12 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
     """Yield the warnings about a proved request."""
     if intent.history is None:
         return
-    if intent.history.repairs:
+    if intent.history.repairs and intent.is_switch:
+        yield (
+            f"HOLDER WITHOUT A SHARE: the approval of {_name(store, intent.history.repairs)} would count"
+            " without a proof of a key share. That is normal only after a restore of that node."
+        )
+    elif intent.history.repairs:
         yield (
             f"HOLDER WITHOUT A SHARE: {_name(store, intent.history.repairs)} would get a key share without"
             " having a current one. That is normal after a restore, but your node may also have missed a"
@@ -41,7 +46,7 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
 
 def list_returning_nodes(store: NodeStore, intent: Intent, roster: Manifest) -> dict[str, str]:
     """Return the name, by node id, of each receiver that is or could be a former holder (R38)."""
-    if intent.history is None:
+    if intent.history is None or intent.is_switch:
         return {}
     returning = {*intent.history.repairs, *list_removed_receivers(store, intent, roster)}
     if intent.type == RECOVERY and intent.source and not intent.target.certificate_hash:

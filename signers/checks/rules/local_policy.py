@@ -111,7 +111,7 @@ class LocalRule(SigningConditions, SpendingLimits):
     def applies_to(self, intent: Intent) -> bool:
         """Return whether the rule matches the intent, without regard to its spending limits."""
         return (
-            intent.type in self.types
+            intent.rule_type in self.types
             and ("*" in self.vaults or intent.vault_id in self.vaults)
             and ("*" in self.organisations or intent.organisation_id in self.organisations)
             and (intent.sign is None or self.allows(intent.sign))

@@ -21,6 +21,7 @@ from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
 from wire.holders.manifest import Manifest, has_derived_id, is_bound_group_id
 from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, RetiredSets
+from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
 
@@ -72,6 +73,10 @@ def verify_share_sets(
         hearsay = past.switch.find_hearsay(history.list_entries(anchor))
     offered = certificate_chain.parse_certificates(documents.certificates)
     verifier = CertificateVerifier(anchors, data_key, anchor, offered)
+    if past and intent.is_switch:
+        anchor = past.switch.check_request(
+            anchor, intent, manifest, VaultPolicy.parse(documents.policy.encode())
+        )
     check_policy_is_current(intent, anchor.policy_hash)
     certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)
@@ -91,12 +96,13 @@ def verify_share_sets(
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
         _check_can_become_main(intent, anchor)
-    if target_certificate is not None and target.certificate_hash != source.certificate_hash:
+    # A switch names its target among its sets, which are checked below.
+    if target_certificate and target.certificate_hash != source.certificate_hash and not intent.is_switch:
         _check_target_is_filed(store, peers, intent, source_manifest, target_certificate)
     for named in intent.history.sets if intent.history else ():
         if past is None:
             raise RefusalError(UNKNOWN_HISTORY, "the vault has been proved from its first key")
-        past.check_named_set(named, verifier)
+        past.switch.check_named_set(intent, named, verifier)
     erase_checks.check_not_erased(store, intent)
     if intent.type == ERASE:
         _check_erase(store, intent, source, anchor, verifier, history)

@@ -229,6 +229,13 @@ def _check_governance_change(
     """Check a PolicyChange or a RoleChange: the right group must decide, and a promoted group must hold
     shares.
     """
+    if intent.rule_type == RECOVERY and held is not None:
+        # Whoever proves t shares has the key, so a Recovery group may switch in place of a lost Main group.
+        _check_other_group(intent, source)
+        _check_certified_target(intent, held, "kept as Main")
+        if intent.target.role == "recovery":
+            raise RefusalError("wrong_role", "a Recovery group cannot be the Main group")
+        return
     if intent.type == POLICY_CHANGE:
         if source.group_id != anchor.main_group_id:
             raise RefusalError("source_not_main", "only the Main group can change the vault policy")
@@ -254,7 +261,7 @@ def _check_governance_change(
 def _check_certified_target(intent: Intent, held: Certificate, action: str) -> None:
     """Check that the intent's target matches its certificate `held`.
 
-    `action` is "erased" or "promoted", and is used in the error message.
+    `action`, such as "erased", is used in the error message.
     """
     context, target = held.statement.context, intent.target
     certified = (context.role, context.epoch, context.manifest_hash, context.threshold, context.receivers)

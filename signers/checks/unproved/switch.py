@@ -1,10 +1,12 @@
 """The checks of the switch to a proved history, and of the share sets from before it (R40)."""
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from mpc.certificate import Certificate
 from signers.checks.decision_facts import was_erased
 from signers.checks.governance.acceptances import has_approved, raise_unless_waived
+from signers.checks.share_sets.certificate_chain import CertificateVerifier
 from signers.checks.share_sets.lineage import descends
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
@@ -12,8 +14,16 @@ from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of, parse_certificate
 from wire.history.entry import CompletedRequest
 from wire.history.state import Entry, list_chain
-from wire.intents.intent import ROLE_CHANGE, Intent, NamedSet
+from wire.holders.manifest import Manifest
+from wire.intents.intent import RECOVERY, ROLE_CHANGE, Intent, NamedSet
+from wire.policy.required_approvals import is_plain_switch
+from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
+
+
+def _has_decided(switch: Intent, named: NamedSet) -> bool:
+    """Return whether the set's group approved the switch. Former holders may have invented any other set."""
+    return switch.source is not None and switch.source.group_id == named.group_id
 
 
 class SwitchChecks:
@@ -21,6 +31,40 @@ class SwitchChecks:
 
     def __init__(self, store: NodeStore, data_key: DataKey) -> None:
         self._store, self._data_key = store, data_key
+
+    def check_request(
+        self, anchor: TrustAnchor, intent: Intent, main: Manifest, policy: VaultPolicy
+    ) -> TrustAnchor:
+        """Check what a switch may decide, and return the anchor with the policy and Main group that it keeps.
+
+        A node that has missed an unproved change can never learn it, so its holder may accept the result.
+        """
+        if not is_plain_switch(intent, policy):
+            if intent.rule_type == RECOVERY or Entry(intent).link.repairs:
+                raise RefusalError("source_not_main", "this switch must keep the policy and lift no freeze")
+            return anchor
+        self._check_starts_here(anchor, intent, main)
+        return replace(anchor, policy_hash=intent.policy_hash, main_group_id=intent.target.group_id)
+
+    def check_named_set(self, intent: Intent, named: NamedSet, verifier: CertificateVerifier) -> None:
+        """Refuse a switch that names neither the known set of a group nor a successor of that set."""
+        anchors, certificate = (
+            self._store.anchors,
+            verifier.verify(named.certificate_hash, "target_not_certified"),
+        )
+        refusal = RefusalError(
+            "target_mismatch", f"the request does not name the live share set of group {named.group_id}"
+        )
+        if certificate.statement.context.epoch != named.epoch:
+            raise refusal
+        known = anchors.newest(named.group_id)
+        if (
+            anchors.group_of(named.certificate_hash, intent.vault_id) not in ("", named.group_id)
+            or anchors.is_retired(intent.vault_id, named.group_id, named.epoch)
+            or (known and not descends(self._store, self._data_key, certificate, known.certificate_hash))
+        ):
+            # The node may have missed a Recovery of the group, or former holders may have deceived it.
+            raise_unless_waived(self._store, intent, refusal, "Only if that group's holders confirm the set")
 
     def check_entry(self, anchor: TrustAnchor, completed: CompletedRequest) -> None:
         """Refuse a valid governance entry that contradicts what the node knows from before the switch."""
@@ -33,17 +77,22 @@ class SwitchChecks:
             message = "a Recovery group that was to be erased has decided the change"
             raise_unless_waived(store, intent, RefusalError("bad_decree", message))
         # A switch that was withheld must not undo the changes that were made without it in the meantime.
-        is_switch = not completed.entry.link.after and store.history.status(anchor.vault_id) is None
-        main = anchor.main_group_id
-        starts_here = (intent.policy_hash, intent.target.group_id) == (anchor.policy_hash, main)
-        known = store.anchors.newest_certificate(main)
-        if known is not None and known.statement.context.epoch > source.epoch:
-            starts_here &= holders_of(known).keys() == set(completed.manifest.node_ids)
+        is_switch = intent.is_switch and store.history.status(anchor.vault_id) is None
         # The coordinator decides when a ceremony ends, so a share that is on its way counts too.
         is_holder = store.shares.of_vault(anchor.vault_id) or store.sessions.running_in_vault(anchor.vault_id)
-        if is_switch and not starts_here and is_holder:
+        if is_switch and is_holder:
+            self._check_starts_here(anchor, intent, completed.manifest)
+
+    def _check_starts_here(self, anchor: TrustAnchor, switch: Intent, main: Manifest) -> None:
+        """Refuse a switch from another policy or Main group than this node knows, unless that is waived."""
+        starts_here = (switch.policy_hash, main.group_id) == (anchor.policy_hash, anchor.main_group_id)
+        known = self._store.anchors.newest_certificate(anchor.main_group_id)
+        if known is not None and known.statement.context.epoch > main.epoch:
+            starts_here &= holders_of(known).keys() == set(main.node_ids)
+        if not starts_here:
             message = "the switch to a proved history starts from another policy or other Main holders"
-            raise_unless_waived(store, intent, RefusalError("bad_decree", message))
+            advice = "Only if the other holders confirm that this node has missed a change"
+            raise_unless_waived(self._store, switch, RefusalError("bad_decree", message), advice)
 
     def find_hearsay(self, entries: Collection[Entry]) -> set[bytes]:
         """Return the sets that only a switch names, in groups of which this node has no share.
@@ -54,8 +103,7 @@ class SwitchChecks:
             each.certificate_hash
             for root in entries
             for each in root.link.sets
-            if each.group_id != root.intent.target.group_id
-            and not self._store.shares.final_of_group(each.group_id)
+            if not _has_decided(root.intent, each) and not self._store.shares.final_of_group(each.group_id)
         }
         return named - {each.set_hash for each in entries}
 
@@ -69,7 +117,8 @@ class SwitchChecks:
         chain = list_chain({each.digest: each for each in entries}, Entry(intent).link.after)
         if intent.source is None or not chain:
             return
-        proved = {chain[0].intent.target.certificate_hash, *(each.set_hash for each in entries)}
+        deciders = chain[0].intent.source or chain[0].intent.target
+        proved = {deciders.certificate_hash, *(each.set_hash for each in entries)}
         # A switch may name an outdated set, whose holders are no longer those of the group.
         if intent.type == ROLE_CHANGE and intent.target.certificate_hash not in proved:
             raise RefusalError(
@@ -95,9 +144,7 @@ class SwitchChecks:
         store, data_key = self._store, self._data_key
         shares = store.shares.final_of_group(live.group_id)
         held = {parse_certificate(each.certificate).hash(): each.epoch for each in shares}
-        # A switch proves only the Main group's set. Former holders may have invented the others that it
-        # names.
-        is_hearsay = live.certificate_hash not in {*proved, *held} and live.group_id != root.target.group_id
+        is_hearsay = live.certificate_hash not in {*proved, *held} and not _has_decided(root, live)
         for own in held.keys() - {*proved, live.certificate_hash}:
             if is_hearsay and held[own] <= live.epoch and not descends(store, data_key, certificate, own):
                 store.anchors.unfile([live.certificate_hash], root.vault_id, data_key)

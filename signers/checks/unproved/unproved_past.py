@@ -21,10 +21,10 @@ from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import NewestSet, holders_of
+from signers.store.tables.anchors import holders_of
 from signers.store.tables.requests import REFUSED
 from wire.history.entry import CompletedRequest
-from wire.intents.intent import ERASE, Intent, NamedSet, RetiredSets
+from wire.intents.intent import ERASE, Intent, RetiredSets
 from wire.trust_anchor import TrustAnchor
 
 
@@ -78,24 +78,6 @@ class UnprovedPast:
 
     def file(self, certificate: Certificate, group_id: str) -> bool:
         return not self._has_switched and self._vouching.file(certificate, group_id)
-
-    def check_named_set(self, named: NamedSet, verifier: CertificateVerifier) -> None:
-        """Refuse a switch to a proved history that names another set of a group than this node knows."""
-        anchors, certificate = (
-            self._store.anchors,
-            verifier.verify(named.certificate_hash, "target_not_certified"),
-        )
-        group_id, known = named.group_id, anchors.group_of(named.certificate_hash, self._vault_id)
-        is_live = certificate.statement.context.epoch == named.epoch and known in ("", group_id)
-        # Without its roster, only a known set of the group can show that the certificate belongs to the
-        # group.
-        if is_live and anchors.newest(group_id) is not None:
-            self.file(certificate, group_id)
-            is_live = anchors.newest(group_id) == NewestSet(named.epoch, named.certificate_hash)
-        if not is_live or anchors.is_retired(self._vault_id, group_id, named.epoch):
-            raise RefusalError(
-                "target_mismatch", f"the request does not name the live share set of group {group_id}"
-            )
 
     def distrust_earlier_claims(self, intent: Intent) -> None:
         """Before the first share, unfile the groups that were shown while the node knew no holders."""

@@ -347,7 +347,7 @@ class RequestDecisions(NodePart):
         if record is None or not record.manifest:
             return
         # A holder who also votes on the Recovery is otherwise asked only when the delay is over.
-        is_recovery = Intent.parse(record.intent.encode()).type == RECOVERY
+        is_recovery = Intent.parse(record.intent.encode()).rule_type == RECOVERY
         if record.verdict == NOTICE or (is_recovery and self._holds_share_of(record.vault_id)):
             event_notices.notify_takeover(self._store, record)
 

@@ -120,3 +120,12 @@ def test_a_freeze_is_lifted_only_after_the_settlement(keyed, olga):
     assert "This vault is frozen" in overview(olga, keyed)
     assert olga.post(form, {"act": "send"}).status_code == 302
     assert "request that lifts the freeze" in overview(olga, keyed)
+
+
+def test_an_operator_lets_a_recovery_group_decide_the_switch(keyed, recovery_group, unproved, olga):
+    form = reverse("desk:prove_history", args=[keyed.vault.id])
+    assert "The Recovery group of Erin, Frida, Holder C" in words(olga.get(form))
+    olga.post(form, {"group": str(recovery_group.pk), "act": "send"})
+    request = TssRequest.objects.get(type="PolicyChange")
+    assert (request.source_group, intent(request).rule_type) == (recovery_group, "Recovery")
+    assert "A Recovery group decides this" in words(page(olga, "request", request.pk))

@@ -13,6 +13,7 @@ from tests.signers.hostile.authority.vault import HONEST, STRANGERS, group_id
 from tests.signers.hostile.facts import DAY_MS, MAIN, RECOVERY, SIGNING
 from tests.signers.hostile.scene import back
 from tests.signers.hostile.steps.choices import one_of, rarely, recent, step
+from tests.signers.proved_vaults import plain_switch
 from tests.signers.world import VAULT, now_ms
 from wire.intents.intent import HistoryLink
 from wire.votes.approval import REJECT, NodeApproval
@@ -58,6 +59,14 @@ class Forger:
         recovery, signing = self._invent_group(RECOVERY), self._invent_group(SIGNING)
         self._approve(self._ask.role_change(signing, recovery), STRANGERS)
 
+    def switch_by_recovery_group(self) -> None:
+        recovery, main = self._invent_group(RECOVERY), self._scene.view.main
+        request = plain_switch(self._scene.world, (main, recovery), by=recovery, main=main)
+        forgeries.sign_approvals(self._scene.world, request, STRANGERS)
+        self.requests.append(request)
+        self.entries.append((request.digest, self._scene.world.mailbox.entry_of(request)))
+        self._scene.oracle.record_forgery(request.digest)
+
     def _new_id(self) -> str:
         return group_id(1000 + self._scene.tick())
 
@@ -98,6 +107,7 @@ class Forger:
 
 
 PLANS = ("change_policy", "take_over_group", "recover", "promote", "promote_by_recovery_group")
+PLANS += ("switch_by_recovery_group",)
 WAYS = ("decrees", "downloads", "rosters", "certificates", "requests", "freeze")
 
 

@@ -61,7 +61,13 @@ THEMES = {
     "withheld approvals": Theme((UNPROVED, PROVED), [{_REFRESH_WITHOUT_APPROVAL: 1}], examples=2),
     "the switch": Theme(
         (UNPROVED,),
-        [_REMOVAL | _REQUESTS, {steps.switch: 1}, _REQUESTS, _DELIVERIES, _FORGERY],
+        [
+            _REMOVAL | _REQUESTS,
+            {steps.switch: 1, steps.switch_by_recovery_group: 1},
+            _REQUESTS,
+            _DELIVERIES,
+            _FORGERY,
+        ],
     ),
     "conflicts": Theme(
         (PROVED,),

@@ -13,6 +13,7 @@ from tests.signers.hostile.facts import DAY_MS, HOUR_MS, MAIN, RECOVERY, SIGNING
 from tests.signers.hostile.scene import back
 from tests.signers.hostile.steps.choices import mostly, one_of, rarely, recent, step
 from tests.signers.hostile.steps.holders import restore_backup, write_backup
+from tests.signers.proved_vaults import plain_switch
 from tests.signers.world import VAULT, now_ms
 from wire.ceremonies.share_set_statement import SAVED, SignedSetStatement
 from wire.intents.intent import HistoryLink, NamedSet, NodeReplacement
@@ -206,6 +207,15 @@ def switch(scene: Scene, date: str, conduct: Conduct) -> None:
         groups = scene.view.groups.values()
         sets = tuple(NamedSet(each.group, each.epoch, bytes.fromhex(each.hash)) for each in groups)
         _change_policy(scene, conduct, date, sets=sets)
+
+
+@step(conduct=conducts())
+def switch_by_recovery_group(scene: Scene, conduct: Conduct) -> None:
+    view, source = scene.view, find_group(scene.view, RECOVERY)
+    if source and not view.tip:
+        request = plain_switch(scene.world, view.groups, by=source.group, main=view.main)
+        policy = request.new_policy.hash().hex()
+        scene.run(request, source, conduct, lambda state: replace(state, policy=policy, tip="proved"))
 
 
 @step(conduct=conducts())

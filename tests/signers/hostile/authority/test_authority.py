@@ -16,7 +16,7 @@ import pytest
 from tests import fixture_cache
 from tests.signers.hostile.authority import steps
 from tests.signers.hostile.authority.fixes import FIXES
-from tests.signers.hostile.authority.forging import forge
+from tests.signers.hostile.authority.forging import WAYS, forge
 from tests.signers.hostile.authority.machine import PROVED, THEMES, UNPROVED, HostileHistory
 from tests.signers.hostile.authority.replacement import check_replacement
 from tests.signers.hostile.authority.scene import Conduct, Scene
@@ -164,6 +164,21 @@ def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_paus
         forge(scene, "take_over_group", 1, "none", "now", False, ("downloads",), "e")
         assert scene.counts["forgeries shown, proved"] == 1
         assert not scene.world.nodes["e"].policy_sync.has_more
+
+
+@pytest.mark.story
+@pytest.mark.unproved
+def test_r40_only_a_true_recovery_group_switches_and_recovers_a_vault(vaults) -> None:
+    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
+        scene.leaked.add("c")
+        forge(scene, "switch_by_recovery_group", 1, "none", "now", False, WAYS, "aeg")
+        assert scene.counts["forgeries shown, not proved"] == 3
+        steps.switch_by_recovery_group(scene, Conduct())
+        steps.recover(scene, False, "now", Conduct())
+        scene.check_all()
+        assert scene.counts["Recovery completed, proved"] == 1
+        check_replacement(scene)
+        assert scene.counts["vaults continued by the real coordinator"] == 1
 
 
 def test_r39_a_node_reports_a_rival_change_whose_approver_it_has_revoked(scene: Scene) -> None:

@@ -1,0 +1,70 @@
+"""Who may decide the switch of an unproved vault, and which node versions that demands (R40)."""
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from tests.tss.history.sides import report_version, tip_of
+from tests.tss.request_helpers import apply_change, intent, overwrite_policy, request_error
+from tss import services
+from tss.models import ReportedSet
+from vaults.models import Node
+from vaults.policies import current_policy
+
+pytestmark = [pytest.mark.usefixtures("unproved"), pytest.mark.security]
+SWITCH = {"type": "PolicyChange", "prove_history": True}
+
+
+def test_a_lost_node_does_not_block_a_switch_that_keeps_the_policy(keyed):
+    overwrite_policy(keyed, spending=[{"above": {"ETH": "5"}, "approvals": 3}])
+    changing = keyed.request(**SWITCH, policy={"erase_grace": 1000})
+    assert (changing.approvals_needed, intent(changing).min_software) == (3, "0.7.0")
+    services.cancel_request(actor=keyed.actor, request=changing)
+    report_version("0.7.0", lost := keyed.signers[2])
+    Node.objects.update(last_seen=timezone.now())
+    assert "these holders: Holder C." in request_error(keyed, **SWITCH).message
+    Node.objects.filter(pk=lost.node_id).update(last_seen=timezone.now() - timedelta(days=1))
+    request = apply_change(keyed, **SWITCH)
+    assert (request.approvals.count(), intent(request).min_software) == (2, "0.8.0")
+    assert tip_of(keyed) == request.digest
+
+
+def test_nodes_of_the_previous_release_can_switch_if_all_approve_as_before(keyed):
+    report_version("0.7.0", *keyed.signers)
+    assert intent(apply_change(keyed, **SWITCH)).min_software == "0.7.0"
+
+
+@pytest.mark.parametrize(("approvals", "count"), [(2, 0), (3, 1)])
+def test_holders_without_their_share_give_only_the_approvals_beyond_the_threshold(keyed, approvals, count):
+    overwrite_policy(keyed, required_approvals=approvals)
+    for each in keyed.signers[1:]:
+        ReportedSet.objects.update_or_create(group=keyed.group, node=each.row, defaults={"epoch": 0})
+    assert len(intent(keyed.request(**SWITCH)).history.repairs) == count
+
+
+def test_a_policy_that_can_never_change_allows_only_a_switch_that_keeps_it(keyed):
+    creators = {
+        type: [*who] for type, who in current_policy(keyed.vault).creators.items() if type != "PolicyChange"
+    }
+    overwrite_policy(keyed, creators=creators)
+    assert request_error(keyed, **SWITCH, policy={"erase_grace": 1000}).code == 2025
+    assert apply_change(keyed, **SWITCH).state == "Succeeded"
+
+
+def test_a_recovery_group_decides_only_a_switch_that_keeps_the_policy(keyed, recovery_group, signing_group):
+    by_recovery = SWITCH | {"source_group_id": str(recovery_group.pk)}
+    assert request_error(keyed, **by_recovery, policy={"erase_grace": 1000}).field == "policy"
+    assert request_error(keyed, **SWITCH, source_group_id=str(signing_group.pk)).code == 2006
+    request = services.cancel_request(actor=keyed.actor, request=keyed.request(**by_recovery))
+    again = services.resubmit_request(actor=keyed.actor, request=request)
+    assert (again.source_group, again.target_group) == (recovery_group, keyed.group)
+    told = again.voters.filter(source=False).values_list("node", flat=True)
+    assert {*told} == {each.node_id for each in keyed.signers[:2]}
+    services.cancel_request(actor=keyed.actor, request=again)
+    assert apply_change(keyed, **by_recovery).digest == tip_of(keyed)
+
+
+def test_a_recovery_groups_switch_needs_the_right_to_request_a_recovery(keyed, recovery_group):
+    overwrite_policy(keyed, creators={"PolicyChange": ["robot"], "Recovery": ["admin"]})
+    assert request_error(keyed, **SWITCH, source_group_id=str(recovery_group.pk)).code == 2025
