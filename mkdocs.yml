@@ -59,6 +59,7 @@ nav:
       - operators/retention.md
       - operators/wallet-signer.md
       - operators/upgrading.md
+      - operators/unproved-vaults.md
       - operators/rolling-upgrades.md
       - operators/rollback.md
   - Runbooks:
@@ -149,7 +150,6 @@ nav:
       - reference/security.md
       - reference/glossary.md
   - Older releases:
-      - older-releases/unproved-vaults.md
   - Specification for auditors:
       - specification/reviewing.md
       - specification/trust-rules.md

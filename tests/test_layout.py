@@ -25,7 +25,6 @@ NOT_MIRRORED = (
 # Single sign-on has both services and views.
 SOURCE_FOLDERS = {
     "quorate/accounts/oidc": "quorate/accounts/services/oidc",
-    "signers/unproved": "signers/checks/unproved",
 }
 # A pattern is used because parsing every file would take several seconds.
 IMPORT = re.compile(r"^ *(?:from (?:tests\b|\.)\S* import (?:\([^)]*\)|.*)|import tests\b.*)", re.MULTILINE)

@@ -244,15 +244,16 @@ MAY_NAME_OLD_RELEASES = (
     "operators/upgrading.md",
     "operators/rolling-upgrades.md",
     "operators/rollback.md",
+    "operators/unproved-vaults.md",
 )
 # A setting's default is a value of the current release, and swtpm is another product.
 VERSIONS_AS_VALUES = r"swtpm [\d.]+|\| `MIN_SOFTWARE` \| `[\d.]+`"
 SAFETY_STEPS = {
+    "operators/unproved-vaults.md": ["Compare `changes list` among the holders"],
     "operators/upgrading.md": [
         "Run `quorate manage upgrade finish`",
         "`quorate manage restored enter`",
-        "Compare the output of `changes list` among the holders",
-        "unproved-vaults.md#switching-an-older-vault",
+        "unproved-vaults.md",
         "write `version = 7`",
         "read the policy",
         "set up the second store",

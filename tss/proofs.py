@@ -18,7 +18,6 @@ from tss.errors import ItemRefused
 from tss.history import load_chain, load_dealings, load_disputed
 from tss.models import OPEN_STATES, HistoryEntry, RequestType, ShareSet, TssRequest
 from tss.notes import seal_note
-from tss.unproved_gate import open_unproved_past
 from wire.intents.intent import HistoryLink, Intent
 
 # Each step is an index lookup, so the cost depends on the new certificates and not on the vault's age.
@@ -73,10 +72,8 @@ def build_documents(
     link, since = parse_intent(request.intent).history, verified.changes_until
     changes: list[dict[str, Any]] = []
     if request.source_group_id and last_change and last_change >= since:
-        if past := open_unproved_past(request.vault, parse_intent(request.intent)):
-            changes += past.serialize_changes(past.list_changes(since), confirm=True)
         tip = link.after if link else bytes.fromhex(request.vault.history_tip)
-        changes += load_chain(request.vault_id, tip, since)
+        changes = load_chain(request.vault_id, tip, since)
     elif link and not verified:
         # `last_change` does not cover the first key, which is the root of a new vault's history.
         changes = load_chain(request.vault_id, link.after, since)
@@ -89,10 +86,9 @@ def build_documents(
 
 def build_historic_documents(request: TssRequest) -> dict[str, Any]:
     """Return all documents of a successful request, without the governance changes that came after it."""
-    past, link = open_unproved_past(request.vault), parse_intent(request.intent).history
-    unproved = past.serialize_changes(past.list_changes(until=request), confirm=False) if past else ()
+    link = parse_intent(request.intent).history
     chain = load_chain(request.vault_id, link.after, NOTHING_VERIFIED.changes_until) if link else []
-    return _assemble_documents(request, [*unproved, *chain], NOTHING_VERIFIED)
+    return _assemble_documents(request, chain, NOTHING_VERIFIED)
 
 
 def _assemble_documents(

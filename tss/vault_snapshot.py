@@ -94,7 +94,7 @@ def select_last_change(vault: Any) -> Subquery:
 def load_main_since(vault_id: uuid.UUID) -> int:
     """Return the latest `not_before` of the requests that gave the vault a Main group, or 0.
 
-    Nodes of an unproved vault order the changes of the Main group by this date.
+    Policy statements show by this date whether a node has missed a change of the Main group.
     """
     first = ShareSet.objects.filter(group__vault=vault_id, previous_hash="").values("ceremony__request")
     moves = select_governance_changes(vault_id).exclude(type=RequestType.POLICY_CHANGE)

@@ -80,7 +80,7 @@ def vault_with_signing_group(row: Vault) -> responses.Vault:
 
 
 def list_nodes_to_upgrade(groups: Iterable[Group]) -> list[responses.OutdatedNode]:
-    """Return the outdated nodes, which hold back the switch. Prefetch `holders` with their nodes.
+    """Return the outdated nodes, which cannot take part in the switch. Prefetch `holders` with their nodes.
 
     A Recovery group may be offline, so its nodes are upgraded when they are needed.
     """

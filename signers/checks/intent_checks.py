@@ -57,9 +57,13 @@ def check_software(intent: Intent) -> None:
 
 
 def check_is_proved(intent: Intent) -> None:
-    """Refuse a first key without a proved history, whatever the node's rules say (R40)."""
-    if intent.source is None and intent.history is None:
-        raise RefusalError("unproved_request", "a new key needs a proved history: upgrade the coordinator")
+    """Refuse every request without share proofs except a Sign, whatever the node's rules say (R40)."""
+    if intent.sign is None and intent.history is None:
+        raise RefusalError(
+            "unproved_request",
+            "the request is not part of a proved history. A vault without one can only sign, freeze and"
+            " switch: choose Switch to a proved history on its page in the console",
+        )
 
 
 def check_protocol(intent: Intent) -> None:

@@ -25,12 +25,11 @@ from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.proved_history import (
     CONFLICT,
     UNKNOWN_HISTORY,
-    UNPROVED_REQUEST,
     ProvedHistory,
     check_kind,
     check_link,
-    verify_for_vault,
 )
+from signers.checks.history.switch import open_switch_checks
 from signers.checks.holders import membership, roster
 from signers.checks.node_snapshot import take_snapshot
 from signers.checks.payments import gap_fillers, payment_memory, requesters, sweeps
@@ -39,7 +38,6 @@ from signers.checks.rules.rule_input import RuleInput
 from signers.checks.rules.rule_refusals import NOT_NOW
 from signers.checks.share_sets import certificate_chain, erase_checks, source_and_target, type_rules
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
-from signers.checks.unproved_gate import open_unproved_past
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure, StartOrder
 from signers.errors import RefusalError, refuse_on_error
 from signers.store.engine.cache import RevisionCache
@@ -53,7 +51,7 @@ from wire.codec.fields import WireError
 from wire.history.proofs import needs_target_proof, needs_vote_proof
 from wire.history.state import Entry, list_chain
 from wire.holders.manifest import Manifest
-from wire.intents.intent import RECOVERY, ROLE_CHANGE, GroupReference, Intent
+from wire.intents.intent import GroupReference, Intent
 from wire.policy.required_approvals import all_voters, required_votes
 from wire.signing.conflict_keys import recorded_keys
 from wire.summaries.documents import VaultContext
@@ -72,10 +70,6 @@ class RequestChecks:
         self._data_key = data_key
         self._own_id = store.card().node_id
         self.history = ProvedHistory(store, data_key)
-        changes = store.history.intents(ROLE_CHANGE) and store.history.intents(ROLE_CHANGE, RECOVERY)
-        for vault_id in {each.vault_id for each in changes}:
-            if past := open_unproved_past(store, data_key, vault_id):
-                past.record_former_mains(changes)
         decision_facts.record_older_decisions(store)
 
     @refuse_on_error()
@@ -193,28 +187,9 @@ class RequestChecks:
         verifier = CertificateVerifier(self._store.anchors, self._data_key, anchor, offered)
         new = [each for each in changes if not self._store.history.has(each.entry_id)]
         entries = [each for each in new if _is_entry(each)]
-        if past := open_unproved_past(self._store, self._data_key, anchor.vault_id):
-            try:
-                past.apply_changes(self._peers, verifier, [each for each in changes if not _is_entry(each)])
-            except RefusalError:
-                if not entries:
-                    raise
         if entries and (record := self._store.anchors.get(anchor.vault_id, self._data_key)):
             self.history.add(record.anchor, entries)
         return verifier
-
-    def learn_unproved(self, anchor: TrustAnchor, documents: HistoryDocuments) -> None:
-        """Learn from a downloaded request without share proofs, if the vault has any. Raises RefusalError."""
-        if past := open_unproved_past(self._store, self._data_key, anchor.vault_id):
-            verifier = self.update_history(anchor, (*documents.named, documents.certificate), ())
-            completed = verify_for_vault(documents := replace(documents, named=()), anchor)
-            # With this chain, a set that the switch names may turn out to be the successor of the node's own.
-            named = (each for root in self.history.list_entries(anchor) for each in root.link.sets)
-            if completed.certificate and any(each.epoch == completed.intent.target.epoch for each in named):
-                verifier.verify(completed.certificate.hash(), "bad_decree")
-                with self._store.database.transaction():
-                    self.history.enforce(anchor)
-            past.learn(self._peers, verifier, completed, documents)
 
     # The request's documents
 
@@ -283,11 +258,9 @@ class RequestChecks:
                 store, peers, intent, intent.source, documents, manifest, source_manifest, self.history
             )
             type_rules.check_eligible(intent, source_manifest, vault_policy)
-            past = intent.history and open_unproved_past(store, self._data_key, intent.vault_id)
-            if past and find_certified_share(store.shares, intent.source.group_id, certificate.hash()):
-                past.switch.check_sets(
-                    self.history.list_entries(self.load_anchor(intent)), intent, certificate
-                )
+            switch = intent.history and open_switch_checks(store, self._data_key, intent.vault_id)
+            if switch and find_certified_share(store.shares, intent.source.group_id, certificate.hash()):
+                switch.check_sets(self.history.list_entries(self.load_anchor(intent)), intent, certificate)
         if intent.export is not None:
             peers.check_recipient(intent.export, intent.vault_id)
             if intent.export.node_id in store.anchors.revoked(intent.vault_id):
@@ -309,12 +282,6 @@ class RequestChecks:
         else:
             membership.check_is_affected(store, peers, intent, manifest, source_manifest)
         new_policy = store.attachments.parse_policy(documents.new_policy) if documents.new_policy else None
-        if (
-            intent.extends_chain
-            and intent.history is None
-            and (new_policy or vault_policy).erase_after_backup
-        ):
-            raise RefusalError(UNPROVED_REQUEST, "`erase_after_backup` needs a vault with a proved history")
         return CheckedRequest(intent, manifest, source_manifest, vault_policy, new_policy, certificate, voter)
 
     def check_not_ended(self, digest: str) -> None:
@@ -410,7 +377,6 @@ class RequestChecks:
         main = peers.verify_manifest(documents.source_manifest, intent, intent.source)
         policy = intents.check_vault_policy(documents.policy, intent)
         self.update_history(self.load_anchor(intent), documents.certificates, documents.decrees)
-        check_kind(intent, store.vault_kinds.get(intent.vault_id))
         certificate = source_and_target.verify_share_sets(
             store, peers, intent, intent.source, documents, manifest, main, self.history
         )

@@ -162,9 +162,9 @@ def _warn_of_unconfirmed_sets(store: NodeStore, intent: Intent) -> Iterator[str]
 
 
 def _is_confirmed(store: NodeStore, intent: Intent, set_hash: bytes) -> bool:
-    """Return whether a set is filed and in use. In a proved vault, it also needs an entry."""
+    """Return whether a set has an entry, and is filed and in use."""
     entries = parse_entries(store, intent.vault_id)
-    is_proved = intent.history is None or any(each.set_hash == set_hash for each in entries)
+    is_proved = any(each.set_hash == set_hash for each in entries)
     has_ended = (group_id := store.anchors.group_of(set_hash)) and store.anchors.is_out_of_use(
         intent.vault_id, group_id
     )
@@ -184,7 +184,7 @@ def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:
         omitted = ", ".join(sorted(set(known) - set(named)))
         yield (
             "SWITCHES TO A PROVED HISTORY: from now on, every change of this vault needs proofs of key"
-            " shares, and nodes of version 0.5.0 or later. This cannot be undone. The live groups are"
+            " shares. This cannot be undone. The live groups are"
             f" {', '.join(named)}."
             + (
                 f" This node also knows {omitted}: check that these were deleted or erased."

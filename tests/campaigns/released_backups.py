@@ -10,7 +10,7 @@ MAIN, RECOVERY = ("alice", "bob"), ("carol", "dave")
 def recover_from_backups(before: Program, folder: Path, *, is_switched: bool) -> None:
     """Make a vault with the release, upgrade it, and recover it from the Recovery group's backups.
 
-    The Recovery group is offline from its backups on, so it misses the switch to a proved history.
+    The Recovery group is offline from its backups on, so it misses the Main group's switch, or must switch.
     """
     with production_installation(folder) as at:
         vault_id, main_id, recovery_id = _make_backed_up_vault(before, at)
@@ -19,10 +19,11 @@ def recover_from_backups(before: Program, folder: Path, *, is_switched: bool) ->
         at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
         at.start_nodes(TODAY, *MAIN)
         at.wait_for_versions(*MAIN)
-        at.succeed(vault_id, "Refresh", target_group_id=main_id)
-        at.succeed(vault_id, "PolicyChange", by=MAIN, policy={"erase_grace": 0})
-        if is_switched and not before.proves_histories:
-            at.succeed(vault_id, "PolicyChange", by=MAIN, prove_history=True)
+        if is_switched:
+            if not before.proves_histories:
+                at.succeed(vault_id, "PolicyChange", by=MAIN, prove_history=True)
+            at.succeed(vault_id, "Refresh", target_group_id=main_id)
+            at.succeed(vault_id, "PolicyChange", by=MAIN, policy={"erase_grace": 0})
         at.lose_nodes(*MAIN, *RECOVERY)
         for name in RECOVERY:
             at.signer(TODAY, name, "restore", *_backup_arguments(at, name))
@@ -30,12 +31,14 @@ def recover_from_backups(before: Program, folder: Path, *, is_switched: bool) ->
             at.signer(TODAY, name, "backup", "resume-rules", "--yes")
         at.start_nodes(TODAY, *RECOVERY)
         at.wait_for_versions(*RECOVERY)
+        if not is_switched:
+            at.succeed(vault_id, "PolicyChange", by=RECOVERY, prove_history=True, source_group_id=recovery_id)
         target_id = at.group(vault_id, "MainGroup", RECOVERY, 2)
         at.succeed(vault_id, "Recovery", by=RECOVERY, source_group_id=recovery_id, target_group_id=target_id)
         at.succeed(vault_id, "PolicyChange", by=RECOVERY, policy={"erase_grace": 1})
         at.sign(vault_id)
         assert at.root_keys(vault_id) == root_keys
-        assert ("history: proved" in at.signer(TODAY, RECOVERY[0], "changes", "list")) == is_switched
+        assert "history: proved" in at.signer(TODAY, RECOVERY[0], "changes", "list")
 
 
 def _make_backed_up_vault(before: Program, at: Installation) -> tuple[str, str, str]:

@@ -313,6 +313,8 @@ def check_demo(folder: Path, device: Program = TODAY) -> None:
         made = {each["curve"]: each["root_pubkey"] for each in record["results"][0]["root_pubkeys"]}
         assert root_keys == made, root_keys
         at.sign(vault_id, target_group_id=record["signing_group_id"])
+        if not at.api.get(f"/vaults/{vault_id}")["history"]["proved"]:
+            at.succeed(vault_id, "PolicyChange", prove_history=True)
         at.succeed(vault_id, "Refresh", target_group_id=record["main_group_id"])
         at.sign(vault_id, target_group_id=record["signing_group_id"])
         assert at.root_keys(vault_id) == root_keys
@@ -379,7 +381,7 @@ def main() -> int:
                     step_began = time.monotonic()
                     recover_from_backups(before, Path(folder, when), is_switched=when == "after")
                     seconds = time.monotonic() - step_began
-                    say(f"ok  {seconds:6.1f} s  Recovery from the release's backups, {when} the switch")
+                    say(f"ok  {seconds:6.1f} s  Recovery from the release's backups, lost {when} the switch")
     except (ReleaseUnavailable, ServiceError) as error:
         print(f"bin/campaign upgrade: {error}", file=sys.stderr)
         return 2

@@ -77,7 +77,7 @@ def run_stories(archive, tmp_path, *stories):
     unpack(archive, tmp_path / "state")
     program = [sys.executable, "-m", "tests.live.released.unproved_stories", str(tmp_path / "state")]
     result = subprocess.run([*program, *stories], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert (result.returncode, result.stdout.split()) == (0, [*stories]), result.stderr[-5000:]
+    assert (result.returncode, result.stdout.count("passed: ")) == (0, len(stories)), result.stderr[-5000:]
 
 
 def test_unproved_vaults_switch_refresh_and_recover_after_each_kind_of_loss(tmp_path):

@@ -1,7 +1,6 @@
 """Fixtures that provide real nodes and close them after each test."""
 
 from collections.abc import Callable, Iterator
-from contextlib import nullcontext
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -9,7 +8,6 @@ from typing import Any, TypeVar
 
 import pytest
 
-from signers.checks import unproved_gate
 from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.erasure_rules import list_reasons_to_keep
 from signers.store.store import NodeStore
@@ -23,19 +21,16 @@ T = TypeVar("T", World, VaultHistory)
 
 
 @pytest.fixture(params=["proved", pytest.param("unproved", marks=pytest.mark.unproved)])
-def both_kinds() -> None:
-    """Run the test on a proved vault, and again on an unproved vault."""
+def both_kinds() -> Iterator[None]:
+    """Run the test on a proved vault, and again on an unproved vault whose ceremonies 0.7.0 has begun."""
+    with unsealed_nodes(not fixture_cache.PROVED):
+        yield
 
 
-@pytest.fixture(autouse=True)
-def _close_unproved_package(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Fail each test without the marker `unproved` that enters `signers/checks/unproved/`."""
-    with pytest.MonkeyPatch.context() as patch, nullcontext() if fixture_cache.PROVED else unsealed_nodes():
-        if request.node.get_closest_marker("unproved") is None:
-            # `pytest.fail` raises no `Exception`, so the node cannot turn it into a refusal.
-            patch.setattr(
-                unproved_gate, "UnprovedPast", lambda *_, **__: pytest.fail("The vault is not proved.")
-            )
+@pytest.fixture
+def unsealed() -> Iterator[None]:
+    """Let the nodes begin unproved ceremonies, as 0.7.0 did, in a test of the state that this leaves."""
+    with unsealed_nodes():
         yield
 
 

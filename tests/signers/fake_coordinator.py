@@ -38,7 +38,7 @@ from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.history.proofs import list_named_sets
 from wire.holders.introduction import SignedIntroduction
 from wire.holders.manifest import Manifest
-from wire.intents.intent import ERASE, POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
+from wire.intents.intent import ERASE, REFRESH, Intent
 from wire.node_api.setup_report import SetupReport
 from wire.policy.policy_statement import SignedPolicyStatement
 from wire.policy.required_approvals import all_voters, required_votes
@@ -372,7 +372,6 @@ class Mailbox:
     def _succeed(self, request: Request, certificate: Certificate | None = None) -> None:
         request.state = SUCCEEDED
         intent, manifest = request.intent, request.manifest
-        moves_main = intent.type == RECOVERY and manifest.group_id not in self.groups
         if certificate is not None:
             self.certificates.append(certificate.encode())
             group = self.groups.get(manifest.group_id)
@@ -384,10 +383,6 @@ class Mailbox:
             if intent.extends_chain:
                 self.decrees.append(self.entries[request.digest])
                 self.tip = intent.digest()
-        elif moves_main or intent.type in (ROLE_CHANGE, POLICY_CHANGE):
-            change = {**request.texts(), "decisions": request.shown_decisions()}
-            change["certificate"] = b64encode(certificate.encode()).decode() if certificate else ""
-            self.decrees.append(change)
 
     def entries_by_id(self) -> dict[str, HistoryDocuments]:
         parsed = (HistoryDocuments.from_json(each, "entry") for each in self.entries.values())
@@ -435,31 +430,9 @@ class Mailbox:
             **request.texts(),
             "decisions": request.shown_decisions(),
             "certificates": proofs,
-            "decrees": self._decrees_with_confirmation(),
+            "decrees": list(self.decrees),
             **({"signed_request": request.signed_request} if request.signed_request else {}),
         }
-
-    def _decrees_with_confirmation(self) -> list[dict[str, Any]]:
-        """Return the governance changes, and any request that has since changed who decides."""
-        last = self.decrees[-1] if self.decrees else {}
-        old = Manifest.parse(last["source_manifest"].encode()) if last.get("new_policy") else None
-        group = self.groups.get(old.group_id) if old else None
-        if (
-            group is None
-            or self.tip
-            or (old.threshold, old.node_ids)
-            == (
-                group.manifest.threshold,
-                group.manifest.node_ids,
-            )
-        ):
-            return list(self.decrees)
-        digest, certificate = group.certificate.statement.context.digest, group.certificate.encode()
-        return self.decrees + [
-            {**each.texts(), "decisions": [], "certificate": b64encode(certificate).decode()}
-            for each in self.requests
-            if each.intent.digest() == digest
-        ]
 
     def shown(self, request: Request) -> RequestDocuments:
         """Return the request's documents as a node parses them."""
@@ -480,7 +453,7 @@ class Mailbox:
         groups = [each for each in (*self.former, *self.groups.values()) if each.manifest.role != "recovery"]
         news = {
             "certificates": [b64encode(each).decode() for each in self.certificates],
-            "decrees": self._decrees_with_confirmation(),
+            "decrees": list(self.decrees),
             "groups": [
                 {
                     "manifest": each.manifest.encode().decode(),

@@ -8,8 +8,10 @@ from tempfile import mkdtemp
 import pytest
 
 from signers.checks.history.proved_history import parse_entry
+from signers.coordinator.responses import HistoryDocuments
 from tests import fixture_cache
 from tests.group_ids import numbered_group_id
+from tests.signers.earlier_release import is_unproved, learn_change, learn_sets, unsealed_nodes
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.world import GROUP, VAULT, World
@@ -29,6 +31,7 @@ def _template(base_folder, is_proved, is_paired) -> World:
     made.run(made.ask.share_to(SIGNING, "st"))
     made.run(made.ask.share_to(SPARE, "fg", role="recovery"))
     made.announce()
+    learn_sets(made, "" if is_proved else "abcdstfg", GROUP, SIGNING)
     made.close()
     return made
 
@@ -81,8 +84,12 @@ def with_intent(world, request, **changes):
 
 
 def complete(world, change, names):
-    world.approve(change, *names)
+    with unsealed_nodes(is_unproved(change.intent)):
+        world.approve(change, *names)
     assert change.state == SUCCEEDED
+    if is_unproved(change.intent):
+        documents = HistoryDocuments.from_json(world.mailbox.entry_of(change), "change")
+        learn_change(map(world.nodes.get, world.names), documents)
     world.ask.policy = change.new_policy or world.ask.policy
     return change
 

@@ -30,6 +30,7 @@ from tests.signers.builders import (
     now_ms,
     vault_policy,
 )
+from tests.signers.earlier_release import is_unproved, unsealed_nodes
 from tests.signers.empty_store import create_empty_store
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Mailbox, MailboxTransport, Request
 from wire.holders.holder_card import HolderCard
@@ -201,8 +202,9 @@ class World:
 
     def run(self, request: Request) -> Request:
         """Let everybody approve the request, and run its ceremony to success."""
-        self.approve(request)
-        self.finish(request)
+        with unsealed_nodes(is_unproved(request.intent)):
+            self.approve(request)
+            self.finish(request)
         assert request.state == SUCCEEDED, (request.ceremony.reason, request.refusals)
         return request
 

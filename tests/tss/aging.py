@@ -16,12 +16,12 @@ from django.utils import timezone
 from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.keyshare import KeyShare
 from mpc.session import SessionContext
-from signers.checks.unproved.governance_changes import apply_change
 from signers.store.tables.held_keys import open_share
 from signers.store.tables.requests import AUTO, SUCCEEDED, RequestRecord
 from signers.store.tables.shares import ERASED, FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode
 from signers.workflow.shares.share_lifecycle import record_certified_set
+from tests.signers.earlier_release import apply_change
 from tests.signers.world import now_ms
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import drive_ceremony, reload_request, run_job, submit_decision

@@ -12,11 +12,10 @@ from tests.tss.push_network import PushNetwork, text_batch
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import wants_proved_history
 from tests.tss.simulation import SimulatedCoordinator
-from tests.tss.unproved_guard import unproved_guard
 from tests.vaults.conftest import documented_parameters, other_tenant, service_node, tenant
 from vaults.models import Group
 
-__all__ = ["documented_parameters", "other_tenant", "service_node", "tenant", "unproved_guard"]
+__all__ = ["documented_parameters", "other_tenant", "service_node", "tenant"]
 
 
 @pytest.fixture(autouse=True)
@@ -45,12 +44,6 @@ def coordinator_for(request: pytest.FixtureRequest) -> SimulatedCoordinator:
 @pytest.fixture
 def unproved() -> None:
     """Give the coordinator with a key a vault whose history is not proved."""
-
-
-@pytest.fixture(params=["proved", "unproved"])
-def either_history(request: pytest.FixtureRequest) -> str:
-    """Run the test with a vault whose history is proved, and with one whose history is not."""
-    return request.param
 
 
 def _with_groups(proved: bool, *names: str) -> SimulatedCoordinator:

@@ -4,7 +4,6 @@ import json
 import shutil
 import time
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext
 from pathlib import Path
 from secrets import token_hex
 from typing import Any
@@ -49,12 +48,14 @@ from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
+from tests.signers.earlier_release import learn_change
 from tests.signers.empty_store import create_empty_store
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
-from tests.tss.simulation import SYSTEM, skip_backup_default, unproved_first_keys
-from tss import job_queue
+from tests.tss.simulation import SYSTEM, building_past, earlier_release, skip_backup_default
+from tss import job_queue, proofs
 from tss.builders import RequestParams
 from tss.ceremonies import driver
+from tss.documents import parse_intent
 from tss.models import OPEN_STATES, TssRequest
 from tss.nodes import attachments, entries, handlers, history, introductions, pairing, policies, setup_reports
 from tss.nodes.not_frozen import handle_not_frozen
@@ -68,6 +69,7 @@ from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import Json, canonical_bytes, parse_json
 from wire.holders.introduction import SignedIntroduction
 from wire.holders.pairing import PairingMessage, PairingProposal
+from wire.intents.intent import GOVERNANCE_TYPES
 from wire.node_api.node_request_signature import sign_request
 from wire.node_api.setup_report import SetupReport
 from wire.policy.policy_statement import SignedPolicyStatement
@@ -283,11 +285,18 @@ class CoordinatorWithRealNodes:
 
     def succeed(self, type: str, group: Group | None = None, **changes: Any) -> TssRequest:
         """Create a request, run it until it succeeds, and sync every node."""
-        request = self.run(self.ask(type, group, **changes))
+        with building_past(self.vault.pk, {"type": type, **changes}):
+            request = self.run(self.ask(type, group, **changes))
         assert request.state == "Succeeded", (request.state, request.state_reason, self.logs())
+        self.learn_if_unproved(request)
         for node in self.nodes.values():
             node.sync_once(0)
         return request
+
+    def learn_if_unproved(self, request: TssRequest) -> None:
+        if request.type in GOVERNANCE_TYPES and parse_intent(request.intent).history is None:
+            fields = proofs.serialize_documents(TssRequest.objects.get(pk=request.pk)) | {"certificate": ""}
+            learn_change(self.nodes.values(), HistoryDocuments.from_json(fields, "change"))
 
     def save_shares(self, *names: str) -> None:
         """Let these holders save their shares without the cost of a file, and say so to the coordinator."""
@@ -319,7 +328,7 @@ def _make_keyed(
         skip_backup_default(coordinator.vault)
         for name in NAMES:
             coordinator.join(name)
-        with nullcontext() if proved else unproved_first_keys():
+        with earlier_release(not proved):
             coordinator.succeed("KeyGen", coordinator.group(*NAMES))
     names = list(coordinator.nodes)
     coordinator.close()

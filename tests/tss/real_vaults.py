@@ -15,9 +15,7 @@ SIGN = SignBatch("bip340", "sha256", (BatchItem(b"pay nobody"),))
 
 
 def wants_proved_history(request):
-    """Return True unless the test uses the fixture `unproved`, or `either_history` says otherwise."""
-    if "either_history" in request.fixturenames:
-        return request.getfixturevalue("either_history") == "proved"
+    """Return True unless the test uses the fixture `unproved`."""
     return "unproved" not in request.fixturenames
 
 

@@ -8,7 +8,14 @@ from django.contrib.auth.models import User
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request, run_job
+from tests.tss.simulation import (
+    SYSTEM,
+    SimulatedCoordinator,
+    SimulatedSigner,
+    building_past,
+    reload_request,
+    run_job,
+)
 from tss.documents import parse_intent
 from tss.job_queue import JobKind
 from tss.models import Approval, ShareSet, TssRequest, Voter
@@ -107,8 +114,9 @@ def explanation_of(request: TssRequest) -> dict[str, Any]:
 
 
 def apply_change(coordinator: SimulatedCoordinator, group: Group | None = None, **changes: Any) -> TssRequest:
-    request = coordinator.approved(group, **changes)
-    run_job(JobKind.START_CEREMONY, request.id)
+    with building_past(coordinator.vault.pk, changes):
+        request = coordinator.approved(group, **changes)
+        run_job(JobKind.START_CEREMONY, request.id)
     return reload_request(request)
 
 

@@ -2,7 +2,7 @@
 
 import secrets
 from collections.abc import Callable, Iterable
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
@@ -57,14 +57,25 @@ SYSTEM = Actor.system("test")
 
 
 @contextmanager
-def unproved_first_keys():
-    """Let a KeyGen or an Import start a vault whose history is not proved, as 0.7.0 could."""
-    with (
-        unsealed_nodes(),
-        patch("tss.builders.intents.build_history_link", return_value=None),
-        patch("tss.requests.preconditions._find_unproved_problem", return_value=""),
-    ):
+def earlier_release(is_needed=True):
+    """Let the coordinator and the nodes make requests without `history`, as 0.7.0 could."""
+    with ExitStack() as stack:
+        for each in (
+            unsealed_nodes(),
+            patch("tss.builders.admission.check_not_sealed"),
+            patch("tss.builders.intents.build_history_link", return_value=None),
+            patch("tss.requests.preconditions._find_history_problem", return_value=""),
+        ) * is_needed:
+            stack.enter_context(each)
         yield
+
+
+def building_past(vault_id, fields):
+    """Return `earlier_release` if the request with these fields is a change of an unproved vault."""
+    is_change = fields.get("type", "KeyGen") not in ("KeyGen", "Import", "Sign") and not fields.get(
+        "prove_history"
+    )
+    return earlier_release(is_change and Vault.objects.filter(pk=vault_id, history_tip="").exists())
 
 
 def skip_backup_default(vault):
@@ -353,7 +364,7 @@ class SimulatedCoordinator:
     ) -> "SimulatedCoordinator":
         """Return a coordinator whose Main group has generated its key, by default with a proved history."""
         coordinator = cls.make(participants, threshold)
-        with nullcontext() if proved else unproved_first_keys():
+        with earlier_release(not proved):
             coordinator.succeeded()
         coordinator.group.refresh_from_db()
         return coordinator
@@ -473,7 +484,8 @@ class SimulatedCoordinator:
 
     def succeeded(self, group: Group | None = None, **changes: Any) -> TssRequest:
         """Create a request, run it until it succeeds, and return it."""
-        request = self.finish(self.started(group, **changes))
+        with building_past((group or self.group).vault_id, changes):
+            request = self.finish(self.started(group, **changes))
         assert request.state == State.SUCCEEDED, request.state_reason
         return request
 

@@ -44,7 +44,6 @@ def frozen_nodes(coordinator: CoordinatorWithRealNodes) -> list[str]:
 
 
 @pytest.mark.security
-@pytest.mark.usefixtures("unproved")
 def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
@@ -66,7 +65,6 @@ def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     coordinator.succeed("Sign", batch=text_batch("Invoice 17"))
 
 
-@pytest.mark.usefixtures("either_history")
 def test_a_freeze_that_the_coordinator_never_got_can_be_lifted(
     coordinator: CoordinatorWithRealNodes, settings
 ) -> None:
@@ -89,7 +87,6 @@ def test_a_policy_that_nobody_could_change_is_refused(coordinator: CoordinatorWi
     assert caught.value.field == "policy.creators.PolicyChange"
 
 
-@pytest.mark.usefixtures("either_history")
 def test_a_node_that_learned_of_new_holders_first_still_gets_the_policy(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:

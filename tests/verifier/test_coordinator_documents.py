@@ -6,7 +6,7 @@ import pytest
 
 from tests.fixture_cache import cached_setup
 from tests.tss.request_helpers import anchor_of
-from tests.tss.simulation import SimulatedCoordinator, reload_request, unproved_first_keys
+from tests.tss.simulation import SimulatedCoordinator, earlier_release, reload_request
 from tss.models import TssRequest
 from tss.reports import verification_documents
 from tss.services import guarded_group_changes
@@ -81,7 +81,7 @@ def test_r3_a_request_that_waits_for_approvals_is_only_accepted_as_open() -> Non
 @pytest.mark.django_db
 @pytest.mark.unproved
 def test_r38_a_holder_who_verifies_an_open_unproved_key_is_warned() -> None:
-    with unproved_first_keys():
+    with earlier_release():
         answer = intent_response(SimulatedCoordinator.make().request())
     report, fault = verify(answer, None, is_open=True)
     assert fault is None, fault

@@ -47,6 +47,7 @@ def check_vault_allows(context: CreationContext) -> None:
             f"The vault was frozen by {context.state.frozen_by}. To unfreeze it, the Main group must approve "
             "a policy change."
         )
+    check_not_sealed(context)
     if context.params.prove_history and context.tip:
         raise wrong_state("The vault's history is already proved.", "prove_history")
     if context.state.history_conflict and context.type not in (*GOVERNING_TYPES, RequestType.SIGN):
@@ -55,6 +56,17 @@ def check_vault_allows(context: CreationContext) -> None:
             f"each other. Nodes refuse a request of type {context.type} until the conflict is settled. To "
             "settle it, create a PolicyChange, which may leave the policy unchanged. If the Main group is "
             "lost, create a Recovery or a RoleChange."
+        )
+
+
+def check_not_sealed(context: CreationContext) -> None:
+    """Raise ServiceError 2029 if the vault is unproved, unless the request is a Sign or the switch (R40)."""
+    is_allowed = context.type in (*KEY_CREATION_TYPES, RequestType.SIGN) or context.params.prove_history
+    if context.main and not context.tip and not is_allowed:
+        raise wrong_state(
+            "The vault has no proved history, so it can only sign and freeze. First choose Switch to a "
+            "proved history on its page, or create a PolicyChange with `prove_history`. If the Main group is "
+            "lost, name a Recovery group as its source."
         )
 
 

@@ -19,7 +19,7 @@ from wire.policy.vault_policy import VaultPolicy
 
 
 def build_history_link(context: CreationContext, draft: Draft) -> HistoryLink | None:
-    """Return the intent's `history`, or None if the request is not proved. Raises ServiceError 2029."""
+    """Return the intent's `history`, or None for a Sign. Raises ServiceError 2029."""
     if context.type == RequestType.SIGN:
         _check_every_side_allows(context.conflict, context.policy, draft)
         return None
@@ -32,8 +32,6 @@ def build_history_link(context: CreationContext, draft: Draft) -> HistoryLink | 
                 "prove_history",
             )
         return HistoryLink(sets=sets, repairs=draft.repairs)
-    if not context.tip:
-        return None
     if draft.held is None and not is_bound_group_id(str(context.vault.pk), str(draft.target.pk)):  # R36
         raise wrong_state(
             f"The group was created before version {PROVED_HISTORY_SINCE}, so it cannot join a proved "

@@ -8,20 +8,17 @@ from tss.builders.draft import Draft
 from tss.builders.history_link import build_history_link
 from tss.builders.node_versions import RequestVoters, find_min_software
 from tss.builders.quorum_safety import count_operators_needed
-from tss.documents import parse_policy
 from tss.vault_snapshot import MAIN_CHANGING_TYPES, load_main_since
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, wrong_state
+from vaults.errors import ErrorCode, ServiceError
 from wire.ceremonies.ceremony_context import protocol_for
 from wire.intents.intent import (
     CURVES,
     POLICY_CHANGE,
-    SIGN,
     Intent,
     IntentRequester,
 )
 from wire.policy.required_approvals import all_voters, required_votes
-from wire.policy.vault_policy import VaultPolicy
 
 # These actors are neither members nor API keys: `system` is the schedule or a management command, and
 # `rpc_key` is a key in a URL (`quorate.rpc.rpc_keys`). An intent limits the length of the requester's id.
@@ -37,7 +34,6 @@ def build_intent(
 ) -> tuple[Intent, RequestVoters]:
     """Return the intent and its voters. `now` is in Unix milliseconds. Raises ServiceError 2025 or 2029."""
     intent = _fill_intent(context, draft, request_id, now)
-    _check_can_wait_for_backups(intent, draft, context.policy)
     voters = _collect_voters(intent, context, draft)
     voters.require_version(find_min_software(draft.min_software))
     return intent, voters
@@ -83,12 +79,6 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
         # A holder's clock may be ahead, and no request can name a freeze before its time.
         lifts=tuple(freeze for freeze in draft.lifts or () if freeze.time <= not_before),
     )
-
-
-def _check_can_wait_for_backups(intent: Intent, draft: Draft, current: VaultPolicy) -> None:
-    policy = parse_policy(draft.new_policy) if draft.new_policy else current
-    if policy.erase_after_backup and intent.history is None and intent.type != SIGN:
-        raise wrong_state("`erase_after_backup` needs a proved history. Switch the vault to one first.")
 
 
 def _collect_voters(intent: Intent, context: CreationContext, draft: Draft) -> RequestVoters:

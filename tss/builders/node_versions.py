@@ -14,8 +14,6 @@ from vaults.models import Node
 from wire.policy.required_approvals import RequiredVote, all_voters
 from wire.software_version import parse_version
 
-PROVED_HISTORY, REQUESTER_VOTES = "0.5.0", "0.6.0"
-
 
 def find_min_software(feature: str = "") -> str:
     """Return the oldest node version for a new request. `feature` is the release of its newest feature."""

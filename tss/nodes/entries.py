@@ -1,8 +1,4 @@
-"""The list of a vault's completed requests, and the endpoint from which nodes fetch those that they lack.
-
-Besides the entries of a proved history, the list has the unproved requests that gave shares to other nodes or
-took them away. From those, a node learns of Recovery groups, and that it has been replaced (R28).
-"""
+"""The list of a vault's entries, and the endpoint from which nodes fetch those that they lack."""
 
 import json
 from typing import Any
@@ -11,7 +7,6 @@ from tss import proofs
 from tss.models import HistoryEntry
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
-from tss.unproved_gate import UnprovedPast, open_unproved_past
 from vaults.models import Vault
 from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS, MAX_LISTED_ENTRIES
@@ -21,10 +16,9 @@ _MAX_RESPONSE_BYTES = 8 << 20
 
 
 def list_digests(vault: Vault) -> list[str]:
-    """Return the digests of the unproved requests and then the ids of the entries, each oldest first."""
+    """Return the ids of the vault's entries, oldest first."""
     entries = HistoryEntry.objects.filter(vault=vault).order_by("pk").values_list("entry_id", flat=True)
-    past = open_unproved_past(vault)
-    return [*(past.list_digests() if past else ()), *entries]
+    return list(entries)
 
 
 def list_page(vault: Vault, page: int) -> dict[str, Json]:
@@ -46,11 +40,10 @@ def handle_entries(request: NodeRequest) -> dict[str, Json]:
         vault_id = fields.text("vault_id", max_length=64)
         digests = [each.hex() for each in fields.hex_list("digests", 32, max_length=MAX_HISTORIC_REQUESTS)]
     vault = require_held_vault(node, vault_id)
-    past = open_unproved_past(vault)
-    unproved, bytes_left = set(past.list_digests() if past else ()), _MAX_RESPONSE_BYTES
+    bytes_left = _MAX_RESPONSE_BYTES
     entries: list[Json] = []
     for digest in dict.fromkeys(digests):
-        if (entry := _load_entry(vault, digest, past if digest in unproved else None)) is None:
+        if (entry := _load_entry(vault, digest)) is None:
             continue
         bytes_left -= proofs.measure_change(entry)
         if entries and bytes_left < 0:
@@ -59,8 +52,6 @@ def handle_entries(request: NodeRequest) -> dict[str, Json]:
     return {"entries": entries}
 
 
-def _load_entry(vault: Vault, entry_id: str, past: UnprovedPast | None) -> dict[str, Any] | None:
-    if past is not None:
-        return past.serialize_request(entry_id)
+def _load_entry(vault: Vault, entry_id: str) -> dict[str, Any] | None:
     rows = HistoryEntry.objects.filter(vault=vault, entry_id=entry_id)
     return next(map(json.loads, rows.values_list("content", flat=True)), None)

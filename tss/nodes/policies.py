@@ -4,7 +4,6 @@ The coordinator only relays here: every node verifies the response against its o
 """
 
 from collections.abc import Sequence
-from itertools import islice
 from typing import Any
 
 from django.db import transaction
@@ -17,7 +16,6 @@ from tss.nodes import entries, erase_delivery, saved_shares
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
 from tss.sync import policy_updates, proof_cache
-from tss.unproved_gate import open_unproved_past
 from vaults import services as vaults
 from vaults.errors import invalid
 from vaults.models import Node, Vault
@@ -121,23 +119,17 @@ def _find_missed_changes(
     vault: Vault, statement: policy_statement.SignedPolicyStatement
 ) -> list[dict[str, Any]]:
     """Return the changes from the first one that the node has not applied: a page, and one more if any."""
-    past = open_unproved_past(vault)
-    unproved = past.list_changes() if past else []
     # The vault's row was read before the node's announcement was cleared, so its tip may be outdated.
     tip = history.load_tip(vault.pk)
     chain = history.load_chain(vault.pk, tip, proofs.NOTHING_VERIFIED.changes_until)
-    intents = list(
-        map(parse_intent, [*(each.intent for each in unproved), *(each["intent"] for each in chain)])
-    )
+    intents = [parse_intent(each["intent"]) for each in chain]
     first = next((at for at, each in enumerate(intents) if _is_missed(each, statement)), None)
     if first is None:
         return []
     # A statement does not show whether the node has these entries, and the missed one needs them.
-    while first > len(unproved) and _leaves_no_trace(intents[first - 1]):
+    while first > 0 and _leaves_no_trace(intents[first - 1]):
         first -= 1
-    older = past.serialize_changes(unproved[first:], confirm=True) if past else ()
-    missed = [*islice(older, _MAX_CHANGES + 1), *chain[max(0, first - len(unproved)) :]]
-    return missed[: _MAX_CHANGES + 1]
+    return chain[first : first + _MAX_CHANGES + 1]
 
 
 def _is_missed(intent: Intent, statement: policy_statement.SignedPolicyStatement) -> bool:

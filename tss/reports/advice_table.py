@@ -227,7 +227,7 @@ _ROWS: dict[str, Advice] = {
         "keep all nodes of the earlier attempt running, so that they complete or abandon its key shares",
     ),
     """pending_change source_not_certified target_not_certified unproved_request bad_decree
-    unconfirmed_set disputed_source""": Advice(
+    disputed_source""": Advice(
         Who.HOLDER,
         Retry.AFTER_FIX,
         "read the refusal on the node's own page, and call the other holders, because the node cannot "

@@ -8,8 +8,7 @@ from tss.freezes import is_stopped_by_freeze
 from tss.models import CeremonyState, RequestType, ShareSet, State, TssRequest
 from tss.requests.erase_safety import find_erase_risk
 from tss.requests.stalled import find_unfinished_dealing
-from tss.unproved_gate import open_unproved_past
-from tss.vault_snapshot import VaultSnapshot, load_vault_snapshot
+from tss.vault_snapshot import VaultSnapshot, load_live_sets, load_vault_snapshot
 from tss.vote_tally import tally_votes
 from vaults import upgrades
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
@@ -169,29 +168,20 @@ def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultSnaps
     link = intent.history
     if intent.type == RequestType.SIGN:
         return ""
-    if link is None and vault.history_tip:
-        return "the vault has switched to a proved history since the request was created"
     if link is None:
-        return _find_unproved_problem(request, intent)
+        return "the request is not part of a proved history, which every change of a vault now needs"
     if link.after.hex() != vault.history_tip:
         return "the vault's policy or Main group has changed since the request was created"
     if not link.after and not upgrades.is_finished(PROVED_HISTORY_SINCE):
         return "the coordinator's operator is preparing a rollback to a release without proved histories"
-    if link.sets and (problem := _find_unproved_problem(request, intent)):
-        return problem
+    if link.sets and {*link.sets} != {*load_live_sets(request.vault_id)}:
+        return "the key shares of one of the vault's groups have changed since the request was created"
     if vault.history_conflict and not link.settles:
         return "the vault's history has a conflict, which must be settled first"
     if intent.type == RequestType.ERASE and intent.source:
         state = history.load_state(request.vault_id)
         return find_erase_risk(state, link, intent.source.certificate_hash, request.target_group)
     return ""
-
-
-def _find_unproved_problem(request: TssRequest, intent: Intent) -> str:
-    if intent.source is None:
-        return "every new key needs a proved history, so create the request again"
-    past = open_unproved_past(request.vault, intent)
-    return past.find_problem(intent) if past else ""
 
 
 def _find_roster_problem(request: TssRequest, intent: Intent) -> str:

@@ -16,7 +16,6 @@ from tss.requests.writes import batched_request_writes
 from tss.restore import confirmations, current_rows, records, refreshes
 from tss.restore.verification import load_entry
 from tss.sync import policy_updates
-from tss.unproved_gate import open_unproved_past
 from tss.upload import Upload
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -24,7 +23,7 @@ from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Vault
 from wire.history.state import Entry, Side, VaultState
 from wire.intents import erase_proof
-from wire.intents.intent import CONVERTED, ERASE, EXPORT, GOVERNANCE_TYPES, REFRESH, NamedSet
+from wire.intents.intent import CONVERTED, ERASE, EXPORT, GOVERNANCE_TYPES, RECOVERY, REFRESH, NamedSet
 
 
 def restore_entry(vault: Vault, upload: Upload) -> None:
@@ -39,8 +38,7 @@ def restore_entry(vault: Vault, upload: Upload) -> None:
         confirmations.require_confirmation(upload, None, doubt)
     if intent.extends_chain and not _is_continued(vault, intent.digest()):
         confirmations.check_not_ended_otherwise(upload)
-        if past := open_unproved_past(vault):
-            past.check_deciders_not_erased(upload)
+        _check_deciders_not_erased(vault, upload)
     history.store_entry(vault.pk, upload.completed)
     if intent.type == EXPORT:
         vaults.mark_exported(vault)
@@ -75,6 +73,17 @@ def follow_history(actor: Actor, vault: Vault, choice: bytes = b"") -> bool:
     stored = set(map(bytes.fromhex, hashes))
     side = history_sides.choose_side(state, history.load_tip(vault.pk), stored, choice)
     return _Follower(actor, vault, state, side, stored).follow()
+
+
+def _check_deciders_not_erased(vault: Vault, upload: Upload) -> None:
+    """Require a confirmation if an unproved Erase ended the deciders, because no conflict would show that."""
+    source = upload.completed.intent.source
+    if source is None or source.role != "recovery" or not records.can_store_group(vault, source.group_id):
+        return
+    if Erasure.objects.filter(history.select_unproved("request__digest"), group__pk=source.group_id).exists():
+        main = current_rows.find_main(vault)
+        doubt = "a Recovery group that was to be erased has decided the change"
+        confirmations.require_confirmation(upload, parse_manifest(main.manifest) if main else None, doubt)
 
 
 def _is_continued(vault: Vault, digest: bytes) -> bool:
@@ -169,8 +178,14 @@ class _Follower:
 
         `late` has the successors found so far. There can be many if the switch was withheld.
         """
-        past = open_unproved_past(self._vault) if live in self._side.chain[0].link.sets else None
-        return past is not None and past.is_late_dealing(key, {live.certificate_hash, *late})
+        if live not in self._side.chain[0].link.sets:
+            return False
+        intent = parse_intent(TssRequest.objects.get(ceremonies__share_set=key).intent)
+        # Former holders of a Recovery group may have invented a Recovery for a database that did not know of
+        # their replacement. Nodes upload a true one again, which then needs a confirmation.
+        is_doubted = intent.type == RECOVERY and not history.load_tip(self._vault.pk)
+        follows = intent.target.certificate_hash in {live.certificate_hash, *late}
+        return intent.history is None and follows and not is_doubted
 
     def _record(self, dealings: list[Entry]) -> None:
         """Record the requests and share sets of this side that have no rows yet, oldest first."""

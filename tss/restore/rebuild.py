@@ -12,23 +12,13 @@ from tss.errors import ItemRefused, StaleRowError
 from tss.models import HistoryEntry, RequestType, ShareSet, State, TssRequest, UnconfirmedUpload
 from tss.requests import expiry
 from tss.requests.writes import batched_request_writes
-from tss.restore import attachments, confirmations, proved, records, verification
+from tss.restore import attachments, confirmations, proved, records, unproved, verification
 from tss.sync import policy_updates
-from tss.unproved_gate import open_unproved_past
 from tss.upload import Upload
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Vault
 from wire.intents.intent import KEY_CREATION_TYPES, SHARING_TYPES
-
-# An unproved request is easiest to believe while its signers are still the holders. So those that take power
-# away from holders come after those that may use it.
-_ORDER = (
-    *KEY_CREATION_TYPES,
-    RequestType.POLICY_CHANGE,
-    RequestType.KEY_GEN_FROM_KEY_GROUP,
-    RequestType.REFRESH,
-)
 
 
 def find_lacking(digests: Collection[str]) -> set[str]:
@@ -44,12 +34,10 @@ def find_lacking(digests: Collection[str]) -> set[str]:
     }
 
 
-def rank_upload(upload: Upload) -> tuple[bool, int, int]:
+def rank_upload(upload: Upload) -> tuple[bool, int]:
     """Return the key by which to sort the uploads of one call. Any order leads to the same proved state."""
     intent = upload.completed.intent
-    if intent.history is not None:
-        return True, 0, 0
-    return False, _ORDER.index(intent.type) if intent.type in _ORDER else len(_ORDER), intent.not_before
+    return (True, 0) if intent.history else (False, intent.not_before)
 
 
 def restore_request(upload: Upload) -> None:
@@ -86,10 +74,8 @@ def _restore_locked(vault: Vault, upload: Upload) -> None:
         )
     if completed.intent.history is not None:
         proved.restore_entry(vault, upload)
-    elif past := open_unproved_past(vault, completed.intent):
-        past.restore(upload)
     else:
-        raise ItemRefused("unproved_request", "the vault has had a proved history since its first key")
+        unproved.restore_unproved(vault, upload)
     UnconfirmedUpload.objects.filter(digest=completed.digest).delete()
     policy_updates.announce_governance_change(vault.pk)
     expiry.recheck_requests(vault)

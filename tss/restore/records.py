@@ -32,7 +32,7 @@ from tss.representation import milliseconds
 from tss.requests.lifecycle import record_creation, transition
 from tss.selectors import count_scope
 from tss.sync import notify_nodes
-from tss.vote_tally import count_minimum_voters, tally_votes
+from tss.vote_tally import count_minimum_voters
 from vaults import row_counts
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -40,7 +40,7 @@ from vaults.models import Group, GroupType, Holder, Member, Node, Vault
 from vaults.selectors import parse_id
 from wire.history.entry import CompletedRequest
 from wire.holders.manifest import Manifest, is_bound_group_id
-from wire.intents.intent import GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
+from wire.intents.intent import MAX_LIFETIME_MS, POLICY_CHANGE, Intent
 from wire.policy.required_approvals import SOURCE, TARGET, all_voters, required_votes
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE
@@ -247,13 +247,6 @@ def _store_approvals(request: TssRequest, completed: CompletedRequest) -> None:
     ]
     stored = set(request.approvals.values_list("node", "kind"))
     Approval.objects.bulk_create(row for row in rows if (row.node_id, row.kind) not in stored)
-    # Nodes that have missed an unproved change verify it by these rows.
-    is_needed = completed.intent.history is None and request.type in GOVERNANCE_TYPES
-    if stored and is_needed and not all(tally.won for tally in tally_votes(request)):
-        for row in rows:
-            request.approvals.filter(node=row.node_id, kind=row.kind).update(
-                decision=APPROVE, reason="", signed=row.signed
-            )
 
 
 def _record_ceremony(request: TssRequest, certificate: Certificate) -> Ceremony:

@@ -173,12 +173,9 @@ def apply(before: Governance, intent: Intent) -> Governance | None:
         ) and intent.target.group_id != main
     else:
         is_entitled = intent.type == POLICY_CHANGE and source.group_id == main
-    return apply_unchecked(before, intent) if is_entitled else None
-
-
-def apply_unchecked(before: Governance, intent: Intent) -> Governance:
-    """Return the governance after a PolicyChange, RoleChange or Recovery that the caller has accepted."""
-    main, target = before.main_group_id, intent.target.group_id
+    if not is_entitled:
+        return None
+    target = intent.target.group_id
     if intent.type == POLICY_CHANGE:
         return replace(before, policy_hash=intent.new_policy_hash)
     if target == main:

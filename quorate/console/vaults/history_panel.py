@@ -12,11 +12,7 @@ from tss.history_sides import map_dealings
 from tss.models import OPEN_STATES, ShareSet, TssRequest
 from tss.restore.verification import load_entry
 from tss.vault_snapshot import GOVERNING_TYPES
-from vaults import selectors
 from vaults.models import Node, Vault
-from vaults.representation import list_nodes_to_upgrade
-from vaults.responses import OutdatedNode
-from wire.intents.intent import PROVED_HISTORY_SINCE
 
 
 @dataclass(frozen=True)
@@ -33,16 +29,13 @@ class ConflictSide:
 class HistoryPanel:
     """The data for the history panel, beyond the vault's own columns.
 
-    * `request_id` names the open request that would prove the history or settle its conflict. `form_url`
-      leads to the form for such a request, and is "" if the viewer may not create requests.
-    * `old_nodes` must be upgraded to `version` before the history can be proved.
+    `request_id` names the open request that would prove the history or settle its conflict. `form_url` leads
+    to the form for such a request, and is "" if the viewer may not create requests.
     """
 
     request_id: str = ""
     form_url: str = ""
-    old_nodes: Sequence[OutdatedNode] = ()
     sides: Sequence[ConflictSide] = ()
-    version: str = PROVED_HISTORY_SINCE
 
 
 def load_history_panel(viewer: Viewer, vault: Vault) -> HistoryPanel | None:
@@ -56,8 +49,7 @@ def load_history_panel(viewer: Viewer, vault: Vault) -> HistoryPanel | None:
     form_url = reverse(form, args=[vault.pk]) if vault.organisation_id in viewer.works_in else ""
     if vault.history_conflict:
         return HistoryPanel(request_id, form_url, sides=_list_sides(vault))
-    old_nodes = list_nodes_to_upgrade(selectors.groups_with_nodes(vault))
-    return HistoryPanel(request_id, form_url, old_nodes)
+    return HistoryPanel(request_id, form_url)
 
 
 def find_open_request(vault: Vault) -> str:

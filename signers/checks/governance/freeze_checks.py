@@ -1,13 +1,11 @@
 """Checks for vault freezes: whose freeze is accepted, and which requests it stops."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
-from mpc.certificate import Certificate
 from signers.checks.governance.acceptances import is_waived
 from signers.checks.history.proved_history import ProvedHistory
 from signers.checks.request_warnings import is_restored
 from signers.checks.rules.local_policy import LocalPolicy
-from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import RefusalError, format_utc, sanitize
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
@@ -17,14 +15,11 @@ from wire.trust_anchor import TrustAnchor
 from wire.votes.freeze import FROZEN_TYPES, MAX_AHEAD_MS, SignedFreeze
 
 
-def verify_and_store_freeze(
-    store: NodeStore, data_key: DataKey, freeze: SignedFreeze, offered: Iterable[Certificate] = ()
-) -> bool:
+def verify_and_store_freeze(store: NodeStore, data_key: DataKey, freeze: SignedFreeze) -> bool:
     """Verify a holder's signed freeze and store it. Return whether it is newer than this holder's last
     freeze.
 
-    `offered` is a certificate chain that ends with a share set of that holder. It counts only in an unproved
-    vault. Raises RefusalError: bad_freeze, no_anchor, not_a_holder, revoked_node.
+    Raises RefusalError: bad_freeze, no_anchor, not_a_holder, revoked_node.
     """
     try:
         freeze.verify()
@@ -43,9 +38,7 @@ def verify_and_store_freeze(
             "revoked_node", f"node {node_id} was replaced in this vault, so it cannot freeze the vault"
         )
     if node_id not in _list_holders(store, data_key, record.anchor):
-        past = open_unproved_past(store, data_key, freeze.vault_id)
-        if past is None or node_id not in past.list_shown_holders(list(offered)):
-            raise RefusalError("not_a_holder", f"node {node_id} holds no share of vault {freeze.vault_id}")
+        raise RefusalError("not_a_holder", f"node {node_id} holds no share of vault {freeze.vault_id}")
     try:
         store.cards.check(freeze.card)
     except RefusalError as error:
@@ -70,7 +63,7 @@ def list_binding_freezes(store: NodeStore, intent: Intent) -> list[SignedFreeze]
     A group with an undecided set cannot be reshared, so a new group must be able to take its place.
     """
     freezes, digest = store.freezes.active(intent.vault_id), intent.digest().hex()
-    if intent.type != KEY_GEN_FROM_KEY_GROUP or intent.history is None:
+    if intent.type != KEY_GEN_FROM_KEY_GROUP:
         return freezes
     names = [(each, f"{each.card.node_id} {each.time}") for each in freezes]
     return [

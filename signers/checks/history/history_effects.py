@@ -3,8 +3,8 @@
 from contextlib import suppress
 
 from signers.checks.history.removed_holders import record_removals
+from signers.checks.history.switch import open_switch_checks
 from signers.checks.payments.payment_memory import record_takeovers
-from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
@@ -27,6 +27,11 @@ from wire.intents.intent import (
 _DROPPED = (
     "the settlement of a conflict has put your key share out of use, and new backups leave it out. Keep this"
     " node and its backups until the Main holders confirm that the group has completed a Refresh."
+)
+_UNNAMED = (
+    "the vault's proved history does not name your key share, so you may have been removed or have missed a"
+    " Refresh. Your node keeps the share. Ask the other holders. Only if they confirm that nobody needs it,"
+    " delete this node and its backups, provided that it has no other shares."
 )
 _REPLACED = (
     "your key share has been replaced, and your node will erase it. Keep this node and its backups until"
@@ -55,6 +60,7 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
     if not state.conflict:
         _end_restrictions(store, state, side, bytes.fromhex(before.applied))
         _schedule_erasures(store, data_key, side, vault_id)
+        _report_unnamed_shares(store, data_key, state, side.chain[0].intent)
     elif status.conflict != before.conflict:
         text = f"Vault {store.vault_names.label(vault_id)}: {describe_conflict(status)}."
         store.notices.add(HolderNotice(f"{EVENT} conflict {max(state.conflict).hex()}", text, store.now()))
@@ -115,9 +121,17 @@ def _build_status(state: VaultState, side: Side, before: HistoryStatus) -> Histo
     )
 
 
-def _notify(store: NodeStore, vault_id: str, key: str, text: str) -> None:
+def _notify(store: NodeStore, vault_id: str, key: str, text: str) -> bool:
     text = f"Vault {store.vault_names.label(vault_id)}: {text}"
-    store.notices.add(HolderNotice(f"{EVENT} {key}", text, store.now()))
+    return store.notices.add(HolderNotice(f"{EVENT} {key}", text, store.now()))
+
+
+def _report_unnamed_shares(store: NodeStore, data_key: DataKey, state: VaultState, root: Intent) -> None:
+    """Tell a holder who may have slept through an unproved removal, which erases nothing (R28)."""
+    if switch := open_switch_checks(store, data_key, root.vault_id):
+        for share in switch.list_unnamed_shares(root, {each.set_hash for each in state.entries.values()}):
+            if _notify(store, root.vault_id, f"unnamed {share.session_id}", _UNNAMED):
+                store.log("unnamed_share", f"group {share.group_id}: {_UNNAMED}")
 
 
 def describe_conflict(status: HistoryStatus) -> str:
@@ -146,8 +160,8 @@ def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Inte
         own_share.group_id if own_share else proved.get(live.certificate_hash, live.group_id)
     ):
         return
-    past = open_unproved_past(store, data_key, root.vault_id)
-    if not (past and past.switch.keeps_own_set(root, live, certificate, proved)):
+    switch = open_switch_checks(store, data_key, root.vault_id)
+    if not (switch and switch.keeps_own_set(root, live, certificate, proved)):
         anchors.make_newest(certificate, root.vault_id, live.group_id, data_key)
 
 

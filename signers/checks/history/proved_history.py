@@ -13,14 +13,14 @@ from signers.checks.governance.acceptances import may_use_ended_source, raise_un
 from signers.checks.governance.approvals import load_exclusions
 from signers.checks.governance.vote_counting import count_votes
 from signers.checks.history import history_effects
-from signers.checks.unproved_gate import open_unproved_past
+from signers.checks.history.switch import open_switch_checks
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.history import HistoryStatus
-from signers.store.tables.vault_kinds import UNKNOWN, UNPROVED
+from signers.store.tables.vault_kinds import UNKNOWN
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
@@ -48,15 +48,12 @@ from wire.trust_anchor import TrustAnchor
 UNKNOWN_HISTORY, UNPROVED_REQUEST, CONFLICT = "unknown_history", "unproved_request", "history_conflict"
 MISSING_ENTRIES = "missing_entries"
 _MAX_CACHED_VAULTS = 16
-_NOT_PART = "the vault has a proved history, but the request would not be part of it"
 
 
 def check_kind(intent: Intent, kind: str) -> None:
-    """Refuse a change that relies on identity keys, unless its vault is known to be unproved (R40)."""
+    """Refuse a switch until the node knows whether the vault's first key is unproved (R40)."""
     if kind == UNKNOWN and not (intent.history and intent.history.after):
         raise RefusalError(UNPROVED_REQUEST, "this node must first download the request for the vault's key")
-    if kind != UNPROVED and intent.history is None:
-        raise RefusalError(UNPROVED_REQUEST, _NOT_PART)
 
 
 def check_link(intent: Intent, status: HistoryStatus | None) -> None:
@@ -65,7 +62,7 @@ def check_link(intent: Intent, status: HistoryStatus | None) -> None:
     if intent.source is None or (status is None and not (link and link.after)):
         return
     if intent.sign is None and link is None:
-        raise RefusalError(UNPROVED_REQUEST, _NOT_PART)
+        raise RefusalError(UNPROVED_REQUEST, "the vault has switched to a proved history")
     if status is not None and status.conflict and not (link and link.settles):
         used = f"{intent.policy_hash.hex()}:{intent.source.certificate_hash.hex()}"
         if intent.sign is None or used not in status.usable.split():
@@ -164,8 +161,8 @@ class ProvedHistory:
     ) -> None:
         """Refuse a valid entry that only this node's holder may let in."""
         store, intent = self._store, completed.intent
-        if intent.extends_chain and (past := open_unproved_past(store, self._data_key, anchor.vault_id)):
-            past.switch.check_entry(anchor, completed)
+        if intent.extends_chain and (switch := open_switch_checks(store, self._data_key, anchor.vault_id)):
+            switch.check_entry(anchor, completed)
         if intent.type in GOVERNANCE_TYPES and not is_confirmed:
             exclusions = load_exclusions(store, intent)  # R6, R13
             if exclusions.revoked & completed.approvers:

@@ -5,17 +5,17 @@ from collections.abc import Collection
 from mpc.certificate import Certificate
 from signers.checks.governance.acceptances import raise_unless_waived
 from signers.checks.history.proved_history import UNKNOWN_HISTORY, ProvedHistory
+from signers.checks.history.switch import open_switch_checks
 from signers.checks.holders.roster import TrustedPeers
 from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.share_sets import certificate_chain, erase_checks, type_rules
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
 from signers.checks.share_sets.lineage import may_replace
-from signers.checks.unproved_gate import open_unproved_past
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main
+from signers.store.tables.anchors import AnchorStore, NewestSet, moves_main
 from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
@@ -67,21 +67,18 @@ def verify_share_sets(
     """
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
     anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
-    past, hearsay = open_unproved_past(store, data_key, vault_id), set[bytes]()
-    if past and intent.history and intent.makes_shares:
+    switch, hearsay = open_switch_checks(store, data_key, vault_id), set[bytes]()
+    if switch and intent.makes_shares:
         # These sets supersede none, and may be filed under the wrong group.
-        hearsay = past.switch.find_hearsay(history.list_entries(anchor))
+        hearsay = switch.find_hearsay(history.list_entries(anchor))
     offered = certificate_chain.parse_certificates(documents.certificates)
     verifier = CertificateVerifier(anchors, data_key, anchor, offered)
-    if past and intent.is_switch:
-        anchor = past.switch.check_request(
-            anchor, intent, manifest, VaultPolicy.parse(documents.policy.encode())
-        )
+    if switch and intent.is_switch:
+        anchor = switch.check_request(anchor, intent, manifest, VaultPolicy.parse(documents.policy.encode()))
     check_policy_is_current(intent, anchor.policy_hash)
     certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)
-    # The holder is warned of a set that stays unfiled (`signers/checks/request_warnings.py`).
-    file_set(store, data_key, vault_id, certificate, source.group_id)
+    check_group_vault(store.database, vault_id, source.group_id)
     target, target_certificate = intent.target, None
     if target.certificate_hash:
         target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
@@ -91,18 +88,18 @@ def verify_share_sets(
         check_new_group_id(store, intent, manifest)
     _check_source_is_newest(anchors, intent, source, anchor, history, hearsay)
     if peers.own.node_id in source_manifest.node_ids:
-        _check_not_former_main(store, peers, anchor, source, documents, verifier)
+        _check_not_former_main(store, anchor, source)
     _check_target_is_newest(anchors, intent, target_certificate, hearsay)
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
-        _check_can_become_main(intent, anchor)
+        _check_can_become_main(intent)
     # A switch names its target among its sets, which are checked below.
     if target_certificate and target.certificate_hash != source.certificate_hash and not intent.is_switch:
         _check_target_is_filed(store, peers, intent, source_manifest, target_certificate)
     for named in intent.history.sets if intent.history else ():
-        if past is None:
+        if switch is None:
             raise RefusalError(UNKNOWN_HISTORY, "the vault has been proved from its first key")
-        past.switch.check_named_set(intent, named, verifier)
+        switch.check_named_set(intent, named, verifier)
     erase_checks.check_not_erased(store, intent)
     if intent.type == ERASE:
         _check_erase(store, intent, source, anchor, verifier, history)
@@ -139,19 +136,13 @@ def _check_source_is_newest(
         history.reinstate(anchor, intent, source.named_set, has_ended=False)
 
 
-def _check_not_former_main(
-    store: NodeStore,
-    peers: TrustedPeers,
-    anchor: TrustAnchor,
-    source: GroupReference,
-    documents: RequestDocuments,
-    verifier: CertificateVerifier,
-) -> None:
-    """Refuse to use a former Main group, unless a RoleChange has kept it as a Signing group (R16)."""
-    if not _is_former_main(store, anchor, source):
+def _check_not_former_main(store: NodeStore, anchor: TrustAnchor, source: GroupReference) -> None:
+    """Refuse to use a former Main group, unless a known change has kept it as a Signing group (R16)."""
+    if source.role != "main" or source.group_id == anchor.main_group_id:
         return
-    past = open_unproved_past(store, peers.data_key, anchor.vault_id)
-    if not (past and past.was_kept_for_signing(peers, verifier, documents.decrees, source.group_id)):
+    status = store.history.status(anchor.vault_id)
+    is_usable = status is not None and source.certificate_hash.hex() in status.usable
+    if not is_usable and not store.anchors.was_kept_for_signing(anchor.vault_id, source.group_id):
         raise RefusalError(
             "source_not_main",
             f"group {source.group_id} is no longer the Main group, and this node has seen no RoleChange"
@@ -179,7 +170,8 @@ def _check_target_is_filed(
 ) -> None:
     """Refuse a target set of a proved vault that no entry has given to the target group."""
     # The target proves nothing, yet a Recovery takes its holders and threshold from this certificate.
-    is_filed = file_set(store, peers.data_key, intent.vault_id, certificate, intent.target.group_id)
+    check_group_vault(store.database, intent.vault_id, intent.target.group_id)
+    is_filed = store.anchors.group_of(certificate.hash(), intent.vault_id) == intent.target.group_id
     # A receiver has no authority, and has not downloaded the vault's entries if it is just joining.
     is_receiver = intent.makes_shares and peers.own.node_id not in source_manifest.node_ids
     if intent.history is not None and not is_filed and not is_receiver:
@@ -217,39 +209,16 @@ def _check_retires(
         for retired in intent.retires:
             _check_retired_is_newest(store.anchors, intent.vault_id, retired, verifier, hearsay)
     except RefusalError as refusal:
-        if intent.history is None or not moves_main(intent, anchor):
+        if not moves_main(intent, anchor):
             raise
         # Dealers may know different sets of a lost Main group. In a proved history, its id is enough.
         raise_unless_waived(store, intent, refusal, "Only if those shares are lost")
 
 
-def file_set(
-    store: NodeStore, data_key: DataKey, vault_id: str, certificate: Certificate, group_id: str
-) -> bool:
-    """Return whether a set is filed under its group. In a proved vault, only an entry can file it.
-
-    Raises RefusalError group_in_other_vault.
-    """
-    if store.anchors.group_of(certificate.hash(), vault_id) == group_id:
-        return True
-    check_group_vault(store.database, vault_id, group_id)
-    past = open_unproved_past(store, data_key, vault_id)
-    return past is not None and past.file(certificate, group_id)
-
-
-def _is_former_main(store: NodeStore, anchor: TrustAnchor, source: GroupReference) -> bool:
-    """Return whether a set is that of a former Main group, which no known change has kept in use (R16)."""
-    if source.role != "main" or source.group_id == anchor.main_group_id:
-        return False
-    status = store.history.status(anchor.vault_id)
-    is_usable = status is not None and source.certificate_hash.hex() in status.usable
-    return not is_usable and not store.anchors.was_kept_for_signing(anchor.vault_id, source.group_id)
-
-
 def check_new_group_id(store: NodeStore, intent: Intent, manifest: Manifest) -> None:
     """Refuse an id that another group may have (R36).
 
-    A first key and an unproved request can also use an id that an older release has chosen.
+    A first key can also use an id that an older release has chosen.
     """
     group_id = manifest.group_id
     is_derived = is_bound_group_id(intent.vault_id, group_id) and has_derived_id(manifest)
@@ -273,14 +242,10 @@ def _check_keeps_recovery_share(
             )
 
 
-def _check_can_become_main(intent: Intent, anchor: TrustAnchor) -> None:
+def _check_can_become_main(intent: Intent) -> None:
     """Refuse a change of the Main group that the nodes, or a restored coordinator, would not apply (R16)."""
     if intent.target.role == "recovery":
         raise RefusalError("wrong_role", "a Recovery group cannot be promoted: use a Recovery request")
-    if intent.history is None and not is_later(intent, anchor):
-        raise RefusalError(
-            "backdated", "the request is not dated after the last change of the Main group: create a new one"
-        )
 
 
 def _check_retired_is_newest(

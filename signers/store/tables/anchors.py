@@ -404,11 +404,6 @@ def moves_main(intent: Intent, anchor: TrustAnchor) -> bool:
     return intent.type == RECOVERY and intent.target.group_id != anchor.main_group_id
 
 
-def is_later(intent: Intent, anchor: TrustAnchor) -> bool:
-    """Return whether the intent was requested after the last change of the Main group in the anchor (R16)."""
-    return intent.not_before > anchor.main_since
-
-
 def first_anchor(intent: Intent, certificate: Certificate) -> TrustAnchor:
     """Return the initial trust anchor of a vault, from its KeyGen or Import and the verified final
     certificate.

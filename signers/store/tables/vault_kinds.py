@@ -11,9 +11,9 @@ from signers.store.tables.facts import Fact, Facts
 from signers.store.tables.history import RequestHistory
 from wire.intents.intent import Intent
 
-# A PROVED vault has been proved from its first key, and a SWITCHED vault since its switch. The kind is
-# UNKNOWN until the node has the first intent, an entry or a share. The node then treats the vault as PROVED.
-PROVED, SWITCHED, UNPROVED, UNKNOWN = "proved", "switched", "unproved", "unknown"
+# A vault's kind is that of its first key, also after a switch. It is UNKNOWN until the node has the first
+# intent, an entry or a share. The node then treats the vault as PROVED.
+PROVED, UNPROVED, UNKNOWN = "proved", "unproved", "unknown"
 
 
 class VaultKinds(Table):
@@ -32,7 +32,7 @@ class VaultKinds(Table):
             return UNKNOWN
         history = RequestHistory(self._database)
         for fact in Facts(self._database).about(f"first key {anchor.certificate_hash.hex()}"):
-            return SWITCHED if fact.value == UNPROVED and history.status(vault_id) else fact.value
+            return fact.value
         # A node gets no share of a proved vault without the root of its history.
         sql = "SELECT 1 FROM share_sets WHERE vault_id = ? AND certificate <> ?"
         if not history.status(vault_id) and not self._rows(sql, vault_id, b""):

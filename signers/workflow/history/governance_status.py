@@ -53,8 +53,8 @@ def history_status(store: NodeStore, vault_id: str) -> str:
         return f"{kind}, and this node has not downloaded it yet"
     if status is None:
         return (
-            "not proved, so former holders can deceive a node that has missed their replacement. Upgrade"
-            " the nodes, and switch the vault to a proved history on its page in the console"
+            "not proved, so the vault can only sign and freeze. Choose Switch to a proved history on its page"
+            " in the console. If the vault has already switched, look for `changes accept` in this node's log"
         )
     if status.conflict:
         return f"in CONFLICT, because {describe_conflict(status)}"

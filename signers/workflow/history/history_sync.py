@@ -1,7 +1,6 @@
 """The download of the completed requests of a vault that the coordinator lists and this node lacks.
 
-Every holder thereby has the vault's whole history, learns of each group while its dealers are still holders,
-and erases a share that was retired while it slept (R28).
+Every holder thereby has the vault's whole history, and erases a share that was retired while it slept (R28).
 
 Storing entries computes the vault's whole state, so verified entries are stored in batches of growing size.
 Nothing reads an entry that waits for its batch, so the node acts as if the coordinator still withheld it.
@@ -89,22 +88,17 @@ class HistorySync(NodePart):
         download.missing.extendleft(digest for digest in wanted[::-1] if digest not in download.asked)
         for documents in fetched.values():
             try:
-                self._handle(transport, download, documents)
+                self._handle(download, documents)
             except RefusalError as refusal:
                 self._log_once(documents.digest, refusal)
 
     @refuse_on_error()
-    def _handle(
-        self, transport: CoordinatorTransport, download: _Download, documents: HistoryDocuments
-    ) -> None:
+    def _handle(self, download: _Download, documents: HistoryDocuments) -> None:
         intent = Intent.parse(documents.intent.encode())
         if intent.vault_id == download.vault_id and intent.history is not None:
             anchor = self._store.anchors.require(download.vault_id, self._data_key).anchor
             download.batch.append((documents, verify_for_vault(documents, anchor)))
             download.batch_bytes += len(documents.encode())
-        elif intent.vault_id == download.vault_id:
-            self._store_batch(transport, download)  # The batch may have the switch, which ends such requests.
-            self._checks.learn_unproved(self._checks.load_anchor(intent), documents)
 
     def _store_batch(self, transport: CoordinatorTransport, download: _Download) -> None:
         batch, download.batch, download.batch_bytes = download.batch, [], 0

@@ -15,12 +15,12 @@ from signers.checks.governance import policy_enforcement
 from signers.checks.governance.policy_enforcement import KnownSet
 from signers.checks.history.proved_history import MISSING_ENTRIES
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
-from signers.checks.share_sets.source_and_target import file_set
 from signers.coordinator.responses import ShownGroup
 from signers.coordinator.transport import CoordinatorTransport
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
 from signers.store.engine.database import LockTakenOver
 from signers.store.tables.anchors import holders_of
+from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.policy_status import PolicyStatus
 from signers.store.tables.sessions import SessionRecord
 from signers.workflow.context import NodeContext, NodePart
@@ -200,7 +200,7 @@ class PolicySync(NodePart):
     def _verify_roster(
         self, anchor: TrustAnchor, verifier: CertificateVerifier, shown: ShownGroup
     ) -> Manifest:
-        """Parse a roster, verify it against its certificate, and file its set if it is vouched for."""
+        """Parse a roster, and verify it against its certificate."""
         manifest = Manifest.parse(shown.manifest.encode())
         certificate = verifier.verify(shown.certificate_hash, "source_not_certified")
         if (certificate.statement.context.manifest_hash, anchor.vault_id) != (
@@ -210,7 +210,7 @@ class PolicySync(NodePart):
             raise RefusalError(
                 "source_mismatch", "a roster from the coordinator does not match its certificate"
             )
-        file_set(self._store, self._data_key, anchor.vault_id, certificate, manifest.group_id)
+        check_group_vault(self._store.database, anchor.vault_id, manifest.group_id)
         return manifest
 
     def _anchor(self, vault_id: str) -> TrustAnchor:

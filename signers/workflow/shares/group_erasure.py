@@ -41,7 +41,7 @@ class EraseHandler(NodePart):
             with refuse_on_error():
                 checked = self._checks.check_erasure(shown)
                 intent, documents = checked.intent, shown.as_history()
-                if intent.history is not None and checked.source is not None:
+                if checked.source is not None:
                     entry = replace(documents, named=(checked.source.encode(),))
                     self._checks.add_erasure(intent, entry)
         except RefusalError as refusal:
@@ -56,8 +56,6 @@ class EraseHandler(NodePart):
                 log.warning("event=erase_refused code=%s detail=%s", refusal.code, sanitize(refusal.message))
             return False
         with self._store.database.transaction():
-            if intent.history is None:
-                self._store.history.save(documents, proved=True)
             retired = self._runner.lifecycle.retire_group(checked.intent, checked.policy)
             if retired:
                 event_notices.notify_group_erased(self._store, checked.intent, checked.policy)

@@ -8,12 +8,13 @@ from mpc.certificate import Certificate
 from mpc.dealing import FINISHED as FINISHED_ROUND
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
+from signers.checks.history.proved_history import parse_entries
+from signers.checks.history.switch import finish_unproved_ceremony
 from signers.checks.payments import payment_memory
 from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, parse_certificates
 from signers.checks.share_sets.erasure_rules import OVERDUE_MS
 from signers.checks.share_sets.lineage import may_replace
-from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import NodeError, RefusalError, SessionAbort
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
@@ -23,13 +24,14 @@ from signers.store.tables.notice_queue import EVENT, HolderNotice
 from signers.store.tables.requests import SUCCEEDED
 from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
 from signers.store.tables.shares import Quarantine, ShareRecord, share_associated_data
+from signers.store.tables.vault_kinds import UNPROVED
 from signers.store.tables.waiting_keys import import_name
 from signers.workflow.ceremonies.ceremony_state import CeremonyCache, LiveCeremony
 from signers.workflow.context import NodeContext, NodePart
 from wire.ceremonies.ceremony_handshake import ShareSetNote
 from wire.ceremonies.share_set_statement import ABANDONED, ERASED, SignedSetStatement
 from wire.history.proofs import find_unproved_receiver
-from wire.intents.intent import ExpectedKey, Intent, RetiredSets
+from wire.intents.intent import ExpectedKey, Intent, NamedSet, RetiredSets
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -52,8 +54,7 @@ def record_certified_set(
         store.vault_kinds.record_first_key(certificate.hash(), is_proved=intent.history is not None)
     store.anchors.apply_final_certificate(intent, certificate, data_key, store.now())
     # In a proved vault, only an entry changes other groups.
-    past = None if intent.history else open_unproved_past(store, data_key, intent.vault_id)
-    is_main = past is not None and past.apply_dealing(intent, certificate)
+    is_main = intent.history is None and finish_unproved_ceremony(store, data_key, intent, certificate)
     retired = [each for each in intent.retires if is_main or each.group_id == intent.target.group_id]
     store.anchors.retire(intent.vault_id, retired)
     return retired
@@ -111,8 +112,6 @@ class ShareLifecycle(NodePart):
             self.awaiting_entry |= set() if proofs else {intent.vault_id}
             raise SessionAbort("bad_share_proof", "a holder's proof of its new share is missing or invalid")
         if ceremony.receives:
-            if past := open_unproved_past(self._store, self._data_key, intent.vault_id):
-                past.distrust_earlier_claims(intent)
             self._adopt_share(record, ceremony, certificate)
         later = self._list_later_activated(record, ceremony) if intent.history else set()
         self._close_others(record, ceremony, later)
@@ -148,12 +147,11 @@ class ShareLifecycle(NodePart):
                     self.adopt_restored(held, documents.intent, documents.certificate)
 
     def adopt_restored(self, held: ShareRecord, intent_text: str, encoded: bytes) -> None:
-        """Make an activated share from a backup usable, if this verified certificate is that of its set."""
-        store, intent, certificate = (
-            self._store,
-            Intent.parse(intent_text.encode()),
-            Certificate.parse(encoded),
-        )
+        """Make an activated share from a backup usable, if this verified certificate is that of its set.
+
+        `intent_text` is empty for an unproved set, which then retires nothing.
+        """
+        store, certificate = self._store, Certificate.parse(encoded)
         is_superseded = share_set_rules.is_superseded(
             store.shares.of_group(held.group_id), held.group_id, held.epoch
         )
@@ -165,8 +163,12 @@ class ShareLifecycle(NodePart):
                 older = (each for each in store.shares.of_group(held.group_id) if each.epoch < held.epoch)
                 retired_shares.end_restore(store, older)
                 store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch + 1)
-                self._record_success(intent, certificate, {x.session_id for x in store.shares.undecided()})
-                self._checks.history.enforce(self._anchor(intent))
+                if intent_text:
+                    undecided = {each.session_id for each in store.shares.undecided()}
+                    self._record_success(Intent.parse(intent_text.encode()), certificate, undecided)
+                else:
+                    store.anchors.trust(certificate, held.vault_id, self._data_key, group_id=held.group_id)
+                self._checks.history.enforce(store.anchors.require(held.vault_id, self._data_key).anchor)
 
     def _anchor(self, intent: Intent) -> TrustAnchor:
         return self._store.anchors.require(intent.vault_id, self._data_key).anchor
@@ -401,6 +403,12 @@ class ShareLifecycle(NodePart):
             self.adopt_and_finish(record, certificate)
             return True
         vault_id = self._verify_to_anchor(certificate, offered, verifiers)
+        for held in self._store.shares.restored_undecided():
+            if (held.vault_id, held.session_id) == (vault_id, session_id) and self._is_unproved(
+                held, certificate
+            ):
+                self.adopt_restored(held, "", certificate.encode())
+                return True
         if vault_id is None or self._has_held_share(session_id):
             return False
         if self._store.card().signing_key in holders_of(certificate).values():
@@ -434,6 +442,13 @@ class ShareLifecycle(NodePart):
             raise refusal
         return None
 
+    def _is_unproved(self, held: ShareRecord, certificate: Certificate) -> bool:
+        """Return whether a set is from before its vault's switch, so that no entry will ever prove it."""
+        if self._store.history.status(held.vault_id) is None:
+            return self._store.vault_kinds.get(held.vault_id) == UNPROVED
+        named = (each for root in parse_entries(self._store, held.vault_id) for each in root.link.sets)
+        return NamedSet(held.group_id, held.epoch, certificate.hash()) in named
+
     def _has_held_share(self, session_id: str) -> bool:
         """Return whether this node has, or had, a share of the session's set.
 
@@ -444,26 +459,18 @@ class ShareLifecycle(NodePart):
         return held is not None and (held.state != share_set_rules.ABANDONED or bool(held.certificate))
 
     def _handle_left_out(self, vault_id: str, certificate: Certificate) -> bool:
-        """Handle a later set that was created without this node, and retire here what its intent
-        retires.
-        """
+        """Log that a later set was created without this node. Only an entry retires shares."""
         context = certificate.statement.context
         own_sets = self._store.shares.active(vault_id)
         older = [share for share in own_sets if share.role == context.role and share.epoch < context.epoch]
-        # In a proved vault, only an entry retires shares.
-        past = open_unproved_past(self._store, self._data_key, vault_id)
-        intent = past.find_checked_intent(certificate) if past else None
-        with self._store.database.transaction():
-            if intent is not None:
-                self._record_success(intent, certificate)
-            if older:
-                self._store.log(
-                    "left_out",
-                    f"vault {vault_id}: shares of a {context.role} group (epoch {context.epoch}) were"
-                    f" created without this node, which has epoch {older[-1].epoch}: to hold a share again,"
-                    " this node must be named in a Recovery or Reshare request",
-                )
-        return bool(older) or intent is not None
+        if older:
+            self._store.log(
+                "left_out",
+                f"vault {vault_id}: shares of a {context.role} group (epoch {context.epoch}) were"
+                f" created without this node, which has epoch {older[-1].epoch}: to hold a share again,"
+                " this node must be named in a Recovery or Reshare request",
+            )
+        return bool(older)
 
     # Rollback detection
 

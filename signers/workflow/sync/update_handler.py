@@ -6,7 +6,6 @@ from itertools import groupby, islice
 
 from signers.checks.governance import freeze_checks
 from signers.checks.rules.local_policy import LocalPolicy
-from signers.checks.share_sets.certificate_chain import parse_certificates
 from signers.coordinator.responses import ClosedRequest, NodeSyncResponse
 from signers.coordinator.transport import (
     CoordinatorTransport,
@@ -95,7 +94,7 @@ class UpdateHandler(NodePart):
         progressed = self._notifier.verify_codes(response.codes, policy) or progressed
         for shown in response.freezes:
             try:
-                progressed = self.accept_freeze(shown.freeze, shown.certificates) or progressed
+                progressed = self.accept_freeze(shown.freeze) or progressed
             except RefusalError as refusal:
                 log.warning("event=freeze_refused code=%s detail=%s", refusal.code, sanitize(refusal.message))
         progressed = self._handle_in_batches([response], policy, from_sync=True) or progressed
@@ -116,13 +115,11 @@ class UpdateHandler(NodePart):
             progressed = self._passkey_handler.apply_votes(policy) or progressed
         return progressed
 
-    def accept_freeze(self, freeze: SignedFreeze, certificates: Iterable[bytes] = ()) -> bool:
+    def accept_freeze(self, freeze: SignedFreeze) -> bool:
         """Verify, store and log a freeze, and notify the holder of another holder's freeze. Return whether it
         is new.
         """
-        if not freeze_checks.verify_and_store_freeze(
-            self._store, self._data_key, freeze, parse_certificates(certificates)
-        ):
+        if not freeze_checks.verify_and_store_freeze(self._store, self._data_key, freeze):
             return False
         message = freeze_checks.describe_freeze(freeze)
         self._store.log("frozen", message)

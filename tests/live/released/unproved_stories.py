@@ -7,6 +7,7 @@ The state has its own SQLite database, so `tests/live/test_unproved_state.py` ru
 # Django must be set up before its models are imported.
 # ruff: noqa: E402
 import json
+import logging
 import os
 import shutil
 import sys
@@ -37,7 +38,7 @@ from tss.models import OPEN_STATES, UnconfirmedUpload
 from vaults import upgrades
 from vaults.errors import ServiceError
 from vaults.models import Group, Vault
-from vaults.services import HolderChoice
+from vaults.services import HolderChoice, retire_group
 
 
 class Site(CoordinatorWithRealNodes):
@@ -128,6 +129,9 @@ class Site(CoordinatorWithRealNodes):
     def refresh_and_sign(self):
         main = current_main_group(self)
         self.complete("Refresh", main)
+        # The Main group signs only in a vault without a Signing group.
+        for group in Group.objects.filter(vault=self.vault, type="SigningGroup", retired_at=None):
+            retire_group(actor=SYSTEM, group=group)
         self.complete("Sign", main, batch=SIGN)
         node = next(each for each in self.nodes.values() if each.store.shares.final_of_group(str(main.pk)))
         keys = (each for each in node.keys() if each.vault_id == str(self.vault.pk))  # noqa: SIM118
@@ -152,8 +156,8 @@ def main_is_intact():
     site.switch()
     assert site.accepted == {"carol"}
     site.wake("bob")
-    site.refresh_and_sign()
     site.complete("Sign", site.find_group("SigningGroup"), batch=SIGN)
+    site.refresh_and_sign()
     site.lose("alice", "bob", "carol")
     site.wake("erin", "frank", "grace", "heidi")
     site.recover("grace", "heidi")
@@ -247,6 +251,7 @@ def a_release_before_proofs():
     return site
 
 
+logging.disable(logging.WARNING)
 for story in sys.argv[2:]:
     globals()[story]().close()
-    print(story)
+    print(f"passed: {story}")

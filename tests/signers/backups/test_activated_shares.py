@@ -7,9 +7,12 @@ import pytest
 from signers.backups import backup_restore, rotation
 from signers.checks.share_sets import retired_shares
 from tests.signers.backup_files import PASSWORD
+from tests.signers.earlier_release import unsealed_nodes
 from tests.signers.erasure_steps import held_epochs, lose_and_restore, save_backup
 from tests.signers.interruptions import all_activated, withhold
-from tests.signers.proved_vaults import announce
+from tests.signers.proved_vaults import announce, complete, switch
+from tests.signers.sign_requests import TEXT
+from tests.signers.world import GROUP, VAULT
 
 pytestmark = [pytest.mark.security, pytest.mark.usefixtures("without_backup_wait")]
 
@@ -30,7 +33,23 @@ def test_the_share_of_a_first_key_needs_no_anchor_from_the_backup(both_kinds, wo
     assert held_epochs(world, "a") == [2]
 
 
-def test_the_restored_share_retires_the_old_one(both_kinds, keyed):
+@pytest.mark.unproved
+@pytest.mark.parametrize("has_switched", [False, True])
+def test_the_certificate_alone_makes_the_restored_share_of_an_unproved_set_usable(keyed, has_switched):
+    with unsealed_nodes():
+        lose_node_in_last_round(keyed, keyed.ask.refresh())
+    if has_switched:
+        complete(keyed, switch(keyed, [GROUP]), "bc")
+        keyed.nodes["a"].checks.history.add(
+            keyed.nodes["a"].anchor(VAULT), keyed.mailbox.entries_by_id().values()
+        )
+    keyed.sync("a")
+    assert (held_epochs(keyed, "a"), keyed.store("a").shares.quarantines()) == ([1, 2], [])
+    keyed.names = list("ab")
+    keyed.run(keyed.ask.sign(TEXT))
+
+
+def test_the_restored_share_retires_the_old_one(keyed):
     lose_node_in_last_round(keyed, request := keyed.ask.reshare("ab"))
     keyed.mailbox.entries[request.digest] = keyed.mailbox.entry_of(request)
     keyed.sync("a")

@@ -1,20 +1,16 @@
 """Steps in a `VaultHistory`: proposals, promotions, freezes and erasures."""
 
 import secrets
-from collections.abc import Callable, Iterable
-from dataclasses import replace
+from collections.abc import Callable
 from typing import Any
 
 from mpc import pop
 from mpc.curves import curve_named
 from mpc.encoding import tagged_hash
 from mpc.reconstruct import reconstruct
-from signers.checks import CheckedRequest, RequestChecks
-from signers.checks.holders.roster import TrustedPeers
+from signers.checks import CheckedRequest
 from signers.checks.rules.local_policy import LocalPolicy
-from signers.checks.share_sets.certificate_chain import CertificateVerifier
-from signers.checks.unproved.governance_changes import VaultChanges
-from signers.coordinator.responses import HistoryDocuments, ShownErasure
+from signers.coordinator.responses import ShownErasure
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
 from tests.refusals import refusal_code
@@ -53,28 +49,6 @@ def promote(vault: VaultHistory, old_main: str, source: str = MAIN) -> None:
     voters = "abde" if source == MAIN else "fgde"
     vault.decrees.append(vault.decree(vault.decide(vault.change_role(SIGNING, source, old_main), *voters)))
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(SIGNING))) == "not_a_member"
-
-
-def as_left_by_0_2_0(vault: VaultHistory, name: str, *, history: bool) -> None:
-    """Remove what 0.2.0 did not record, and start the node again. A restored backup has no history."""
-    member = vault.members[name]
-    member.store.database.execute("DELETE FROM retired")
-    member.store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
-    if not history:
-        member.store.database.execute("DELETE FROM history")
-    member.checks = RequestChecks(member.store, member.data_key)
-
-
-def verified(vault: VaultHistory, changes: Iterable[HistoryDocuments], **anchor_fields: object) -> list[str]:
-    """Return the types of the changes that node a accepts. By default, its anchor is newer than them."""
-    node, anchor = vault.members["a"], vault.anchor("a")
-    peers = TrustedPeers(node.card, node.store.pins, node.store.cards, node.data_key)
-    verifier = CertificateVerifier(node.store.anchors, node.data_key, anchor, vault.certificates)
-    anchor = replace(anchor, **{"main_since": now_ms(), **anchor_fields})
-    return [
-        intent.type
-        for intent in VaultChanges(node.store, peers, verifier, [*changes]).verify_past_main_changes(anchor)
-    ]
 
 
 def key_proof(vault: VaultHistory, proposal: Proposal) -> bytes:

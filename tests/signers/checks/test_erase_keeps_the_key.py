@@ -24,13 +24,13 @@ from tests.signers.history_node import HistoryNode, documents
 from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.interruptions import withhold
 from tests.signers.node_records import code_after_sync, logged_codes
-from tests.signers.proved_vaults import NEW, SIGNING, SPARE, Withholding, announce, complete, unproved, world
+from tests.signers.proved_vaults import NEW, SIGNING, SPARE, Withholding, announce, complete, world
 from tests.signers.world import GROUP, VAULT
 from tests.wire.history import entry_builders as built
 from wire.intents.intent import HistoryLink
 from wire.policy.required_approvals import required_votes
 
-__all__ = ["unproved", "world"]
+__all__ = ["world"]
 pytestmark = [pytest.mark.security, pytest.mark.usefixtures("without_backup_wait")]
 
 
@@ -76,12 +76,6 @@ def test_the_dealers_of_an_undecided_recovery_refuse_their_erase_even_after_a_re
     for name in "fg":
         assert "recovery_undecided" in logged_codes(world, name)
         assert held_epochs(world, name, SPARE) == [1]
-
-
-def test_the_dealers_refuse_it_in_an_unproved_vault_too(unproved):
-    unproved.approve(unproved.ask.recovery_into(NEW, "xy", SPARE))
-    unproved.sync("f")
-    assert code_after_sync(unproved, unproved.ask.erase(SPARE), "f") == "recovery_undecided"
 
 
 def test_the_group_can_be_erased_once_all_of_main_know_a_later_change(world):

@@ -2,8 +2,6 @@
 
 from dataclasses import replace
 
-import pytest
-
 from signers.coordinator.responses import ShownErasure
 from signers.errors import RefusalError
 from signers.store.tables.requests import PEER
@@ -13,7 +11,6 @@ from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, VaultHistor
 from wire.votes.approval import WITHDRAW
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r16_an_erase_needs_the_approvals_of_the_main_group(vault: VaultHistory) -> None:
     erase = vault.erase(SIGNING)
     assert not verify(vault, erase).voter
@@ -92,20 +89,7 @@ def test_r16_the_key_proof_stops_only_if_the_main_group_is_retired(vault: VaultH
     assert refusal_code(RefusalError, lambda: node.checks.decide(checked, RULES)) == "source_retired"
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r16_a_node_that_approved_the_promotion_of_its_group_does_not_erase(vault: VaultHistory) -> None:
     approve_on_node(vault, "d", vault.change_role(SIGNING))
     assert refusal_code(RefusalError, lambda: verify(vault, vault.erase(SIGNING))) == "may_be_main"
     assert vault.judge("d", vault.refresh(SIGNING)).voter
-
-
-@pytest.mark.unproved
-def test_r16_a_node_that_approved_an_erase_ignores_an_earlier_promotion_of_the_group(
-    vault: VaultHistory,
-) -> None:
-    withheld = vault.decree(vault.decide(vault.change_role(SIGNING), *"bcde"))
-    approve_on_node(vault, "a", vault.erase(SIGNING))
-    for name, main, history in (("a", MAIN, []), ("b", SIGNING, [withheld.digest])):
-        node = vault.members[name]
-        node.checks.update_history(vault.anchor(name), (), [withheld])
-        assert (vault.anchor(name).main_group_id, node.store.history.digests()) == (main, history)

@@ -13,15 +13,13 @@ from signers.errors import RefusalError
 from signers.store.tables.requests import OPERATOR
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.refusals import refusal_code
-from tests.signers.builders import by_kind, now_ms
+from tests.signers.builders import now_ms
 from tests.signers.checks.governance_steps import record_governance_change
 from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory
 from wire.holders.holder_card import PASSKEY
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW
 from wire.votes.passkey_approval import PasskeyApproval
 from wire.votes.vote_checks import holder_cards
-
-pytestmark = pytest.mark.usefixtures("both_kinds")
 
 
 def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> None:
@@ -35,9 +33,7 @@ def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> Non
     # Who approved it remembers that.
     vault.members["a"].store.requests.add_decision(changed.decisions[0], OPERATOR)
     assert vault.judge("a", vault.refresh()).voter
-    assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == by_kind(
-        proved="unknown_history", unproved="unknown_policy"
-    )
+    assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "unknown_history"
 
 
 def test_r12_policy_changes_are_applied_in_order(vault: VaultHistory) -> None:
@@ -57,8 +53,8 @@ def test_r12_policy_changes_are_applied_in_order(vault: VaultHistory) -> None:
 def test_r12_an_unknown_policy_is_refused(vault: VaultHistory) -> None:
     changed = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     record_governance_change(vault, changed)
-    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=())) == by_kind(
-        proved="unknown_history", unproved="unknown_policy"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=())) == "unknown_history"
     )
 
 
@@ -116,9 +112,12 @@ def test_r12_a_governance_change_with_a_replaced_document_is_refused(vault: Vaul
     record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *"ab"))
     text: dict[str, Any] = {field: "{}"}
     damaged = replace(vault.decrees[-1], **text)
-    assert refusal_code(
-        RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=(damaged,))
-    ) == by_kind(proved="unknown_history" if field == "intent" else "bad_decree", unproved="bad_decree")
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=(damaged,)))
+        == "unknown_history"
+        if field == "intent"
+        else "bad_decree"
+    )
 
 
 def test_r12_a_policy_change_approved_by_an_uncertified_roster_is_refused(vault: VaultHistory) -> None:
@@ -309,9 +308,7 @@ def test_r12_a_policy_change_approved_by_former_holders_is_refused(vault: VaultH
     assert former.new_policy is not None
     vault.decrees = [vault.decree(vault.decide(former, *"bc"))]
     for name in "ax":
-        assert refusal_code(RefusalError, partial(vault.judge, name, vault.refresh())) == by_kind(
-            proved="history_conflict", unproved="bad_decree"
-        )
+        assert refusal_code(RefusalError, partial(vault.judge, name, vault.refresh())) == "history_conflict"
         assert vault.anchor(name).policy_hash == vault.policy.hash()
 
 
@@ -320,7 +317,7 @@ def refusal_reason(vault: VaultHistory, name: str, proposal: Proposal) -> str:
     with pytest.raises(RefusalError) as caught:
         vault.judge(name, proposal)
     assert caught.value.code == "bad_decree" or proposal.intent.history
-    return by_kind(proved=caught.value.code, unproved=caught.value.message.partition(":")[0])
+    return caught.value.code
 
 
 def test_r12_a_policy_change_approved_by_a_non_main_group_is_refused(vault: VaultHistory) -> None:
@@ -332,9 +329,7 @@ def test_r12_a_policy_change_approved_by_a_non_main_group_is_refused(vault: Vaul
         source_manifest=held.manifest,
     ).but(source=held.reference(), target=held.reference(), eligible=held.manifest.node_ids)
     vault.decrees = [vault.decree(vault.decide(proposal, *"de"))]
-    assert refusal_reason(vault, "a", vault.refresh()) == by_kind(
-        proved="unknown_history", unproved="source_not_main"
-    )
+    assert refusal_reason(vault, "a", vault.refresh()) == "unknown_history"
     assert vault.anchor("a").policy_hash == vault.policy.hash()
 
 
@@ -343,9 +338,7 @@ def test_r16_former_holders_do_not_change_the_main_group(vault: VaultHistory) ->
     former = vault.change_role(SIGNING)
     vault.run(vault.reshare("axy", 2), "ab")
     vault.decrees = [vault.decree(vault.decide(former, *"bcde"))]
-    assert refusal_reason(vault, "a", vault.refresh()) == by_kind(
-        proved="history_conflict", unproved="source_superseded"
-    )
+    assert refusal_reason(vault, "a", vault.refresh()) == "history_conflict"
     assert vault.anchor("a").main_group_id == MAIN
 
 
@@ -398,7 +391,7 @@ def test_r16_a_role_change_older_than_the_pinned_anchor_does_not_undo_a_later_on
     certificates = [each.encode() for each in vault.certificates]
     vault.members["x"].checks.update_history(vault.anchor("x"), certificates, vault.decrees[:-1])
     # Only entries decide the state of a proved vault, so the node is behind until it has the last entry.
-    assert vault.anchor("x").main_group_id == by_kind(proved=SIGNING, unproved=MAIN)
+    assert vault.anchor("x").main_group_id == SIGNING
     assert vault.judge("x", vault.share_to("signing-2", "xy", 2)).voter
 
 

@@ -88,6 +88,7 @@ def test_r36_a_keygen_in_another_vault_does_not_abandon_a_prepared_share(world):
 
 
 @pytest.mark.unproved
+@pytest.mark.usefixtures("unsealed")
 def test_r36_dealing_in_another_vault_does_not_close_a_session_with_an_activated_share(world):
     """Node a only deals in the hostile ceremony, so no share of that ceremony reveals the conflict."""
     create_hostile_vault(world)
@@ -121,6 +122,7 @@ def test_r36_dealing_in_another_vault_does_not_close_a_session_with_an_activated
 
 
 @pytest.mark.unproved
+@pytest.mark.usefixtures("unsealed")
 def test_r36_a_later_epoch_in_another_vault_does_not_supersede_a_share(world):
     honest = create_twin_group(world)
     world.nodes["a"].policy_sync.exchange(world.nodes["a"].transport, [HOSTILE])
@@ -130,6 +132,7 @@ def test_r36_a_later_epoch_in_another_vault_does_not_supersede_a_share(world):
 
 
 @pytest.mark.unproved
+@pytest.mark.usefixtures("unsealed")
 def test_r36_a_node_does_not_join_a_group_with_the_same_id_in_another_vault(world):
     create_twin_group(world)
     request = world.ask.reshare("axy")
@@ -159,6 +162,7 @@ def test_r36_a_role_change_in_another_vault_does_not_keep_a_former_main_group_fo
 
 
 @pytest.mark.unproved
+@pytest.mark.usefixtures("unsealed")
 def test_r36_a_certificate_that_an_older_node_filed_under_another_vault_does_not_block_its_group(keyed):
     node, certificate = keyed.nodes["a"], keyed.mailbox.groups[GROUP].certificate
     with pytest.raises(RefusalError, match="in another vault"):
@@ -169,6 +173,7 @@ def test_r36_a_certificate_that_an_older_node_filed_under_another_vault_does_not
 
 
 @pytest.mark.unproved
+@pytest.mark.usefixtures("unsealed")
 def test_r36_shares_that_an_older_node_stored_under_one_group_id_are_all_active(keyed):
     shares = keyed.store("a").shares
     shares.add(replace(shares.active()[0], vault_id="vault-2", epoch=3, session_id="00" * 32))

@@ -1,18 +1,15 @@
 """What a compromised coordinator leaves behind must not keep honest holders from using their vault (R39)."""
 
-import time
 from contextlib import closing
 
 import pytest
 
 from signers.workflow.notifications.event_notices import advise_on_late_promotion
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.forgeries import as_completed, invent_set
 from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.node_records import code_after_sync
 from tests.signers.proved_vaults import (
     FRESH,
-    INVENTED,
     NEW,
     SIGNING,
     SPARE,
@@ -25,7 +22,6 @@ from tests.signers.proved_vaults import (
     main_group,
     settlement,
     status,
-    unproved,
     with_intent,
     world,
 )
@@ -33,7 +29,7 @@ from tests.signers.world import GROUP, VAULT, World
 from wire.holders.manifest import derive_group_id
 from wire.intents.intent import RetiredSets
 
-__all__ = ["unproved", "world"]
+__all__ = ["world"]
 
 pytestmark = pytest.mark.security
 
@@ -139,29 +135,6 @@ def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
         world.nodes[name].accept_change(recovery.digest)
     assert world.run(recovery).state == SUCCEEDED
     assert (main_group(world, "s"), status(world, "s").conflict) == (NEW, "")
-
-
-def test_r40_former_main_holders_cannot_retire_a_sleeping_recovery_group_as_a_main_group(
-    unproved, monkeypatch
-):
-    def invent(request):
-        return as_completed(world, request, invent_set(world, request, first, "cd"))
-
-    world, mailbox = unproved, unproved.mailbox
-    world.run(world.ask.refresh(SPARE))
-    first, dealing = mailbox.groups[GROUP].certificate, world.ask.share_to(INVENTED, "cd", role="recovery")
-    mailbox.entries[dealing.digest] = invent(dealing)
-    announce(world, "f")
-    del mailbox.groups[SPARE]
-    # Both Recoveries are built in one millisecond, as on a fast processor.
-    now = time.time_ns()
-    monkeypatch.setattr(time, "time_ns", lambda: now)
-    mailbox.decrees.append(invent(world.ask.recovery_into(SPARE, "cd", INVENTED)))
-    second = world.ask.recovery_into(NEW, "cd", INVENTED, old_main=SPARE)
-    mailbox.decrees.append(invent(with_intent(world, second, retires=(RetiredSets(SPARE, 9, bytes(32)),))))
-    mailbox.requests.clear()
-    announce(world, "f")
-    assert (main_group(world, "f"), active_groups(world, "f")) == (NEW, [SPARE])
 
 
 def test_r36_the_first_key_of_another_vault_cannot_take_a_derived_id(world):

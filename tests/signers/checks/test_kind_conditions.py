@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from signers.checks.governance.acceptances import may_use_ended_source
-from signers.checks.unproved_gate import open_unproved_past
+from signers.checks.history.switch import open_switch_checks
 from signers.store.tables.vault_kinds import PROVED, UNKNOWN, UNPROVED
 from tests.signers.history_node import HistoryNode
 from tests.wire.builders import VAULT
@@ -31,7 +31,7 @@ def test_only_the_first_record_counts_and_the_running_node_notices_it(node, is_p
     for claim in (is_proved, not is_proved):
         node.store.vault_kinds.record_first_key(FIRST.set_hash, is_proved=claim)
     assert node.store.vault_kinds.get(VAULT) == kind
-    assert (open_unproved_past(node.store, node.data_key, VAULT) is None) == is_proved
+    assert (open_switch_checks(node.store, node.data_key, VAULT) is None) == is_proved
     assert node.anchors.revision() != before
 
 

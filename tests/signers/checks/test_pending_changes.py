@@ -114,7 +114,6 @@ def test_r12_a_change_ends_a_signature_that_the_coordinator_holds_back(keyed: Wo
 
 @pytest.mark.security
 @pytest.mark.parametrize(("original_main", "signs"), [("retired", ""), ("signing", ASK)])
-@pytest.mark.usefixtures("both_kinds")
 def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, original_main, signs) -> None:
     world = make_world(*"abde")
     world.keygen("ab")
@@ -289,7 +288,6 @@ def run_without_last_round(world: World, request: Request, names: str) -> None:
     assert request.state == SUCCEEDED
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r12_a_change_is_not_in_force_until_a_group_hidden_from_its_dealers_confirms_it(make_world) -> None:
     world = make_world(*"abde")
     world.keygen("ab")

@@ -4,7 +4,8 @@ import pytest
 
 from signers.coordinator.transport import TransportError
 from signers.errors import RefusalError
-from signers.store.tables.vault_kinds import PROVED, SWITCHED, UNKNOWN, UNPROVED
+from signers.store.tables.vault_kinds import PROVED, UNKNOWN, UNPROVED
+from tests.signers.earlier_release import learn_sets, unsealed_nodes
 from tests.signers.erasure_steps import lose_and_restore, save_backup
 from tests.signers.forgeries import forge_change, invent_set
 from tests.signers.holder_actions import change_policy
@@ -13,9 +14,13 @@ from tests.signers.proved_vaults import (
     INVENTED,
     NEW,
     SIGNING,
+    SPARE,
     Withholding,
+    active_groups,
     announce,
     complete,
+    hide_rounds_from_x_and_y,
+    plain_switch,
     policies,
     status,
     switch,
@@ -23,6 +28,7 @@ from tests.signers.proved_vaults import (
     with_intent,
     world,
 )
+from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT, now_ms
 from wire.intents.intent import LiftedFreeze
 from wire.votes.freeze import SignedFreeze
@@ -54,7 +60,7 @@ def show_freeze(world, by, to, time=0):
     freeze = SignedFreeze(VAULT, world.card(by), time or now_ms(), "").signed_by(
         world.nodes[by].identity.sign
     )
-    return world.nodes[to].updates.accept_freeze(freeze, world.mailbox.certificates)
+    return world.nodes[to].updates.accept_freeze(freeze)
 
 
 def lift_of(world, name, time):
@@ -74,12 +80,42 @@ def test_a_node_without_entries_accepts_no_unproved_change(world, monkeypatch, e
     assert (kind(world, "x"), status(world, "x"), policies(world, "x")) == (expected, None, before)
 
 
-def test_a_node_joins_an_unproved_vault_once_it_has_the_first_intent(unproved, monkeypatch):
-    request = unproved.ask.share_to(NEW, "xy")
-    with monkeypatch.context() as patch:
-        withhold_first_intent(patch, unproved, "x")
-        assert code_after_sync(unproved, request, "x") == "unproved_request"
-    assert (code_after_sync(unproved, request, "x"), kind(unproved, "x")) == ("", UNPROVED)
+def test_an_unproved_vault_signs_and_freezes_but_accepts_no_other_request_or_change(unproved):
+    world, ask, before = unproved, unproved.ask, policies(unproved, "s")
+    for request, name in (
+        (ask.refresh(GROUP), "a"),
+        (ask.reshare("abx"), "a"),
+        (ask.share_to(NEW, "xy"), "x"),
+        (ask.recovery_into(NEW, "xy", SPARE), "f"),
+        (ask.role_change(SIGNING), "a"),
+        (ask.erase(SPARE), "a"),
+        (change_policy(world, erase_grace=1), "a"),
+    ):
+        assert code_after_sync(world, request, name) == "unproved_request"
+    world.mailbox.requests.clear()
+    forge_change(world, change_policy(world, erase_grace=1), "ab")
+    announce(world, "s")
+    assert policies(world, "s") == before
+    assert "Switch to a proved history" in world.command("s", "changes", "list").output
+    world.names = list("st")
+    world.run(ask.sign(TEXT, SIGNING))
+    assert show_freeze(world, "a", "s")
+
+
+def test_a_ceremony_that_an_earlier_release_began_ends_with_usable_shares(unproved):
+    world = unproved
+    world.names = list("fgxy")
+    with unsealed_nodes():
+        world.approve(world.ask.recovery_into(NEW, "xy", SPARE))
+        hide_rounds_from_x_and_y(world, after=2)
+        world.sync(*"fgxy" * 12)
+    assert active_groups(world, "x") == []
+    world.mailbox.tamper = None
+    for name in "xy":
+        world.restart(name)
+    world.sync(*"xy" * 4)
+    world.run(world.ask.sign(TEXT, NEW))
+    complete(world, plain_switch(world, (NEW, SIGNING, SPARE), by=NEW, main=NEW), "xy")
 
 
 def test_the_first_intent_of_another_key_says_nothing_about_the_pinned_one(world):
@@ -98,9 +134,7 @@ def test_an_upgraded_node_derives_that_its_vault_is_unproved_or_has_switched(unp
     announce(unproved, "a")
     for name in "af":
         forget_kind(unproved, name)
-    assert (kind(unproved, "a"), kind(unproved, "f")) == (SWITCHED, UNPROVED)
-    announce(unproved, "f")
-    assert kind(unproved, "f") == SWITCHED
+    assert (kind(unproved, "a"), kind(unproved, "f")) == (UNPROVED, UNPROVED)
 
 
 def check_freezes_after_a_removal(world):
@@ -120,10 +154,6 @@ def check_freezes_after_a_removal(world):
 
 def test_strangers_and_removed_holders_cannot_freeze(world):
     check_freezes_after_a_removal(world)
-
-
-def test_nor_can_they_freeze_an_unproved_vault_on_a_node_that_knows_of_the_removal(unproved):
-    check_freezes_after_a_removal(unproved)
 
 
 def test_the_holders_of_every_side_of_a_conflict_can_freeze(world):
@@ -161,8 +191,8 @@ def test_r38_a_node_that_joins_forgets_the_groups_that_it_was_shown_before(unpro
         box.tip, box.decrees, box.entries, world.ask.policy = b"", [], {}, first_policy
         invent_set(world, world.ask.share_to(INVENTED, "bc"), box.groups[GROUP].certificate, "bc")
         invented = box.groups[INVENTED]
-        assert code_after_sync(world, world.ask.reshare("bcx", group_id=INVENTED), "x") == ""
-        del box.requests[-2:]
+        learn_sets(world, "x", INVENTED)
+        del box.requests[-1]
     world.names = list("abcdx")
     world.run(world.ask.reshare("abdx"))
     box.groups[INVENTED] = invented

@@ -18,9 +18,8 @@ from signers.checks.history.proved_history import (
     check_link,
     verify_for_vault,
 )
+from signers.checks.history.switch import SwitchChecks
 from signers.checks.share_sets.source_and_target import check_new_group_id
-from signers.checks.unproved.governance_changes import apply_change
-from signers.checks.unproved.switch import SwitchChecks
 from signers.errors import RefusalError
 from signers.store.tables import vault_kinds
 from signers.store.tables.anchors import first_anchor
@@ -28,6 +27,7 @@ from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT
 from signers.store.tables.requests import OPERATOR
 from signers.store.tables.shares import ABANDONED, FINAL, PREPARED
+from tests.signers.earlier_release import apply_change
 from tests.signers.history_node import HistoryNode, documents
 from tests.signers.holder_actions import record_acceptance
 from tests.wire.builders import VAULT, card
@@ -453,13 +453,12 @@ def test_r36_a_derived_group_id_must_be_a_uuid_in_lower_case(store, salt, code):
 @pytest.mark.parametrize(
     ("kind", "codes"),
     [
-        (vault_kinds.UNPROVED, ["", "", ""]),
-        (vault_kinds.SWITCHED, [UNPROVED_REQUEST, "", ""]),
-        (vault_kinds.UNKNOWN, [UNPROVED_REQUEST, UNPROVED_REQUEST, ""]),
+        (vault_kinds.UNPROVED, ["", ""]),
+        (vault_kinds.UNKNOWN, [UNPROVED_REQUEST, ""]),
     ],
 )
-def test_r40_a_change_may_rely_on_identity_keys_only_in_a_vault_that_is_known_to_be_unproved(kind, codes):
-    changes = change_policy(None, ROOT), SWITCH, CHANGE
+def test_r40_a_switch_waits_until_the_kind_of_the_vault_is_known(kind, codes):
+    changes = SWITCH, CHANGE
     assert [refusal(check_kind, each.intent, kind) for each in changes] == codes
 
 

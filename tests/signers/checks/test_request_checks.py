@@ -1,7 +1,6 @@
 """Each step of a node's request checks by itself, without a coordinator or a ceremony runner."""
 
 from dataclasses import astuple, replace
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -25,9 +24,7 @@ from signers.checks.payments.requesters import (
 )
 from signers.checks.rules.local_policy import DENY_ALL
 from signers.checks.rules.rule_input import RuleInput
-from signers.checks.share_sets import source_and_target
-from signers.checks.unproved import former_main_group
-from signers.coordinator.responses import HistoryDocuments, RequestDocuments
+from signers.coordinator.responses import RequestDocuments
 from signers.errors import NodeError, RefusalError
 from signers.store.tables.requests import OPERATOR, RULE
 from tests.chains.call_builders import BOOK, SUPPLY_ENTRY, batch_of, supply
@@ -228,53 +225,6 @@ def role_change(time: int, source: str, target: str, old_main: str, role: str = 
 RECOVERY = intent("Recovery", not_before=1, retires=(RetiredSets("a", 1, bytes(32)),))
 
 
-@pytest.mark.parametrize(
-    ("changes", "first", "outcomes"),
-    [
-        ([role_change(1, "a", "z", "signing")], "", {"a": "signing"}),
-        ([role_change(10, "a", "b", "signing")], "a", {}),
-        ([replace(RECOVERY, source=None), role_change(2, "a", "z", "signing")], "a", {"a": "signing"}),
-        ([role_change(1, "r", "z", "retired", "recovery")], "a", {"a": "retired"}),
-        ([role_change(1, "r", "z", "retired", "recovery")], "", {}),
-        ([role_change(2, "b", "a", "retired"), role_change(1, "a", "b", "signing")], "a", {"b": "retired"}),
-        ([RECOVERY], "a", {"a": "retired"}),
-    ],
-)
-@pytest.mark.unproved
-def test_r16_the_applied_changes_tell_what_became_of_each_former_main_group(changes, first, outcomes) -> None:
-    known = replace(anchor(), main_group_id="z", main_since=9)
-    assert former_main_group._replay_outcomes(known, changes, first) == outcomes
-
-
-@pytest.mark.unproved
-def test_r16_an_upgraded_node_reads_the_role_changes_of_each_vault_separately(lone, store) -> None:
-    pin_anchor(lone, replace(anchor(), main_group_id="z", main_since=9))
-    store.vault_kinds.record_first_key(anchor().certificate_hash, is_proved=False)
-    foreign = replace(role_change(1, "b", "z", "signing"), vault_id="other")
-    for change in (role_change(1, "a", "z", "signing"), foreign):
-        store.history.save(
-            HistoryDocuments(change.encode().decode(), "{}", "", "{}", "", (), b""), proved=True
-        )
-    RequestChecks(store, lone.data_key)
-    assert [store.anchors.was_kept_for_signing(builders.VAULT, each) for each in "ab"] == [True, False]
-
-
-@pytest.mark.parametrize(
-    ("first_main", "role", "code"), [("", "main", ""), ("b", "main", "source_not_main"), ("b", "signing", "")]
-)
-@pytest.mark.unproved
-def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_time(
-    store, monkeypatch, first_main, role, code
-) -> None:
-    monkeypatch.setattr(store.anchors, "group_of", lambda _: first_main)
-    changes = [role_change(1, "r", "z", "signing", "recovery")]
-    shown = SimpleNamespace(verify_past_main_changes=lambda _: changes)
-    known, source = replace(anchor(), main_group_id="z", main_since=9), intent("Sign").source
-    source = replace(source, group_id="a", role=role)
-    is_former = source_and_target._is_former_main(store, known, source)
-    assert (is_former and not former_main_group.was_kept_for_signing(store, known, "a", shown)) == bool(code)
-
-
 # Freezes
 
 
@@ -286,27 +236,23 @@ def test_a_freeze_shows_its_reason_and_blocks_signing_but_not_a_refresh() -> Non
 
 
 @pytest.mark.core
-def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(
-    both_kinds, vault: VaultHistory, monkeypatch
-) -> None:
+def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(vault: VaultHistory, monkeypatch) -> None:
     node, now = vault.members["d"], now_ms()
     monkeypatch.setattr(node.store, "now", lambda: now)
 
-    def offer(name: str, *chain, key: str = "", **changes: Any) -> str:
+    def offer(name: str, key: str = "", **changes: Any) -> str:
         freeze = replace(SignedFreeze(VAULT, vault.members[name].card, now, ""), **changes)
         freeze = freeze.signed_by(vault.members[key or name].identity.sign)
-        return check_result(verify_and_store_freeze, node.store, node.data_key, freeze, chain)
+        return check_result(verify_and_store_freeze, node.store, node.data_key, freeze)
 
     assert offer("e", key="x") == offer("e", time=now + MAX_AHEAD_MS + 1) == "bad_freeze"
     assert offer("e", vault_id="other") == "no_anchor"
-    assert offer("f") == offer("x", *vault.certificates) == "not_a_holder"
+    assert offer("f") == offer("x") == "not_a_holder"
     node.store.anchors.revoke(VAULT, vault.id("a"))
-    assert offer("a", vault.certificates[0]) == "revoked_node"
+    assert offer("a") == "revoked_node"
     assert node.store.freezes.active(VAULT) == []
-    if vault.lines:
-        assert offer("f", *vault.certificates) == "not_a_holder"
-        vault.download("d", "recovery-1")
-    assert offer("f", *vault.certificates) == offer("e", time=now + MAX_AHEAD_MS) == ""
+    vault.download("d", "recovery-1")
+    assert offer("f") == offer("e", time=now + MAX_AHEAD_MS) == ""
     newer = replace(vault.members["e"].card, version=2)
     node.store.cards.remember(
         replace(newer, signature=vault.members["e"].identity.sign(newer.signed_bytes()))

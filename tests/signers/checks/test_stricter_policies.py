@@ -46,7 +46,6 @@ def test_every_step_towards_a_veto_of_the_service_signer_has_an_alarm(make_world
     [
         ("de", "recovery", "only with all of its 2 holders"),
         ("des", "recovery", "only with its service signers"),
-        pytest.param("de", "recovery", "no, because it has only 2 holders", marks=pytest.mark.unproved),
         ("cde", "recovery", ""),
         ("de", "signing", ""),
     ],

@@ -143,7 +143,6 @@ def test_r6_a_request_whose_organisation_differs_from_the_anchor_is_refused(vaul
 # chain
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r6_a_source_set_without_its_full_certificate_chain_is_refused(vault: VaultHistory) -> None:
     vault.run(vault.refresh(SPARE), "fg")
     recovery = vault.recover({"c": "x"})
@@ -174,7 +173,6 @@ def test_r6_verified_certificates_are_stored_and_need_not_be_presented_again(vau
     assert vault.judge("x", vault.recover({"c": "x"}), certificates=(later.encode(),)).voter
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r6_a_target_set_without_its_certificate_is_refused(vault: VaultHistory) -> None:
     vault.run(vault.refresh(), "ab", unseen="b")
     recovery = vault.recover({"c": "x"})
@@ -207,7 +205,6 @@ def test_r6_a_source_set_with_a_forged_certificate_is_refused(vault: VaultHistor
         assert refusal_code(RefusalError, judge) == "source_not_certified"
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r6_a_certificate_chain_of_another_vault_is_refused(vault: VaultHistory, tmp_path: Any) -> None:
     other = VaultHistory(tmp_path / "other", "abcfgh")
     try:
@@ -287,7 +284,6 @@ def test_r5_a_refresh_needs_pinned_holders_but_a_signature_does_not(vault: Vault
 # superseded sets
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_a_superseded_source_set_is_refused(vault: VaultHistory) -> None:
     old = vault.share_to("signing-2", "xy", 2)
     vault.run(vault.refresh(), "ab")

@@ -31,7 +31,6 @@ from wire.policy.vault_policy import CREATORS
 
 
 @pytest.mark.parametrize("kind", EVERY)
-@pytest.mark.usefixtures("both_kinds")
 def test_every_honest_request_passes(vault: VaultHistory, kind: str) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     checked = vault.judge(name, proposal)

@@ -11,7 +11,7 @@ from signers.checks.verdict import DELAYED
 from signers.errors import RefusalError
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.backup_files import PASSWORD, back_up, backup_contents, restore_from
-from tests.signers.builders import by_kind, vault_policy
+from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import Request
 from tests.signers.holder_actions import change_policy, change_policy_and_no_freeze, freeze, submit_code, vote
 from tests.signers.node_records import renderings, stored_decision, stored_record
@@ -103,14 +103,13 @@ def test_r33_a_change_that_weakens_protection_can_be_approved_only_on_the_node(
     assert (stored_decision(keyed, request) is None) == needs_node
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r33_a_recovery_to_a_lower_threshold_raises_an_alarm(make_world) -> None:
     world = make_world(*"abcfgx")
     world.keygen("abc", threshold=3)
     world.run(world.ask.share_to("spare", "fg", role="recovery"))
     request = world.ask.recovery_into("new-main", "fx", source="spare")
     # Node x has only pinned the anchor, so only an entry can tell it the threshold.
-    for name, before in (("g", "3 of 3"), ("x", by_kind(proved="3 of 3", unproved="unknown, possibly more"))):
+    for name, before in (("g", "3 of 3"), ("x", "3 of 3")):
         for text in renderings(world, request, name):
             assert f"{ALARM}: Holders needed to use the key: {before} -> 2 of 2" in text
         assert not world.nodes[name].check(stored_record(world, request, name)).by_code

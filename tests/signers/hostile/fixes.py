@@ -9,15 +9,10 @@ from signers.checks.payments import repetition_rules, sweeps
 from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.spending_limits import SpendingLimits
-from signers.checks.share_sets import erase_checks, source_and_target
-from signers.checks.unproved import governance_changes
-from signers.checks.unproved.governance_changes import VaultChanges
-from signers.store.tables.anchors import AnchorStore
 from signers.store.tables.pins import PinStore
 from signers.store.tables.request_ids import RequestIdBindings
 from signers.store.tables.signed_requests import SignedRequestRecord, SignedRequestStore
 from signers.store.tables.unique_names import TakenNames
-from signers.workflow.history.policy_sync import PolicySync
 from signers.workflow.holders.pairing import PairingRun
 from tests.signers.hostile.search import Fix
 from wire.signing import signed_request
@@ -43,14 +38,6 @@ def _confirm_under_the_old_policy(self, *arguments):
         _confirm(self, *arguments)
 
 
-def _is_abandoned_by_anybody(self, session):
-    return bool(self._store.statements.abandoned_by(session.session_id))
-
-
-def _find_gaps_of_shown_rosters(*arguments):
-    return [each for each in _find_gaps(*arguments) if "has not shown all holders" not in each]
-
-
 def _fetch_any_anchor(self):
     return None if self.vouches else self._node.fetch_anchor(self.proposal.vault_id)
 
@@ -61,15 +48,6 @@ FIXES = {
     ),
     "closed requests": Fix(
         [(RequestIdBindings, "final_state", _returns(""))], "closed", "interrupted payments"
-    ),
-    "retired Main": Fix(
-        [
-            (AnchorStore, "retire_group", _returns(None)),
-            (source_and_target, "_is_former_main", _returns(False)),
-        ],
-        "retired",
-        "interrupted payments",
-        is_unproved=True,
     ),
     "fee limit": Fix([(SpendingLimits, "allows_fee", _returns(True))], "fee", "pending changes"),
     "test coins": Fix(
@@ -86,24 +64,6 @@ FIXES = {
     ),
     "pending names": Fix(
         [(request_warnings, "_warn_of_changed_names", _returns(()))], "remote_approval", "passkeys and codes"
-    ),
-    "promotion of an erased group": Fix(
-        [(module, "check_not_erased", _returns(None)) for module in (erase_checks, governance_changes)],
-        "erased_main",
-        "promoting and erasing",
-        is_unproved=True,
-    ),
-    "false abandonment": Fix(
-        [(PolicySync, "_is_abandoned", _is_abandoned_by_anybody)],
-        "not_in_force",
-        "unfinished ceremonies",
-        is_unproved=True,
-    ),
-    "hidden rosters": Fix(
-        [(policy_enforcement, "find_enforcement_gaps", _find_gaps_of_shown_rosters)],
-        "not_in_force",
-        "unfinished ceremonies",
-        is_unproved=True,
     ),
     "pairing commitments": Fix([(PairingRun, "_check_openings", _returns(None))], "chosen_code", "pairing"),
     "pairing limit": Fix([(PairingRun, "_check_run_limit", _returns([]))], "unlimited_runs", "pairing"),
@@ -168,11 +128,5 @@ FIXES = {
     ),
     "lockout": Fix(
         [(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy", "changes and rosters"
-    ),
-    "roster before change": Fix(
-        [(VaultChanges, "_is_confirmed", _returns(False)), (governance_changes, "holders_of", _returns({}))],
-        "cannot_sign",
-        "changes and rosters",
-        is_unproved=True,
     ),
 }

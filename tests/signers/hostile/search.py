@@ -28,13 +28,12 @@ class Fix:
     """A fix of a past fault.
 
     `patches` has the attributes that take the fix out, and `violation` the kind of violation that must follow
-    in the examples of `theme`. With `is_unproved`, the fault needs a vault without a proved history.
+    in the examples of `theme`.
     """
 
     patches: list[tuple[object, str, object]]
     violation: str
     theme: str
-    is_unproved: bool = False
 
     def take_out(self, monkeypatch: pytest.MonkeyPatch) -> None:
         for each in self.patches:
@@ -42,11 +41,8 @@ class Fix:
 
 
 def as_parameters(fixes: Mapping[str, Fix]) -> list:
-    """Return the fixes as parameters of a test, each on its kind of vault."""
-    return [
-        pytest.param(fix, id=name, marks=[pytest.mark.unproved] * fix.is_unproved)
-        for name, fix in fixes.items()
-    ]
+    """Return the fixes as parameters of a test."""
+    return [pytest.param(fix, id=name) for name, fix in fixes.items()]
 
 
 @dataclass

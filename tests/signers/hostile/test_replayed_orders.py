@@ -161,7 +161,7 @@ def test_a_recovery_pays_no_order_again(start, in_place):
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
-def test_a_promoted_group_pays_no_order_of_the_former_main_group(start, both_kinds, is_upgraded):
+def test_a_promoted_group_pays_no_order_of_the_former_main_group(start, is_upgraded):
     replay, world = start("abc", others="de")
     world.run(world.ask.share_to(SIGNING, "de"))
     order = replay.pay("ab")
@@ -173,7 +173,7 @@ def test_a_promoted_group_pays_no_order_of_the_former_main_group(start, both_kin
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
-def test_a_main_group_that_becomes_the_signing_group_pays_no_order_again(start, both_kinds, is_upgraded):
+def test_a_main_group_that_becomes_the_signing_group_pays_no_order_again(start, is_upgraded):
     replay, world = start("abc", others="de")
     world.run(world.ask.share_to(SIGNING, "de"))
     order = replay.pay("de", SIGNING)

@@ -14,7 +14,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.signers.hostile import invariants
 from tests.signers.hostile.fixes import FIXES
 from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
@@ -88,15 +87,6 @@ def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
         "'not frozen' statements",
         "recoveries",
     )
-    assert [what for what in expected if not search.counts[what]] == [], str(search)
-
-
-@pytest.mark.unproved
-def test_a_short_search_of_an_unproved_vault_finds_no_violation(standing: StandingVault) -> None:
-    search = Search(partial(HostileCoordinator, standing), THEMES, 1)
-    search.run_batch("changes and rosters", 3)
-    search.run_batch("promoting and erasing", 6)
-    expected = ("PolicyChange applied", "RoleChange applied", "shares erased", "recoveries")
     assert [what for what in expected if not search.counts[what]] == [], str(search)
 
 
@@ -204,34 +194,24 @@ def test_the_pause_is_what_stops_the_payments_of_outdated_rules(standing: Standi
         pay()
 
 
-def test_a_whole_recovery_group_below_the_required_approvals_recovers_only_a_proved_vault(
-    standing: StandingVault, both_kinds
+def test_a_whole_recovery_group_below_the_required_approvals_recovers_the_vault(
+    standing: StandingVault,
 ) -> None:
     with closing(Scene(standing, RULES_FILES["ask"], Counter(), "")) as scene:
         decision = {"approvers": "abc", "way": "node", "delivered_to": "abc", "reaction": "", "hides": False}
         governance.change_policy.function(scene, True, 3, "", None, "a", 0, **decision)
         shares.recover.function(scene, "", "a")
         assert scene.counts["PolicyChange applied"] >= 3
-        assert scene.counts["Recovery certified"] == int(scene.is_proved)
-
-
-def _abandon_falsely(scene: Scene) -> None:
-    """Hide a new group behind a false abandonment, and change the policy without its holder e."""
-    shares.add_group.function(scene, "es", "a", attempts=(3, 1), service_lies=True)
-    decision = {"approvers": "abc", "way": "node", "delivered_to": "abc", "reaction": "", "hides": True}
-    governance.change_policy.function(scene, False, 2, "", None, "a", 0, **decision)
-    governance.exchange_statements(scene, "abc", "")
-    invariants.check_in_force(scene)
+        assert scene.counts["Recovery certified"] == 1
 
 
 @pytest.mark.parametrize(
     ("name", "steps"),
     [
-        pytest.param("false abandonment", _abandon_falsely, marks=pytest.mark.unproved),
         ("pairing of unpinned nodes", lambda scene: pairing.pair(scene, "", 0, "", "", 1, "unpinned")),
         ("pairing names", lambda scene: pairing.pair(scene, "", 0, "", "", 1, "namesake")),
     ],
-    ids=["false abandonment", "unpinned node", "namesake"],
+    ids=["unpinned node", "namesake"],
 )
 def test_the_steps_reach_a_rare_fault_only_without_its_fix(
     standing: StandingVault, monkeypatch, name: str, steps
@@ -260,7 +240,7 @@ def test_r37_every_forged_list_stops_the_pairing_of_a_newcomer(standing: Standin
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_a_long_search_finds_no_violation(standing: StandingVault, both_kinds) -> None:
+def test_a_long_search_finds_no_violation(standing: StandingVault) -> None:
     search = Search(partial(HostileCoordinator, standing), THEMES, SEED, shrink=True)
     try:
         search.run_for(MINUTES)

@@ -13,7 +13,6 @@ pytestmark = pytest.mark.usefixtures("without_backup_wait")
 POLICY = vault_policy(erase_grace=DAY)
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r16_a_retired_group_loses_its_sessions_and_all_of_its_share_sets(keyed: World) -> None:
     # `retire_group` reads only the vault and the target group of the intent.
     request, store, runner = all_activated(keyed), keyed.store("a"), keyed.nodes["a"].runner

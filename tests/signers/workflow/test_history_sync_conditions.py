@@ -7,14 +7,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks.decision_facts import was_erased
 from signers.coordinator.transport import TransportError
 from signers.workflow.context import NodeContext
 from signers.workflow.history import history_sync
 from tests.signers.history_node import HistoryNode, documents
-from tests.signers.holder_actions import record_acceptance, record_old_acceptance
-from tests.wire.builders import NOW, VAULT, policy
-from tests.wire.history.entry_builders import erase, first_key, new_group, recover, reshare, switch
+from tests.signers.holder_actions import record_old_acceptance
+from tests.wire.builders import VAULT
+from tests.wire.history.entry_builders import first_key, new_group, reshare, switch
 
 pytestmark = pytest.mark.unproved
 
@@ -83,106 +82,11 @@ def test_each_invalid_request_is_logged_once_and_at_most_a_thousand_are(node):
         assert node.store.log.call_count == min(number + 1, 1000)
 
 
-@pytest.mark.core
-def test_an_unproved_erase_is_remembered(node):
-    node.learn(erase(None, FIRST, SIGNING))
-    assert was_erased(node.store, VAULT, "signing")
-
-
-@pytest.mark.core
-def test_a_recovery_into_a_new_group_is_checked_as_a_governance_change(node):
-    node.file(spare := new_group(None, FIRST, "spare", "fg", "recovery"))
-    node.learn(recover(None, spare, FIRST, "xy", into="new").but(not_before=NOW + 1))
-    assert node.anchor.main_group_id == "new"
-
-
-@pytest.mark.parametrize(("holders", "erase_at"), [("ab", 0), ("bc", NOW + policy().erase_grace)])
-def test_r28_a_node_that_was_replaced_while_it_slept_erases_its_share(node, holders, erase_at):
-    node.learn(second := reshare(None, FIRST, holders))
-    assert (node.has(second), node.is_filed(second), node.share(FIRST).erase_at) == (True, True, erase_at)
-
-
-@pytest.mark.core
-def test_an_accepted_set_retires_no_share_of_its_own_epoch(node):
-    node.hold(own := reshare(None, FIRST))
-    rival = reshare(None, FIRST, "bc")
-    node.learn(rival)
-    record_acceptance(node.store, rival.digest.hex())
-    node.learn(rival)
-    assert (node.has(rival), node.share(own).erase_at) == (True, 0)
-
-
-def test_r40_a_set_from_former_holders_waits_for_the_holders_acceptance(node):
-    node.file(second := reshare(None, FIRST, "bc"), reshare(None, second, "de"))
-    node.learn(stale := new_group(None, second, "new", "xy"))
-    assert (node.has(stale), node.is_filed(stale), node.logged()) == (False, False, ["unconfirmed_set"])
-    record_acceptance(node.store, stale.digest.hex())
-    node.learn(stale)
-    assert (node.has(stale), node.is_filed(stale)) == (True, True)
-
-
-@pytest.mark.core
-def test_even_an_accepted_set_needs_a_chain_to_the_trust_anchor(node):
-    foreign = reshare(None, first_key())
-    record_old_acceptance(node.store, foreign.digest.hex())
-    node.learn(foreign)
-    assert (node.is_filed(foreign), node.logged()) == (False, ["bad_decree"])
-
-
 def test_a_proved_vault_silently_ignores_even_an_accepted_set_without_proofs(node):
     node.add(SWITCH)
     record_old_acceptance(node.store, SIGNING.digest.hex())
     node.learn(SIGNING)
     assert (node.has(SIGNING), node.is_filed(SIGNING), node.logged()) == (False, False, [])
-
-
-@pytest.mark.core
-def test_a_set_of_the_switch_is_filed_when_its_request_shows_that_it_descends_from_the_nodes_own(node):
-    node.hold(SIGNING)
-    third = reshare(None, second := reshare(None, SIGNING))
-    node.add(switch(FIRST, third))
-    assert not node.is_filed(third)
-    node.learn(second)
-    node.learn(third)
-    assert node.is_filed(third)
-
-
-def test_a_request_of_an_epoch_that_the_switch_does_not_name_does_not_rewrite_the_tables(node):
-    node.add(SWITCH)
-    node.checks.history.enforce = enforce = Mock()
-    node.learn(reshare(None, FIRST))
-    enforce.assert_not_called()
-
-
-@pytest.mark.parametrize("into", [{}, {"into": "new"}], ids=["in place", "into a new group"])
-def test_r40_former_holders_recover_nothing_although_their_group_s_creation_was_withheld(node, into):
-    node.know(spare := new_group(None, FIRST, "spare", "fg", "recovery"))
-    node.learn(replaced := reshare(None, spare, "eh"))
-    assert node.is_filed(replaced)
-    node.learn(recover(None, spare, FIRST, "xy", **into).but(not_before=NOW + 1))
-    assert (node.anchor.main_group_id, node.share(FIRST).erase_at) == ("main", 0)
-
-
-@pytest.mark.parametrize("group_id", ["backup", "spare"])
-def test_r40_former_holders_cannot_repeat_a_true_recovery_whatever_the_order_of_group_ids(node, group_id):
-    node.know(spare := new_group(None, FIRST, group_id, "fg", "recovery"))
-    node.hold(second := recover(None, spare, FIRST, "ab"))
-    node.learn(replaced := reshare(None, spare, "eh"))
-    assert node.is_filed(replaced)
-    node.learn(recover(None, spare, second, "xy"))
-    assert not node.share(second).erase_at
-
-
-def test_after_the_switch_the_request_of_a_set_that_it_names_is_still_stored(node):
-    node.add(switch(FIRST, SIGNING))
-    node.learn(SIGNING)
-    assert node.has(SIGNING)
-
-
-def test_r40_a_switch_that_waits_in_its_batch_already_ends_requests_without_proofs(node):
-    answer = [documents(SWITCH), documents(SIGNING)]
-    node.download([each.entry_id for each in answer], answer)
-    assert (node.has(SWITCH), node.has(SIGNING), node.is_filed(SIGNING)) == (True, False, False)
 
 
 @pytest.mark.core

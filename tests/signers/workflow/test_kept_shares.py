@@ -56,7 +56,7 @@ def waiting(keyed):
 
 
 @pytest.mark.security
-def test_a_pause_keeps_the_share_on_that_node_until_the_holder_resumes(both_kinds, keyed):
+def test_a_pause_keeps_the_share_on_that_node_until_the_holder_resumes(keyed):
     erasures(keyed, "pause", VAULT)
     rotate_and_save(keyed)
     keyed.restart("a")

@@ -10,7 +10,6 @@ from dataclasses import replace
 import pytest
 
 from signers.checks import CheckedRequest
-from signers.checks.unproved.governance_changes import apply_change
 from signers.errors import RefusalError
 from signers.store.engine.cache import RevisionCache
 from signers.store.engine.opening import open_database
@@ -18,6 +17,7 @@ from signers.store.store import NodeStore
 from signers.store.tables.shares import Quarantine
 from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import add_freeze
+from tests.signers.earlier_release import apply_change
 from tests.signers.vault_history import MAIN, VAULT, VaultHistory
 
 Change = Callable[[VaultHistory, NodeStore], object]

@@ -56,7 +56,6 @@ def test_a_signing_group_gets_shares_of_the_same_key(world_with_newcomers: World
     assert (key.role, key.threshold, key.participants) == ("signing", 2, 2)
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_a_refresh_replaces_every_share_and_erases_the_old_ones(world_with_newcomers: World) -> None:
     old = world_with_newcomers.store("a").shares.active()[0]
     request = world_with_newcomers.run(world_with_newcomers.ask.refresh())
@@ -106,7 +105,6 @@ def test_a_recovery_puts_a_new_node_in_the_place_of_a_lost_one(world_with_newcom
     assert world_with_newcomers.node_id("b") in world_with_newcomers.store("a").anchors.revoked(VAULT)
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_a_recovery_makes_another_main_group_when_main_is_lost(world_with_newcomers: World) -> None:
     world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
     for name in ("a", "b"):
@@ -128,7 +126,6 @@ def test_a_change_of_members_and_threshold_keeps_the_key(world_with_newcomers: W
     assert world_with_newcomers.roots("y") == before
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_a_sequence_of_all_reshare_types_keeps_the_root_keys(world_with_newcomers: World) -> None:
     before = world_with_newcomers.roots("a")
     world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))

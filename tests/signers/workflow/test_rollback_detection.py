@@ -148,7 +148,6 @@ def test_a_request_for_a_superseded_share_set_is_refused(keyed: World) -> None:
     assert {code for code, _ in stale.refusals.values()} == {"source_superseded"}
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_a_node_rolled_back_during_a_ceremony_is_quarantined_by_the_certificate(world: World) -> None:
     request = approved_refresh(world)
     sync_until_round(world, "a", 1)

@@ -35,7 +35,6 @@ GRACE = 3_600_000
 
 
 @pytest.mark.core
-@pytest.mark.usefixtures("both_kinds")
 def test_r26_a_retired_share_is_kept_for_the_grace_that_the_policy_gives(world: World) -> None:
     policy = vault_policy(erase_grace=GRACE)
     world.ask.policy = policy
@@ -84,7 +83,6 @@ def test_r26_the_certificate_of_another_vault_erases_nothing(world: World, make_
     assert states(world, "a", epoch=1) == [FINAL]
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r28_a_removed_node_erases_its_share_and_submits_a_statement(make_world: Any) -> None:
     world: World = make_world("a", "b", "c")
     world.keygen()
@@ -102,7 +100,6 @@ def test_r28_a_removed_node_erases_its_share_and_submits_a_statement(make_world:
     assert world.nodes["c"].keys() == []
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r28_a_removed_node_that_never_saw_the_request_keeps_its_share(make_world: Any) -> None:
     """It knows from the chain that it was left out, but not what was approved to be retired."""
     world: World = make_world("a", "b", "c")
@@ -127,7 +124,6 @@ def test_r28_a_removed_node_that_never_saw_the_request_keeps_its_share(make_worl
     assert states(world, "c", epoch=1) == [FINAL]
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(make_world: Any) -> None:
     """Two signing holders make a set of their own, in a request that says that it retires the Main group."""
     world: World = make_world("a", "b", "c", "x", "y")
@@ -150,7 +146,6 @@ def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(m
     assert states(world, "a", epoch=1) == [FINAL]
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_r26_another_groups_certificate_with_an_accepted_requests_digest_erases_nothing(
     make_world: Any,
 ) -> None:

@@ -77,6 +77,7 @@ def test_an_unrequested_certificate_finalizes_the_share_set(world: World) -> Non
 
 @pytest.mark.core
 @pytest.mark.unproved
+@pytest.mark.usefixtures("unsealed")
 def test_r26_a_late_certificate_ends_only_the_sessions_that_conflict_with_it(world: World) -> None:
     """Node a is in another attempt for the same set, in one for a later set, and in one for another group."""
     known = world.mailbox.groups[GROUP].certificate.encode()

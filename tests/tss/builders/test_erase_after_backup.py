@@ -25,7 +25,7 @@ def test_null_keeps_the_option_and_every_value_but_true_is_refused():
 
 
 def test_an_unproved_vault_gets_the_option_only_with_its_switch(unproved, keyed):
-    with pytest.raises(ServiceError, match="needs a proved history"):
+    with pytest.raises(ServiceError, match="has no proved history"):
         keyed.request(type="PolicyChange", policy=ON)
     assert intent(keyed.request(type="PolicyChange", policy=ON, prove_history=True)).history
 

@@ -46,7 +46,6 @@ def test_r11_import_and_export_are_forbidden_by_default(
     assert request_error(keyed, **import_params(keyed.signers[0])).code == ErrorCode.FORBIDDEN
 
 
-@pytest.mark.usefixtures("either_history")
 def test_the_recipient_can_decrypt_the_keys_of_an_approved_export(keyed: SimulatedCoordinator) -> None:
     overwrite_policy(keyed, **ALLOWED)
     request = keyed.request(**export_params(keyed))

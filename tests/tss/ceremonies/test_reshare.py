@@ -109,7 +109,6 @@ def test_reshare_changes_members_threshold_names_and_totals(keyed: SimulatedCoor
     assert keyed.finish(ceremony).state == "Succeeded"
 
 
-@pytest.mark.usefixtures("either_history")
 def test_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoordinator) -> None:
     """The lost node takes no part; n > t."""
     alice, bob, lost = keyed.signers
@@ -135,7 +134,6 @@ def test_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoo
     assert active_share_set(group).previous_hash == active_share_set(source).certificate_hash
 
 
-@pytest.mark.usefixtures("either_history")
 def test_recovery_into_another_main_group_retires_the_old_one(keyed: SimulatedCoordinator) -> None:
     """n - t + 1 Main nodes are lost for good: nobody of the old Main group takes part."""
     source = recovery_group(keyed)
@@ -202,7 +200,6 @@ class Defector(SimulatedSigner):
 
 
 @pytest.mark.core
-@pytest.mark.usefixtures("either_history")
 def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: SimulatedCoordinator) -> None:
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     ceremony = keyed.started(group, **from_main(keyed))

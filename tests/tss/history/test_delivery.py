@@ -73,8 +73,8 @@ def erase(keyed, group):
     return ceremony.request
 
 
-def test_unproved_changes_come_first(keyed, recovery_group, unproved):
-    before = change_policy(keyed, erase_grace=1000)
+def test_nodes_are_sent_the_changes_from_the_switch_on(keyed, recovery_group, unproved):
+    change_policy(keyed, erase_grace=1000)
     switch = apply_change(keyed, type="PolicyChange", prove_history=True)
     replace_holder(keyed, keyed.signers[1], *keyed.join("Dave"))
     recovery = keyed.succeeded(type="Recovery", source_group_id=str(recovery_group.id))
@@ -82,8 +82,8 @@ def test_unproved_changes_come_first(keyed, recovery_group, unproved):
     keyed.request(type="Sign", batch=BATCH)
     new = keyed.signers[0]
     [shown] = sync_response_for(new).requests
-    for changes in (shown["documents"]["decrees"], exchange(keyed, new)["decrees"]):
-        assert digests_of(changes) == [each.digest for each in (before, switch, recovery, after)]
+    for changes in (shown["documents"]["decrees"], exchange(keyed, new, switch.policy)["decrees"]):
+        assert digests_of(changes) == [each.digest for each in (switch, recovery, after)]
         assert all(verify_completed(FieldReader(each, "entry")) for each in changes)
     assert digests_of(exchange(keyed, new, switch.new_policy)["decrees"]) == [recovery.digest, after.digest]
     assert exchange(keyed, new, after.new_policy)["decrees"] == []
@@ -112,19 +112,16 @@ def test_a_node_that_lacks_an_entry_gets_the_whole_chain(keyed, code):
     assert digests_of(again["documents"]["decrees"]) == [root, change.digest]
 
 
-def test_the_list_has_what_moved_shares_before_the_switch_and_then_every_entry(
-    keyed, signing_group, unproved
-):
-    node, dealt = keyed.signers[0], TssRequest.objects.get(type="KeyGenFromKeyGroup")
+def test_the_list_has_every_entry_and_no_unproved_request(keyed, signing_group, unproved):
+    node = keyed.signers[0]
     change_policy(keyed, **allow("Erase", "Reshare"))
     keyed.succeeded(type="Refresh")
-    assert exchange(keyed, node)["history"] == [dealt.digest]
+    assert "history" not in exchange(keyed, node)
     holders = [HolderChoice(each.node_id) for each in keyed.signers[:2]]
-    listed = [dealt.digest]
+    listed = []
     for act in (
-        lambda: erase(keyed, signing_group),
-        lambda: keyed.succeeded(type="Reshare", holders=holders, threshold=2),
         lambda: apply_change(keyed, type="PolicyChange", prove_history=True),
+        lambda: keyed.succeeded(type="Reshare", holders=holders, threshold=2),
         lambda: keyed.succeeded(
             type="Reshare", holders=[*holders, HolderChoice(keyed.others[0].node_id)], threshold=2
         ),
@@ -143,12 +140,6 @@ def test_the_list_has_what_moved_shares_before_the_switch_and_then_every_entry(
     fetched = fetch(keyed, removed, entry_ids[::-1])
     assert digests_of(fetched) == listed[::-1]
     assert all(verify_completed(FieldReader(each, "entry")) for each in fetched)
-    # The unproved Reshare comes with the certificates of the KeyGen and the Refresh.
-    assert len(fetched[2]["named"]) == 2
-
-
-def test_a_vault_without_such_requests_has_no_list(keyed, unproved):
-    assert "history" not in exchange(keyed, keyed.signers[0])
 
 
 def test_an_upgraded_node_is_told_to_fetch_the_list(keyed):

@@ -1,19 +1,28 @@
 """Who may decide the switch of an unproved vault, and which node versions that demands (R40)."""
 
+import json
 from datetime import timedelta
 
 import pytest
 from django.utils import timezone
 
 from tests.tss.history.sides import report_version, tip_of
-from tests.tss.request_helpers import apply_change, intent, overwrite_policy, request_error
+from tests.tss.request_helpers import anchor_of, apply_change, intent, overwrite_policy, request_error
+from tests.verifier.documents import check
 from tss import services
-from tss.models import ReportedSet
+from tss.models import ReportedSet, TssRequest
+from tss.reports.verification_documents import build_intent_documents
 from vaults.models import Node
 from vaults.policies import current_policy
 
 pytestmark = [pytest.mark.usefixtures("unproved"), pytest.mark.security]
 SWITCH = {"type": "PolicyChange", "prove_history": True}
+
+
+def assert_verifies(request):
+    anchor = json.loads(anchor_of(TssRequest.objects.get(type="KeyGen")))
+    assert request.state == "Succeeded"
+    assert check(build_intent_documents(request), anchor)[1] is None
 
 
 def test_a_lost_node_does_not_block_a_switch_that_keeps_the_policy(keyed):
@@ -22,12 +31,13 @@ def test_a_lost_node_does_not_block_a_switch_that_keeps_the_policy(keyed):
     assert (changing.approvals_needed, intent(changing).min_software) == (3, "0.7.0")
     services.cancel_request(actor=keyed.actor, request=changing)
     report_version("0.7.0", lost := keyed.signers[2])
-    Node.objects.update(last_seen=timezone.now())
+    Node.objects.update(last_seen_at=timezone.now())
     assert "these holders: Holder C." in request_error(keyed, **SWITCH).message
-    Node.objects.filter(pk=lost.node_id).update(last_seen=timezone.now() - timedelta(days=1))
+    Node.objects.filter(pk=lost.node_id).update(last_seen_at=timezone.now() - timedelta(days=1))
     request = apply_change(keyed, **SWITCH)
     assert (request.approvals.count(), intent(request).min_software) == (2, "0.8.0")
     assert tip_of(keyed) == request.digest
+    assert_verifies(request)
 
 
 def test_nodes_of_the_previous_release_can_switch_if_all_approve_as_before(keyed):
@@ -40,7 +50,9 @@ def test_holders_without_their_share_give_only_the_approvals_beyond_the_threshol
     overwrite_policy(keyed, required_approvals=approvals)
     for each in keyed.signers[1:]:
         ReportedSet.objects.update_or_create(group=keyed.group, node=each.row, defaults={"epoch": 0})
-    assert len(intent(keyed.request(**SWITCH)).history.repairs) == count
+    request = apply_change(keyed, **SWITCH)
+    assert len(intent(request).history.repairs) == count
+    assert_verifies(request)
 
 
 def test_a_policy_that_can_never_change_allows_only_a_switch_that_keeps_it(keyed):
@@ -49,7 +61,7 @@ def test_a_policy_that_can_never_change_allows_only_a_switch_that_keeps_it(keyed
     }
     overwrite_policy(keyed, creators=creators)
     assert request_error(keyed, **SWITCH, policy={"erase_grace": 1000}).code == 2025
-    assert apply_change(keyed, **SWITCH).state == "Succeeded"
+    assert_verifies(apply_change(keyed, **SWITCH))
 
 
 def test_a_recovery_group_decides_only_a_switch_that_keeps_the_policy(keyed, recovery_group, signing_group):
@@ -62,7 +74,7 @@ def test_a_recovery_group_decides_only_a_switch_that_keeps_the_policy(keyed, rec
     told = again.voters.filter(source=False).values_list("node", flat=True)
     assert {*told} == {each.node_id for each in keyed.signers[:2]}
     services.cancel_request(actor=keyed.actor, request=again)
-    assert apply_change(keyed, **by_recovery).digest == tip_of(keyed)
+    assert_verifies(apply_change(keyed, **by_recovery))
 
 
 def test_a_recovery_groups_switch_needs_the_right_to_request_a_recovery(keyed, recovery_group):

@@ -10,7 +10,7 @@ from product import VERSION
 from quorate.waas.services.environments import create_environment
 from tests.tss.history.sides import report_version
 from tests.tss.request_helpers import create_member, intent, replace_holder, request_error
-from tests.tss.simulation import SYSTEM, SimulatedSigner, reload_request, unproved_first_keys
+from tests.tss.simulation import SYSTEM, SimulatedSigner, earlier_release, reload_request
 from tss import services
 from tss.models import TssRequest
 from tss.requests.expiry import recheck_requests
@@ -88,7 +88,7 @@ def test_an_old_node_leaves_no_key_unproved_and_no_caller_can_ask_for_that(coord
 
 @pytest.mark.released
 def test_an_open_request_for_an_unproved_key_ends_and_is_proved_when_it_is_resubmitted(coordinator):
-    with unproved_first_keys():
+    with earlier_release():
         request = coordinator.request()
     recheck_requests(coordinator.vault)
     assert reload_request(request).state == "Unsatisfiable"

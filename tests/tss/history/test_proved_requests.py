@@ -28,7 +28,7 @@ from tests.tss.request_helpers import (
     replace_holder,
     request_error,
 )
-from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request
+from tests.tss.simulation import SYSTEM, drive_ceremony, earlier_release, reload_request
 from tests.tss.voting.refused_decisions import decision_refusal
 from tss import freezes, history, services
 from tss.models import Approval, HistoryEntry, TssRequest
@@ -208,7 +208,8 @@ def test_a_recovery_that_completes_after_a_policy_change_is_published_with_a_con
 
 
 def test_an_unproved_recovery_cannot_move_the_main_group_after_the_switch(keyed, recovery_group, unproved):
-    ceremony = keyed.started(**recover_into_new_group(keyed, recovery_group))
+    with earlier_release():
+        ceremony = keyed.started(**recover_into_new_group(keyed, recovery_group))
     late = stall(keyed, ceremony)
     assert apply_change(keyed, type="PolicyChange", prove_history=True).state == "Succeeded"
     late.receive(ceremony)
@@ -216,7 +217,7 @@ def test_an_unproved_recovery_cannot_move_the_main_group_after_the_switch(keyed,
     assert Group.objects.get(type="MainGroup", status="Valid") == keyed.group
 
 
-def test_no_refresh_starves_an_open_recovery(keyed, recovery_group, signing_group, either_history):
+def test_no_refresh_starves_an_open_recovery(keyed, recovery_group, signing_group):
     recovery = keyed.request(**recover_into_new_group(keyed, recovery_group))
     for group in (keyed.group, recovery_group):
         error = request_error(keyed, group=group, type="Refresh")
@@ -232,7 +233,7 @@ def test_no_refresh_starves_an_open_recovery(keyed, recovery_group, signing_grou
 
 
 def test_a_change_of_main_is_dated_after_the_last_one_whatever_the_clock_says(
-    keyed, recovery_group, signing_group, unproved
+    keyed, recovery_group, signing_group
 ):
     key_gen = TssRequest.objects.get(type="KeyGen")
     ahead = replace(intent(key_gen), not_before=intent(key_gen).not_before + 86_400_000)
@@ -245,13 +246,3 @@ def test_a_change_of_main_is_dated_after_the_last_one_whatever_the_clock_says(
             intent(request).expires - intent(request).not_before == ahead.expires - intent(key_gen).not_before
         )
         assert round(request.expires_at.timestamp() * 1000) == intent(request).expires
-
-
-def test_a_promotion_that_is_older_than_the_last_change_of_main_ends(
-    keyed, recovery_group, signing_group, unproved
-):
-    promotion = keyed.request(
-        signing_group, type="RoleChange", original_main="retired", source_group_id=str(recovery_group.id)
-    )
-    keyed.succeeded(**recover_into_new_group(keyed, recovery_group))
-    assert reload_request(promotion).state_reason.startswith("the vault's Main group has changed")

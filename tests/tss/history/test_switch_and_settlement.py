@@ -30,12 +30,13 @@ from tests.tss.request_helpers import (
     intent,
     request_error,
 )
-from tests.tss.simulation import reload_request
+from tests.tss.simulation import earlier_release, reload_request
 from tests.tss.voting.refused_decisions import decision_refusal
 from tss import proofs, services
 from tss.documents import parse_certificate, parse_intent
 from tss.freezes import select_freezing_nodes
 from tss.models import Approval
+from tss.requests.expiry import recheck_requests
 from vaults import representation
 from vaults.errors import ServiceError
 from vaults.models import Node, Vault
@@ -61,7 +62,8 @@ def test_the_switch_names_every_live_set_and_needs_no_recovery_node(
 ):
     report_version("0.3.0", *(each for each in keyed.others if each.name in ("Erin", "Frida")))
     assert shown_history() == {"proved": False, "conflict": False, "nodes_to_upgrade": []}
-    waiting = keyed.request(signing_group, type="Refresh")
+    with earlier_release():
+        waiting = keyed.request(type="Refresh")
     request = apply_change(keyed, **SWITCH)
     live = {active_set_hash(each) for each in (keyed.group, recovery_group, signing_group)}
     assert {each.certificate_hash for each in intent(request).history.sets} == live
@@ -74,13 +76,20 @@ def test_the_switch_names_every_live_set_and_needs_no_recovery_node(
     assert intent(keyed.succeeded(type="Refresh")).history == HistoryLink(bytes.fromhex(request.digest))
 
 
+@pytest.mark.security
+@pytest.mark.parametrize(
+    "type", ["Refresh", "Reshare", "PolicyChange", "Recovery", "RoleChange", "KeyGenFromKeyGroup"]
+)
+def test_an_unproved_vault_refuses_a_change_and_names_the_switch(keyed, unproved, type):
+    error = request_error(keyed, type=type)
+    assert (error.code, "`prove_history`" in error.message) == (2029, True)
+
+
 @pytest.mark.parametrize("name", ["Holder B", "Dora"])
-def test_the_switch_names_the_nodes_to_upgrade(keyed, signing_group, unproved, name):
+def test_an_outdated_node_is_named_but_does_not_block_the_switch(keyed, signing_group, unproved, name):
     [old] = (each for each in (*keyed.signers, *keyed.others) if each.name == name)
     report_version("0.4.0", old)
-    error = request_error(keyed, **SWITCH)
-    assert (error.code, error.field) == (2029, "prove_history")
-    assert error.message.endswith(f"these holders: {name} (0.4.0).")
+    assert keyed.request(**SWITCH).state == "AwaitingApproval"
     assert shown_history()["nodes_to_upgrade"] == [
         {"tss_node_id": old.node_id, "name": name, "software": "0.4.0"}
     ]
@@ -105,6 +114,7 @@ def test_only_a_policy_change_of_an_unproved_vault_can_be_the_switch(keyed):
 def test_a_switch_that_names_an_outdated_set_ends_and_can_be_resubmitted(keyed, signing_group, unproved):
     request = keyed.request(**SWITCH, policy={"erase_grace": 1000})
     keyed.succeeded(signing_group, type="Refresh")
+    recheck_requests(keyed.vault)
     assert reload_request(request).state == "Unsatisfiable"
     again = services.resubmit_request(actor=keyed.actor, request=reload_request(request))
     assert active_set_hash(signing_group) in [each.certificate_hash for each in intent(again).history.sets]

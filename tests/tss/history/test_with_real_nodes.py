@@ -94,7 +94,7 @@ def test_a_recovery_group_that_slept_through_the_switch_can_recover_the_vault(co
     assert statuses(coordinator) == {(tip_of(coordinator), False)}
 
 
-def test_a_holder_that_slept_through_its_removal_retires_its_share(coordinator, either_history):
+def test_a_holder_that_slept_through_its_removal_retires_its_share(coordinator):
     group, carol = current_main_group(coordinator), coordinator.nodes["Carol"]
     with asleep(coordinator, "Carol"):
         holders = [HolderChoice(node.identity.node_id) for node in coordinator.nodes.values()]

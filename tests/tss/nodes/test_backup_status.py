@@ -21,8 +21,6 @@ from tss.nodes import backup_status
 from vaults.models import Group
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
-# The nodes of these tests report version 0.1.0.
-pytestmark += [pytest.mark.usefixtures("unproved")]
 
 DAY_MS = 24 * 3600 * 1000
 BACKUP_ACTS = ["node.backed_up", "node.drilled"]

@@ -58,7 +58,6 @@ def ask_alice(coordinator):
     (coordinator.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
 
 
-@pytest.mark.usefixtures("unproved")
 def test_a_node_fetches_a_descriptor_once_and_a_plain_transfer_touches_none(coordinator, monkeypatch):
     first, *others = many_contracts(3)
     coordinator.succeed("PolicyChange", policy=change(first))

@@ -14,7 +14,7 @@ from wire.ceremonies.envelope import ABORT
 pytestmark = [pytest.mark.django_db(transaction=True)]
 
 
-@pytest.mark.usefixtures("keyed", "unproved")
+@pytest.mark.usefixtures("keyed")
 def test_key_gen_from_key_group_succeeds_through_the_node_api(coordinator: SimulatedCoordinator) -> None:
     """Who deals is told, with the certificates that lead there; what is erased afterwards is taken."""
     side = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Desk", "Server"))
@@ -95,7 +95,7 @@ def test_holder_that_is_being_replaced_is_notified_of_the_request_and_its_end(
     assert closed == [{"digest": request.digest, "state": "Cancelled"}]
 
 
-@pytest.mark.usefixtures("keyed", "unproved")
+@pytest.mark.usefixtures("keyed")
 def test_governance_changes_are_sent_oldest_first(coordinator: SimulatedCoordinator) -> None:
     """R12: a node that was away learns which policy governs, and who approved it."""
     applied = []
@@ -106,7 +106,7 @@ def test_governance_changes_are_sent_oldest_first(coordinator: SimulatedCoordina
         applied.append(request)
     coordinator.request(type="Refresh")
     [offered] = sync(coordinator.signers[0], epochs={str(coordinator.group.id): 1})["requests"]
-    changes = offered["documents"]["decrees"]
+    changes = offered["documents"]["decrees"][1:]  # The first one is the KeyGen.
     assert [each["intent"] for each in changes] == [request.intent for request in applied]
     assert [each["new_policy"] for each in changes] == [request.new_policy for request in applied]
     assert all(len(each["decisions"]) >= 2 and each["certificate"] == "" for each in changes)

@@ -197,7 +197,6 @@ def test_r6_a_new_holder_fetches_only_the_current_address_book(coordinator):
     assert dave.transport.fetched == [LARGE.hash]
 
 
-@pytest.mark.usefixtures("either_history")
 def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
     dump = transaction.savepoint()
     first = adopt(coordinator, OTHER)

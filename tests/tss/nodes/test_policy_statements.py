@@ -72,7 +72,6 @@ def test_r12_former_holders_are_counted_after_a_change_of_holders(
     assert state(coordinator).startswith("in force")
 
 
-@pytest.mark.usefixtures("either_history")
 def test_nodes_restore_a_policy_change_that_no_request_has_used_yet(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:

@@ -12,7 +12,7 @@ from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from mpc import key_proof
 from signers.backups.snapshot import take_snapshot
-from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure
+from signers.coordinator.responses import RequestDocuments, ShownErasure
 from signers.errors import RefusalError
 from signers.store import store as node_store
 from signers.store.tables.shares import ERASED, FINAL
@@ -38,7 +38,6 @@ from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.services.guarded_group_changes import delete_group
-from tss.unproved.changes import serialize_governance_change
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Group, Node, Vault
@@ -177,7 +176,6 @@ def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_gr
 
 
 @pytest.mark.story
-@pytest.mark.usefixtures("either_history")
 def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coordinator, monkeypatch):
     signing = delete_group(actor=SYSTEM, group=group())
     create_member(coordinator, "ann", "approver")
@@ -255,21 +253,6 @@ def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinat
 
 
 @pytest.mark.story
-@pytest.mark.usefixtures("unproved")
-def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordinator):
-    signing, dump = group(), transaction.savepoint()
-    shown = complete_undelivered(coordinator, signing)
-    # The coordinator pretends that the Erase never happened.
-    transaction.savepoint_rollback(dump)
-    promotion = coordinator.ask("RoleChange", group(), original_main="retired")
-    coordinator.nodes["Dora"].sync_once(0)
-    assert erasure_refusal(coordinator, shown) == "may_be_main"
-    coordinator.run(promotion)
-    coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("as Main"))
-    assert erasure_refusal(coordinator, shown) == "source_retired"
-
-
-@pytest.mark.story
 def test_r16_a_group_whose_proved_erase_the_database_has_lost_cannot_become_main(coordinator):
     signing, dump = group(), transaction.savepoint()
     complete_undelivered(coordinator, signing)
@@ -309,7 +292,6 @@ def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(coordinato
 
 
 @pytest.mark.story
-@pytest.mark.usefixtures("unproved")
 def test_r16_a_policy_can_forbid_erase(coordinator):
     allowed = creators(coordinator)
     coordinator.succeed(
@@ -320,7 +302,6 @@ def test_r16_a_policy_can_forbid_erase(coordinator):
 
 
 @pytest.mark.story
-@pytest.mark.usefixtures("either_history")
 def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     dump = transaction.savepoint()
     request = coordinator.succeed("Erase", group())
@@ -335,7 +316,6 @@ def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     assert "0 of 2 nodes" in explain_request(TssRequest.objects.get(pk=request.pk))["summary"]
 
 
-@pytest.mark.usefixtures("either_history")
 def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(coordinator):
     signing, erin = group(), Node.objects.get(name="Erin")
     Node.objects.filter(pk=erin.pk).update(software="0.2.0")
@@ -366,22 +346,6 @@ def test_r24_a_recovery_does_not_start_while_its_group_is_being_erased(coordinat
 
 
 @pytest.mark.story
-@pytest.mark.usefixtures("unproved")
-def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(coordinator):
-    old = current_main_group(coordinator)
-    coordinator.succeed("RoleChange", group(), original_main="signing")
-    coordinator.succeed("Sign", old, batch=text_batch("first"))
-    for name in NAMES:
-        coordinator.nodes[name].store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
-        coordinator.nodes[name].store.database.execute("DELETE FROM history")
-        coordinator.nodes[name].store.close()
-        coordinator.open(name)
-    coordinator.succeed("Sign", old, batch=text_batch("second"))
-    assert "source_not_main" in [each.code for each in coordinator.nodes["Alice"].store.log_entries()]
-
-
-@pytest.mark.story
-@pytest.mark.usefixtures("either_history")
 def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
@@ -396,30 +360,6 @@ def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
         str(coordinator.vault.id)
     )
     assert shares(coordinator, "Erin", signing) == WAITING
-
-
-@pytest.mark.usefixtures("unproved")
-def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
-    coordinator: CoordinatorWithRealNodes, monkeypatch
-) -> None:
-    alice, signing = coordinator.nodes["Alice"], group()
-    # The coordinator collects the approvals of a RoleChange, and then forgets the request.
-    dump = transaction.savepoint()
-    change = coordinator.ask("RoleChange", signing, original_main="retired")
-    for node in coordinator.nodes.values():
-        node.sync_once(0)
-    change = TssRequest.objects.get(pk=change.pk)
-    withheld = HistoryDocuments.from_json(serialize_governance_change(change), "change")
-    transaction.savepoint_rollback(dump)
-    alice.lift_restriction(alice.store.pending_changes.get(change.digest))
-    # As when the RoleChange has expired: from then on, nodes agree to erase the group.
-    monkeypatch.setattr("signers.checks.share_sets.erase_checks.check_not_promoted", lambda *arguments: None)
-    erase = coordinator.ask("Erase", signing)
-    alice.sync_once(0)
-    assert alice.store.requests.decision_origin(erase.digest, alice.identity.node_id)
-    anchor = alice.anchor(str(coordinator.vault.id))
-    alice.checks.update_history(anchor, (), [withheld])
-    assert alice.anchor(anchor.vault_id) == anchor
 
 
 @pytest.mark.story

@@ -102,7 +102,6 @@ def test_only_a_signing_group_becomes_main(keyed: SimulatedCoordinator, recovery
     assert (error.code, error.field) == (ErrorCode.INVALID, TARGET)
 
 
-@pytest.mark.usefixtures("either_history")
 def test_r12_policy_governs_once_its_change_is_approved(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(type="PolicyChange", target_group_id="", policy={"shared_nodes": False})
     keyed.signers[0].decide(request)
@@ -127,7 +126,6 @@ def test_r12_policy_governs_once_its_change_is_approved(keyed: SimulatedCoordina
     ("original_main", "old_type", "old_status"),
     [("retired", "MainGroup", "Unavailable"), ("signing", "SigningGroup", "Valid")],
 )
-@pytest.mark.usefixtures("either_history")
 def test_r16_roles_change_once_both_groups_approved(
     keyed: SimulatedCoordinator, signing_group: Group, original_main: str, old_type: str, old_status: str
 ) -> None:

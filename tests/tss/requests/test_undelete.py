@@ -94,12 +94,6 @@ def test_a_recovery_succeeds_from_a_group_that_was_put_back(site, change):
 
 
 @pytest.mark.unproved
-def test_a_recovery_of_an_unproved_vault_succeeds_from_a_group_that_was_put_back(old_site):
-    change_policy(old_site, 2000)
-    assert run_with_consent(old_site, ask_recovery(old_site)).target_group == current_main_group(old_site)
-
-
-@pytest.mark.unproved
 def test_a_group_that_the_switch_to_a_proved_history_omitted_needs_its_holders_acceptance(old_site):
     succeed_with_consent(old_site, "PolicyChange", prove_history=True)
     request = ask_recovery(old_site)

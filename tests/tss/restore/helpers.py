@@ -10,7 +10,8 @@ from django.core.management import call_command
 
 from foundation.audit import throttle
 from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
-from tests.tss.real_vaults import SIGN, current_main_group
+from tests.tss.real_vaults import SIGN, current_main_group, upload_history
+from tests.tss.simulation import building_past
 from vaults import policies, row_counts, selectors
 from vaults.models import Group, Vault
 from vaults.services import HolderChoice
@@ -28,9 +29,9 @@ def unproved_vault(db, template, tmp_path):
     yield from _open(template, tmp_path, proved=False)
 
 
-@pytest.fixture(params=["proved", "unproved"])
-def any_vault(db, template, tmp_path, request):
-    yield from _open(template, tmp_path, proved=request.param == "proved")
+@pytest.fixture
+def proved_vault(db, template, tmp_path):
+    yield from _open(template, tmp_path, proved=True)
 
 
 def sync(coordinator, *names):
@@ -84,7 +85,10 @@ def settle(coordinator, erase_grace):
 
 
 def succeed_with_consent(coordinator, type, group=None, **fields):
-    return run_with_consent(coordinator, coordinator.ask(type, group, **fields))
+    with building_past(coordinator.vault.pk, {"type": type, **fields}):
+        request = run_with_consent(coordinator, coordinator.ask(type, group, **fields))
+    coordinator.learn_if_unproved(request)
+    return request
 
 
 def run_with_consent(coordinator, request):
@@ -139,8 +143,8 @@ def vault_history(coordinator, *options):
     return json.loads(output.getvalue())
 
 
-def restore_switch(coordinator, name, documents):
-    """Upload a switch, accept it as the operator, and upload it again."""
+def restore_accepted(coordinator, name, documents):
+    """Upload a switch or an unproved request, accept it as the operator, and upload it again."""
     assert send(coordinator, name, documents) == ["not_yet"]
     vault_history(coordinator, "--accept", documents.digest)
     assert send(coordinator, name, documents) == []
@@ -156,3 +160,11 @@ def assert_vault_works(coordinator):
     assert row_counts.get_total(selectors.groups_scope(coordinator.vault.pk)) == groups.count()
     holders = sum(group.holders.count() for group in groups)
     assert row_counts.get_total(selectors.holders_scope(coordinator.vault.pk)) == holders
+
+
+def accept_uploads(coordinator, *names):
+    """Let the nodes upload their history, and accept as the operator what waits, until nothing does."""
+    while upload_history(coordinator, *names) and (waiting := vault_history(coordinator)["unconfirmed"]):
+        assert not all(each["accepted"] for each in waiting), waiting
+        for each in waiting:
+            vault_history(coordinator, "--accept", each["digest"])

@@ -11,13 +11,12 @@ from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.request_helpers import create_member
 from tests.tss.restore.helpers import (
     add_nodes,
-    any_vault,
     assert_vault_works,
     change_policy,
     deal_group,
     erase_grace,
     filter_responses,
-    reshare,
+    proved_vault,
     succeed_with_consent,
     sync,
     unproved_vault,
@@ -33,7 +32,7 @@ from vaults import services as vaults
 from vaults.models import Group, Node, NodeKind
 from wire.intents.intent import IntentRequester
 
-__all__ = ["any_vault", "unproved_vault"]
+__all__ = ["proved_vault", "unproved_vault"]
 
 pytestmark = pytest.mark.security
 
@@ -78,19 +77,19 @@ def abandon_later_refreshes(coordinator, patch):
 
 
 @pytest.mark.parametrize("trick", [omit_own_approvals, withhold_last_round, abandon_later_refreshes])
-def test_nodes_can_prove_every_refresh_that_they_have_adopted(any_vault, monkeypatch, trick):
+def test_nodes_can_prove_every_refresh_that_they_have_adopted(proved_vault, monkeypatch, trick):
     dump = transaction.savepoint()
     with monkeypatch.context() as patch:
-        trick(any_vault, patch)
+        trick(proved_vault, patch)
     transaction.savepoint_rollback(dump)
-    assert upload_history(any_vault) == []
-    any_vault.succeed("Sign", current_main_group(any_vault), batch=SIGN)
-    refresh(any_vault)
-    assert current_main_group(any_vault).epoch == 3
+    assert upload_history(proved_vault) == []
+    proved_vault.succeed("Sign", current_main_group(proved_vault), batch=SIGN)
+    refresh(proved_vault)
+    assert current_main_group(proved_vault).epoch == 3
 
 
-def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monkeypatch):
-    member = create_member(any_vault, "owner")
+def test_odd_ids_dates_descriptions_and_requesters_are_restored(proved_vault, monkeypatch):
+    member = create_member(proved_vault, "owner")
     Node.objects.update(owner=member)
     dump, real = transaction.savepoint(), intents.Intent
 
@@ -107,47 +106,47 @@ def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monke
     with monkeypatch.context() as patch:
         patch.setattr(intents, "Intent", falsify)
         patch.setattr(creation, "_generate_id", lambda now: "../a?b")
-        odd = refresh(any_vault)
+        odd = refresh(proved_vault)
         patch.setattr(creation, "_generate_id", lambda now: "9" * 32)
-        colliding = change_policy(any_vault, 1000)
-    sync(any_vault)
+        colliding = change_policy(proved_vault, 1000)
+    sync(proved_vault)
     transaction.savepoint_rollback(dump)
     with monkeypatch.context() as patch:
         patch.setattr(creation, "_generate_id", lambda now: colliding.pk)
-        taken = any_vault.ask("Sign", current_main_group(any_vault), batch=SIGN)
+        taken = proved_vault.ask("Sign", current_main_group(proved_vault), batch=SIGN)
     services.cancel_request(actor=SYSTEM, request=taken)
-    assert upload_history(any_vault, "Bob") == []
+    assert upload_history(proved_vault, "Bob") == []
     ids = TssRequest.objects.filter(digest__in=[odd.digest, colliding.digest]).values_list("pk", flat=True)
     assert [len(each) == 32 and each.isdigit() and each != taken.pk for each in ids] == [True, True]
-    assert_vault_works(any_vault)
+    assert_vault_works(proved_vault)
 
 
-def test_requests_are_restored_after_their_policy_and_source_set_have_changed(any_vault):
+def test_requests_are_restored_after_their_policy_and_source_set_have_changed(proved_vault):
     dump = transaction.savepoint()
-    dealt = deal_group(any_vault, "Alice", "Bob")
-    refreshed = refresh(any_vault)
-    changed = change_policy(any_vault, 1000)
-    sync(any_vault)
+    dealt = deal_group(proved_vault, "Alice", "Bob")
+    refreshed = refresh(proved_vault)
+    changed = change_policy(proved_vault, 1000)
+    sync(proved_vault)
     transaction.savepoint_rollback(dump)
     # An unproved policy change waits for the set that decided it.
-    assert upload(any_vault, "Carol", changed) in ([], ["not_yet"])
-    assert upload(any_vault, "Bob", refreshed, changed) == []
-    assert upload(any_vault, "Alice", dealt) == []
-    assert (erase_grace(any_vault), current_main_group(any_vault).epoch) == (1000, 2)
-    assert_vault_works(any_vault)
+    assert upload(proved_vault, "Carol", changed) in ([], ["not_yet"])
+    assert upload(proved_vault, "Bob", refreshed, changed) == []
+    assert upload(proved_vault, "Alice", dealt) == []
+    assert (erase_grace(proved_vault), current_main_group(proved_vault).epoch) == (1000, 2)
+    assert_vault_works(proved_vault)
 
 
-def test_a_recovery_into_a_new_group_is_restored(any_vault):
-    add_nodes(any_vault, "Dave", "Erin")
-    old_main, dump = current_main_group(any_vault), transaction.savepoint()
-    recovery = deal_group(any_vault, "Dave", "Erin", type="RecoveryGroup")
-    new_main = any_vault.group("Bob", "Carol")
-    succeed_with_consent(any_vault, "Recovery", new_main, source_group_id=str(recovery.target_group_id))
+def test_a_recovery_into_a_new_group_is_restored(proved_vault):
+    add_nodes(proved_vault, "Dave", "Erin")
+    old_main, dump = current_main_group(proved_vault), transaction.savepoint()
+    recovery = deal_group(proved_vault, "Dave", "Erin", type="RecoveryGroup")
+    new_main = proved_vault.group("Bob", "Carol")
+    succeed_with_consent(proved_vault, "Recovery", new_main, source_group_id=str(recovery.target_group_id))
     transaction.savepoint_rollback(dump)
-    assert upload_history(any_vault, "Bob") == []
+    assert upload_history(proved_vault, "Bob") == []
     old_main.refresh_from_db()
-    assert (current_main_group(any_vault), old_main.status) == (new_main, "Unavailable")
-    assert_vault_works(any_vault)
+    assert (current_main_group(proved_vault), old_main.status) == (new_main, "Unavailable")
+    assert_vault_works(proved_vault)
 
 
 @pytest.mark.core
@@ -163,32 +162,15 @@ def test_a_service_signer_that_the_dump_lacks_is_offered_to_others_only_once_it_
 
 
 @pytest.mark.story
-def test_a_change_by_replaced_holders_needs_the_current_holders_or_the_operator(unproved_vault):
-    coordinator = unproved_vault
-    add_nodes(coordinator, "Dave", "Erin")
-    dump = transaction.savepoint()
+def test_an_unproved_request_needs_the_operator_however_many_holders_upload_it(unproved_vault):
+    coordinator, dump = unproved_vault, transaction.savepoint()
     dealt = deal_group(coordinator, "Alice", "Bob")
-    reshared = reshare(coordinator, "Dave", "Erin")
     transaction.savepoint_rollback(dump)
-    assert upload(coordinator, "Dave", reshared) == []
-    undo = transaction.savepoint()
-    for name in ("Alice", "Bob", "Dave"):
+    for name in ("Alice", "Bob", "Carol"):
         assert upload(coordinator, name, dealt, stored_on="Alice") == ["not_yet"]
     assert not Group.objects.filter(pk=dealt.target_group_id).exists()
-    assert upload(coordinator, "Erin", dealt, stored_on="Alice") == []
-    assert vault_history(coordinator)["unconfirmed"] == []
-
-    transaction.savepoint_rollback(undo)
-    assert upload(coordinator, "Alice", dealt) == ["not_yet"]
-    [waiting] = vault_history(coordinator, "--accept", dealt.digest)["unconfirmed"]
+    waiting, *_ = vault_history(coordinator, "--accept", dealt.digest)["unconfirmed"]
     assert (waiting["digest"], waiting["accepted"]) == (dealt.digest, True)
     assert upload(coordinator, "Alice", dealt) == []
     assert ShareSet.objects.filter(group=dealt.target_group_id, active=True).exists()
-
-    # In one call, the coordinator finds the order that needs no confirmation.
-    transaction.savepoint_rollback(dump)
-    alice = coordinator.nodes["Alice"]
-    both = coordinator.nodes["Dave"].store.history.get([reshared.digest])
-    both += alice.store.history.get([dealt.digest])
-    assert alice.transport.history([reshared.digest, dealt.digest], both) == ()
     assert_vault_works(coordinator)

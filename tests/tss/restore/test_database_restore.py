@@ -19,8 +19,8 @@ from signers.workflow.history.policy_sync import PolicySync
 from tests.tss.consistency import assert_records_agree
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group, upload_history
-from tests.tss.restore.helpers import any_vault, unproved_vault
-from tests.tss.simulation import SYSTEM
+from tests.tss.restore.helpers import proved_vault, unproved_vault
+from tests.tss.simulation import SYSTEM, earlier_release
 from tss import services
 from tss.models import Ceremony, State, TssRequest
 from tss.reports.explanation import explain_request
@@ -33,7 +33,7 @@ from wire.intents.intent import Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE, REJECT, NodeApproval
 
-__all__ = ["any_vault", "coordinator", "unproved_vault"]
+__all__ = ["coordinator", "proved_vault", "unproved_vault"]
 
 
 def sync_with_sign(coordinator: CoordinatorWithRealNodes, **changes: Any) -> TssRequest:
@@ -179,9 +179,9 @@ def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
 
 
 @pytest.mark.security
-def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes) -> None:
+def test_a_cancelled_request_stays_cancelled(proved_vault: CoordinatorWithRealNodes) -> None:
     """R13: a holder submits its late approval as part of a past request."""
-    coordinator = any_vault
+    coordinator = proved_vault
     request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
     nodes = list(coordinator.nodes.values())
     for node in nodes:
@@ -212,7 +212,8 @@ def test_uploaded_history_is_refused_if_its_voters_do_not_hold_the_shares(
 ) -> None:
     """A holder that names itself and its friends the roster has every vote, and changes nothing."""
     coordinator = unproved_vault
-    honest = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
+    with earlier_release():
+        honest = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
     coordinator.join("Mallory")
     coordinator.join("Friend")
     crew = [coordinator.nodes[name] for name in ("Alice", "Mallory", "Friend")]

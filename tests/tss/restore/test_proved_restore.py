@@ -20,7 +20,7 @@ from tests.tss.restore.helpers import (
     erase_grace,
     only,
     reshare,
-    restore_switch,
+    restore_accepted,
     send,
     settle,
     stored_entry,
@@ -107,13 +107,13 @@ def test_a_dump_from_before_the_switch_is_restored_with_or_without_the_unproved_
     )
     transaction.savepoint_rollback(dump)
     assert set(upload_history(coordinator, "Carol")) == {"not_yet"}
-    [waiting] = vault_history(coordinator)["unconfirmed"]
-    vault_history(coordinator, "--accept", waiting["digest"])
+    vault_history(coordinator, "--accept", switch.digest)
+    upload_history(coordinator, "Carol")
     assert upload_history(coordinator, "Carol") == []
     assert (tip_and_conflict(coordinator), erase_grace(coordinator)) == ((switch.digest, False), 2000)
 
     transaction.savepoint_rollback(dump)
-    restore_switch(coordinator, "Alice", stored_entry(coordinator, "Alice", switch))
+    restore_accepted(coordinator, "Alice", stored_entry(coordinator, "Alice", switch))
     assert (current_main_group(coordinator).epoch, erase_grace(coordinator)) == (3, 2000)
     assert_vault_works(coordinator)
     assert upload_history(coordinator, "Bob") == []
@@ -138,8 +138,8 @@ def test_an_unproved_change_beside_the_switch_does_not_outlast_it(unproved_vault
     for name in FIRST_PAIR:
         assert upload(coordinator, name, unproved) == ["unproved_request"]
     transaction.savepoint_rollback(dump)
-    assert upload(coordinator, "Alice", unproved) == []
-    restore_switch(coordinator, "Carol", stored_entry(coordinator, "Carol", switch))
+    restore_accepted(coordinator, "Alice", stored_entry(coordinator, "Alice", unproved))
+    restore_accepted(coordinator, "Carol", stored_entry(coordinator, "Carol", switch))
     assert erase_grace(coordinator) == 2000
 
 

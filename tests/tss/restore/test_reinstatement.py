@@ -8,15 +8,16 @@ from django.db import transaction
 
 from signers.checks.share_sets import certificate_chain, source_and_target
 from tests.tss.history.sides import allow
-from tests.tss.real_nodes import unproved_first_keys
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.restore.helpers import (
     add_nodes,
     assert_vault_works,
     deal_group,
     only,
+    restore_accepted,
     run_with_consent,
     settle,
+    stored_entry,
     succeed_with_consent,
     sync,
     unproved_vault,
@@ -24,7 +25,7 @@ from tests.tss.restore.helpers import (
     vault_history,
 )
 from tests.tss.restore.switches import SPARE_HOLDERS, active_set, site, switch
-from tests.tss.simulation import SYSTEM
+from tests.tss.simulation import SYSTEM, earlier_release
 from tss.restore import proved
 from vaults import services
 from vaults.models import Group
@@ -140,7 +141,7 @@ def test_r36_another_vault_cannot_take_a_group_id_by_uploading_first(site):
         actor=SYSTEM, organisation=site.organisation, name="B", type="Org-Controlled"
     )
     site.vault = second
-    with unproved_first_keys():
+    with earlier_release():
         site.succeed("KeyGen", main := site.group(*holders))
     dump, site.vault = transaction.savepoint(), first
     with only(site, *MAIN):
@@ -152,4 +153,6 @@ def test_r36_another_vault_cannot_take_a_group_id_by_uploading_first(site):
     with only(site, *holders):
         copy = site.succeed("KeyGenFromKeyGroup", group, source_group_id=str(main.pk))
     transaction.savepoint_rollback(dump)
-    assert (upload(site, "Pat", copy), upload(site, "Alice", dealt)) == (["unknown_group"], [])
+    assert upload(site, "Pat", copy) == ["unknown_group"]
+    site.vault = first
+    restore_accepted(site, "Alice", stored_entry(site, "Alice", dealt))

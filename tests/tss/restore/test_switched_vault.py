@@ -9,13 +9,14 @@ from django.db import transaction
 from mpc.certificate import Certificate
 from signers.coordinator.transport import FREEZE_PATH, HttpTransport
 from tests.signers.world import now_ms
-from tests.tss.real_vaults import current_main_group, upload_history
+from tests.tss.real_vaults import current_main_group
 from tests.tss.restore.helpers import (
+    accept_uploads,
     change_policy,
     deal_group,
     only,
     reshare,
-    restore_switch,
+    restore_accepted,
     send,
     stored_entry,
     succeed_with_consent,
@@ -62,9 +63,9 @@ def test_a_switch_that_names_an_outdated_set_does_not_hide_the_true_one(site, sw
     switched = switch(site)
     if not switch_comes_first:
         transaction.savepoint_rollback(dump)
-    assert upload_history(site, "Dave") == []
+    accept_uploads(site, "Dave")
     if not switch_comes_first:
-        restore_switch(site, "Alice", stored_entry(site, "Alice", switched))
+        restore_accepted(site, "Alice", stored_entry(site, "Alice", switched))
     sync(site)
     assert active_set(spare).epoch == 3
     site.succeed("Refresh", Group.objects.get(pk=spare))
@@ -80,7 +81,7 @@ def test_the_operator_chooses_between_a_true_set_and_the_invented_one_that_the_s
         sync(site)
     true_hash = active_set(spare).certificate_hash
     transaction.savepoint_rollback(dump)
-    assert send(site, "Dave", invented) == []
+    restore_accepted(site, "Dave", invented)
     switch(site)
     named = history.load_state(site.vault.pk).sides[0].sets[str(spare)]
     assert named == NamedSet(str(spare), 2, Certificate.parse(invented.certificate).hash())
@@ -150,7 +151,7 @@ def test_a_switch_cannot_carry_an_invented_main_set_under_the_id_of_another_grou
         switched = succeed_with_consent(site, "PolicyChange", policy={}, prove_history=True)
     transaction.savepoint_rollback(dump)
 
-    restore_switch(site, "Dave", stored_entry(site, "Dave", switched))
+    restore_accepted(site, "Dave", stored_entry(site, "Dave", switched))
     send(site, "Alice", dealing)
     assert send(site, "Alice", recovery) == ["not_yet"]
     assert active_set(current_main_group(site)) == true

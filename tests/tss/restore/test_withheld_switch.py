@@ -5,11 +5,12 @@ from django.db import transaction
 
 from tests.tss.real_vaults import current_main_group, upload_history
 from tests.tss.restore.helpers import (
+    accept_uploads,
     add_nodes,
     assert_vault_works,
     deal_group,
     reshare,
-    restore_switch,
+    restore_accepted,
     send,
     succeed_with_consent,
     sync,
@@ -42,13 +43,13 @@ def test_an_accepted_switch_does_not_hide_the_later_sets_of_the_main_group(site,
     sync(site)
     if is_restored:
         transaction.savepoint_rollback(dump)
-    restore_switch(site, "Carol", entry)
-    assert upload_history(site, "Alice") == []
+    restore_accepted(site, "Carol", entry)
+    accept_uploads(site, "Alice")
     assert active_set(current_main_group(site)).epoch == 3
     assert_vault_works(site)
 
 
-def test_the_main_holders_confirm_a_later_recovery_that_an_accepted_switch_puts_in_doubt(site):
+def test_the_operator_confirms_a_later_recovery_that_an_accepted_switch_puts_in_doubt(site):
     add_nodes(site, "Fred")
     spare = deal_group(site, *SPARE_HOLDERS, type="RecoveryGroup").target_group_id
     sync(site)
@@ -58,9 +59,9 @@ def test_the_main_holders_confirm_a_later_recovery_that_an_accepted_switch_puts_
     main, (carol, fred) = current_main_group(site), (site.nodes[name].identity for name in ("Carol", "Fred"))
     main.holders.filter(node=carol.node_id).update(status="Changed", replacement=fred.node_id)
     succeed_with_consent(site, "Recovery", main, source_group_id=str(spare))
-    restore_switch(site, "Carol", entry)
+    restore_accepted(site, "Carol", entry)
     assert (upload_history(site, "Alice"), active_set(main).epoch) == (["not_yet"], 2)
-    assert (upload_history(site, "Bob"), active_set(main).epoch) == ([], 3)
+    accept_uploads(site, "Bob")
     assert upload_history(site, "Fred", "Dave") == []
     assert active_set(main).epoch == 3
 
@@ -71,9 +72,9 @@ def test_the_operator_replaces_a_later_set_that_former_holders_have_uploaded_fir
     reshared = reshare(site, *SPARE_HOLDERS)
     true_hash = active_set(current_main_group(site)).certificate_hash
     transaction.savepoint_rollback(dump)
-    restore_switch(site, "Alice", entry)
+    restore_accepted(site, "Alice", entry)
     invented = invent_dealing(site, "Reshare", first, first, reshared, holders=("Alice", "Bob"))
-    assert send(site, "Alice", invented) == []
+    restore_accepted(site, "Alice", invented)
 
     assert upload(site, "Dave", reshared) == ["not_yet"]
     vault_history(site, "--accept", reshared.digest)

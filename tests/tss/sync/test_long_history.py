@@ -14,18 +14,13 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from foundation.audit import throttle
-from signers.backups import backup_restore, file_format
 from signers.store.engine.encryption import parse_password
-from signers.workflow.history.policy_sync import PolicySync
-from signers.workflow.node import SignerNode, open_store
 from tests.campaigns.size import scaled
-from tests.signers.world import CHEAP, SECRET
 from tests.tss.aging import add_history, change_policy_quickly, main_group, refresh_quickly
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.real_vaults import wants_proved_history
-from tss.documents import parse_policy
+from tests.tss.simulation import earlier_release
 from tss.models import OPEN_STATES, State, TssRequest
-from tss.sync import proof_cache
 from vaults.services import HolderChoice
 from wire.intents.sign_batch import BatchItem, SignBatch
 
@@ -45,9 +40,10 @@ def vault(db: None, template: Path, tmp_path: Path, request) -> Iterator[Coordin
 
 
 def age(coordinator: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
-    refresh_quickly(coordinator)
-    change_policy_quickly(coordinator, erase_grace=1000)
-    add_history(coordinator, refreshes - 1, changes - 1)
+    with earlier_release():
+        refresh_quickly(coordinator)
+        change_policy_quickly(coordinator, erase_grace=1000)
+        add_history(coordinator, refreshes - 1, changes - 1)
 
 
 def join(coordinator: CoordinatorWithRealNodes, name: str, **anchor: bytes) -> TssRequest:
@@ -57,50 +53,6 @@ def join(coordinator: CoordinatorWithRealNodes, name: str, **anchor: bytes) -> T
     coordinator.nodes[name].pin_anchor(pinned, checked_how="test", pinned_by="tester")
     holders = [HolderChoice(coordinator.nodes[each].identity.node_id) for each in (*NAMES, name)]
     return coordinator.ask("Reshare", main_group(), holders=holders, threshold=2)
-
-
-@pytest.mark.usefixtures("unproved")
-def test_long_history_is_sent_in_pages_and_only_to_nodes_that_lack_it(
-    vault: CoordinatorWithRealNodes, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Who joins is shown everything, who was there what is new."""
-    age(vault, 8, 5)
-    # One node's store goes back to before the last two changes of policy.
-    store = vault.nodes["Bob"].store.database
-    [before] = store.rows("SELECT anchor, mac FROM anchors")
-    for grace in (2000, 3000):
-        change_policy_quickly(vault, erase_grace=grace)
-    store.execute("UPDATE anchors SET anchor = ?, mac = ?", before)
-    monkeypatch.setattr(proof_cache, "MAX_CERTIFICATES", 4)
-    monkeypatch.setattr(proof_cache, "_MAX_GOVERNANCE_CHANGES", 3)
-    # Nodes before 0.3.0 learn of changes from requests alone.
-    monkeypatch.setattr(PolicySync, "exchange", lambda *arguments: False)
-    # The anchor is as old as the vault.
-    first = parse_policy(TssRequest.objects.get(type="KeyGen").policy).hash()
-    request = join(vault, "Dora", policy_hash=first)
-    # A node is sent either nine share sets and seven policy changes, or only the last change, which the node
-    # has not yet reported as known.
-    everything = [(4, 0), (4, 0), (1, 3), (0, 3), (0, 1)]
-    assert proof_pages(vault, "Dora", request) == everything
-    assert proof_pages(vault, "Alice", request) == [(0, 1)]
-    assert proof_pages(vault, "Bob", request) == [(0, 1), *everything]
-    assert request.refusals.count() == 0
-
-
-def proof_pages(
-    coordinator: CoordinatorWithRealNodes, name: str, request: TssRequest
-) -> list[tuple[int, int]]:
-    """Return the number of certificates and governance changes in each response until the node approves."""
-    node, found = coordinator.nodes[name], []
-    for _ in range(20):
-        node.sync_once(0)
-        answer = node.transport.answer
-        for each in answer.requests:
-            certificates = (*answer.certificates, *each.documents.certificates)
-            found.append((len(certificates), len(each.documents.decrees)))
-        if request.approvals.filter(node=node.identity.node_id).exists():
-            break
-    return found
 
 
 @dataclass(frozen=True)
@@ -142,28 +94,6 @@ def sign(coordinator: CoordinatorWithRealNodes, *names: str) -> str:
     return request.state
 
 
-def back_up(coordinator: CoordinatorWithRealNodes, name: str) -> Path:
-    path = coordinator.folder / f"{name}.quorate"
-    backup_restore.create_backup(coordinator.nodes[name], path, PASSWORD)
-    return path
-
-
-def restore(coordinator: CoordinatorWithRealNodes, name: str, path: Path) -> SignerNode:
-    """Delete the node's folder and restore it from a backup."""
-    coordinator.nodes[name].store.close()
-    (coordinator.folder / name).rename(coordinator.folder / f"{name}-lost")
-    store = open_store(coordinator.folder / name)
-    backup_restore.restore_node(
-        backup_restore.verify_backup(file_format.read(path), PASSWORD),
-        store,
-        SECRET,
-        coordinator.folder / name,
-        CHEAP,
-    ).resume_rules()
-    store.close()
-    return coordinator.open(name)
-
-
 @pytest.mark.campaign
 @pytest.mark.timeout(4 * 3600)
 @pytest.mark.usefixtures("unproved")
@@ -174,24 +104,13 @@ def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
         # Who joins verifies a thousand certificates for a minute, and all of this is one transaction.
         cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
     young = cost_of_signing(vault)
-    backup = back_up(vault, "Carol")
     age(vault, scaled(2000), scaled(500))
     # Who was always there.
     old = cost_of_signing(vault)
     for name, cost in (("new", young), ("old", old)):
         print(f"{name} vault: a Sign takes {cost.carried:.0f} bytes, {cost.calls:.0f} calls")
 
-    # From the old backup: not before the Refresh that R30 asks for, in which it only receives.
-    carol = restore(vault, "Carol", backup)
-    assert sign(vault, "Alice", "Carol") == State.AWAITING_APPROVAL
-    [quarantine] = carol.store.shares.quarantines()
-    assert quarantine.code == "rolled_back"
-    request = vault.run(vault.ask("Refresh", main_group()))
-    assert request.state == State.AWAITING_APPROVAL
-    carol.approve(carol.store.requests.get(request.digest))
-    assert vault.run(request).state == State.SUCCEEDED
-    assert sign(vault, "Alice", "Carol") == State.SUCCEEDED
-
+    vault.succeed("PolicyChange", prove_history=True)
     # Who joins now.
     assert vault.run(join(vault, "Dora")).state == State.SUCCEEDED
     assert sign(vault, "Alice", "Dora") == State.SUCCEEDED

@@ -12,9 +12,9 @@ from foundation.events.models import OutboxEvent
 from tests.tss.simulation import (
     SimulatedCoordinator,
     SimulatedSigner,
+    earlier_release,
     reload_request,
     submit_decision,
-    unproved_first_keys,
 )
 from tests.tss.voting.refused_decisions import decision_refusal
 from tss import job_queue
@@ -184,7 +184,7 @@ def test_decision_dated_before_the_request_or_in_the_future_is_refused(
 def test_decision_with_one_minute_of_clock_skew_is_accepted(
     coordinator: SimulatedCoordinator, shift: int
 ) -> None:
-    with unproved_first_keys():
+    with earlier_release():
         request = coordinator.request()
     alice = coordinator.signers[0]
     value = alice.decision(request, time=milliseconds(request.created_at) + shift)

@@ -47,11 +47,11 @@ def test_a_vault_without_a_key_has_no_history(coordinator, ann):
     assert "Vault history" not in overview(ann, coordinator)
 
 
-def test_the_panel_says_what_is_missing_for_the_switch(keyed, unproved, ann, olga):
+def test_the_panel_offers_the_switch_although_a_node_is_outdated(keyed, unproved, ann, olga):
     assert "ask an operator or an administrator" in overview(ann, keyed)
     report_version("0.4.0", keyed.signers[1])
-    assert "upgrade their nodes to 0.5.0 or newer: Holder B (0.4.0)." in overview(olga, keyed)
-    assert "Switch to a proved history" not in overview(olga, keyed)
+    assert "This vault can sign and be frozen." in overview(olga, keyed)
+    assert "Switch to a proved history" in overview(olga, keyed)
 
 
 def test_an_operator_proves_the_history(keyed, unproved, olga):

@@ -1,8 +1,8 @@
 """Rules of the vault's history. With any one of them taken out, its theme must find the fault."""
 
-from signers.checks.share_sets import retired_shares, source_and_target
+from signers.checks import intent_checks
+from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.erasure_rules import Successor
-from signers.checks.unproved.vouching import Vouching
 from signers.workflow.ceremonies import ceremony_runner
 from tests.signers.hostile.search import Fix
 from wire.ceremonies.share_set_statement import SignedSetStatement
@@ -18,18 +18,13 @@ def _list_presented(own, presented):
 
 
 FIXES = {
-    "vouching": Fix(
-        [(Vouching, "_are_links_vouched", _returns(True))], "forgery", "former holders", is_unproved=True
-    ),
+    "seal": Fix([(intent_checks, "check_is_proved", _returns(None))], "unsealed", "the switch"),
     "vote proofs": Fix([(proofs, "is_vote_proved", _returns(True))], "forgery", "former holders"),
     # Either check alone stops this attacker, who lacks the key. tests/wire/history/ tests each of them.
     "dealer and receiver proofs": Fix(
         [(proofs, name, _returns(0)) for name in ("find_unproved_dealer", "find_unproved_receiver")],
         "forgery",
         "former holders",
-    ),
-    "backdated changes": Fix(
-        [(source_and_target, "is_later", _returns(True))], "not_followed", "false dates", is_unproved=True
     ),
     "pause": Fix([(retired_shares, "is_paused", _returns(False))], "erased", "old shares"),
     "saved shares": Fix([(Successor, "is_saved", True)], "erased", "old shares"),

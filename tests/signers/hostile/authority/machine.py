@@ -43,26 +43,27 @@ def _by_quorum(quorum: int) -> dict[StepKind, int]:
 
 THEMES = {
     "former holders": Theme(
-        (UNPROVED, PROVED),
+        (PROVED,),
         [_REMOVAL, _FORGERY, _REQUESTS | _DELIVERIES, _FORGERY, _FORGERY],
         ends_honestly=False,
     ),
     "false dates": Theme(
-        (UNPROVED, PROVED),
+        (PROVED,),
         [{steps.recover: 2, steps.promote: 1}, _REQUESTS | _DELIVERIES, {steps.reveal: 1}],
     ),
     "withheld results": Theme(
-        (UNPROVED, PROVED),
+        (PROVED,),
         [
             {kind.where(conduct=_TRICKERY): weight for kind, weight in _DEALINGS.items()},
             _REQUESTS | _DELIVERIES,
         ],
     ),
-    "withheld approvals": Theme((UNPROVED, PROVED), [{_REFRESH_WITHOUT_APPROVAL: 1}], examples=2),
+    "withheld approvals": Theme((PROVED,), [{_REFRESH_WITHOUT_APPROVAL: 1}], examples=2),
     "the switch": Theme(
         (UNPROVED,),
         [
-            _REMOVAL | _REQUESTS,
+            _REQUESTS,
+            _FORGERY,
             {steps.switch: 1, steps.switch_by_recovery_group: 1},
             _REQUESTS,
             _DELIVERIES,
@@ -81,7 +82,7 @@ THEMES = {
         ],
     ),
     "reused ids": Theme(
-        (UNPROVED, PROVED),
+        (PROVED,),
         [
             {
                 steps.add_group.where(

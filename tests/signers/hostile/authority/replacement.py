@@ -12,7 +12,6 @@ from foundation.audit import throttle
 from signers.errors import NodeError
 from signers.store.tables.requests import REFUSED
 from tests import fixture_cache
-from tests.signers.holder_actions import record_old_acceptance
 from tests.signers.hostile.authority.oracle import THRESHOLD, Shares
 from tests.signers.hostile.authority.scene import Scene
 from tests.signers.hostile.authority.vault import HONEST, FirstVault
@@ -21,6 +20,7 @@ from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.simulation import SYSTEM
 from tss.documents import parse_intent, parse_manifest
+from tss.history import load_tip
 from tss.models import OPEN_STATES, HistoryEntry, ShareSet, TssRequest, UnconfirmedUpload, Voter
 from tss.restore.confirmations import accept_upload
 from tss.services import cancel_request
@@ -79,14 +79,13 @@ def _continue(scene: Scene, site: CoordinatorWithRealNodes) -> str:
     """Return why the vault does not work, or "" if it does."""
     errors = _upload(scene, site)
     _lift_quarantines(scene, site)
-    failure = _complete(scene, site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
+    change = {"policy": {"request_lifetime": 2 * DAY}, "prove_history": not load_tip(site.vault.pk)}
+    failure = _complete(scene, site, "PolicyChange", **change)
     if failure and _accept_revoked_approvals(scene, site):
         failure = _complete(scene, site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
     if failure and scene.oracle.is_forked:
         failure = _recover(scene, site) and failure
     if not failure and (failure := _sign(scene, site)) and _end_quarantines(scene, site):
-        failure = _sign(scene, site)
-    if failure.startswith("Sign") and _accept_unproved_erases(scene, site):
         failure = _sign(scene, site)
     return failure and f"{failure}; refused uploads: {errors}"
 
@@ -97,57 +96,24 @@ def _upload(scene: Scene, site: CoordinatorWithRealNodes) -> list[str]:
     The holders lift the restrictions of the changes that they have approved, because some never took effect.
     """
     errors, stored = [], None
-    for name, node in site.nodes.items():
-        # This stands for a holder who accepts each later refusal of a true change without proofs.
-        for change in (
-            x for x in scene.oracle.completed if not x.before.tip and scene.knowledge[name].has_gaps
-        ):
-            record_old_acceptance(node.store, change.digest)
+    for node in site.nodes.values():
         for pending in node.store.pending_changes.all():
             node.lift_restriction(pending)
     while stored != (stored := (TssRequest.objects.count(), HistoryEntry.objects.count())):
         errors = upload_history(site)
-        if _accept_switches(site) or _accept_rival_main_sets(scene, site):
+        if _accept_switches(site):
             errors = upload_history(site)
     return errors
 
 
 def _accept_switches(site: CoordinatorWithRealNodes) -> bool:
-    """Accept the uploaded switches as the operator, and return whether there were any."""
-    waiting = UnconfirmedUpload.objects.filter(accepted=False)
-    digests = {each.digest for each in waiting if (link := parse_intent(each.intent).history) and link.sets}
-    for digest in digests:
-        accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
-    return bool(digests)
-
-
-def _accept_rival_main_sets(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
-    """Accept the Main group's unproved shares as the operator, if other shares have taken the group's id.
-
-    See "Uploaded requests that wait for a confirmation" in docs/operators/after-a-restore.md.
-    """
-    true = [each.digest for each in scene.view.requests]
-    waiting = UnconfirmedUpload.objects.filter(
-        accepted=False, digest__in=true, reason__contains="another share set"
+    """Accept switches and the first unproved groups as the operator, and return whether there were any."""
+    waiting = (
+        (each.digest, parse_intent(each.intent)) for each in UnconfirmedUpload.objects.filter(accepted=False)
     )
-    digests = {x.digest for x in waiting if parse_intent(x.intent).target.group_id == scene.view.main}
+    digests = {digest for digest, intent in waiting if intent.is_switch or intent.history is None}
     for digest in digests:
         accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
-    scene.counts["unproved rival sets accepted by the operator"] += len(digests)
-    return bool(digests)
-
-
-def _accept_unproved_erases(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
-    """Accept the true Erases of a former Main group as the operator, and return whether there were any.
-
-    See "Uploaded requests that wait for a confirmation" in docs/operators/after-a-restore.md.
-    """
-    true = [each.digest for each in scene.oracle.completed if each.type == "Erase"]
-    digests = {each.digest for each in UnconfirmedUpload.objects.filter(digest__in=true)}
-    for digest in digests:
-        accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
-    scene.counts["unproved Erases accepted by the operator"] += len(digests)
-    upload_history(site)
     return bool(digests)
 
 

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from mpc.certificate import Certificate
-from signers.checks.governance.acceptances import list_open_refusals
 from signers.errors import NodeError
 from signers.store.backup_records import BACKUP, record_backup_event
 from tests.signers.fake_coordinator import Group, Request
@@ -24,7 +23,6 @@ from tests.signers.hostile.authority.oracle import (
     Oracle,
     Shares,
     State,
-    follows,
     holders,
 )
 from tests.signers.hostile.authority.vault import FIRST_GROUPS, HONEST, INSIDER, STRANGERS, FirstVault
@@ -72,15 +70,14 @@ class Scene:
         self.entries: dict[str, Entry] = dict(world.mailbox.entries)
         self._first_digests = list(self.entries)
         self.requests = list(vault.requests)
-        self.hidden_groups: list[Shares] = []
         self.knowledge = {name: Knowledge(has_gaps=not self.has_held_share(name)) for name in HONEST}
         # Each node's latest backup, with what it knew at that time.
         self.backups = {name: self.remember(name, vault.backups[name]) for name in HONEST}
         for shares in groups.values():
             self.oracle.saved[shares.hash] |= {*shares.members}
         self.lost: dict[str, set[str]] = {name: set() for name in HONEST}
-        # The nodes whose identity keys the attacker has, and the requests that made holders former holders.
-        self.leaked, self._removals = set(INSIDER + STRANGERS), set[str]()
+        # The attacker has these identity keys. In an unproved vault, they are enough for a Main group's vote.
+        self.leaked = set(INSIDER + STRANGERS + ("" if self.view.tip else "c"))
         self._serial = 0
         self.adopt_view(self.view)
 
@@ -135,11 +132,7 @@ class Scene:
         return path, Knowledge(set(known.digests), known.has_gaps)
 
     def is_protected(self, name: str) -> bool:
-        """Return whether the promise covers the node: without proofs, it must know who was replaced (R40)."""
-        if name in self.leaked:
-            return False
-        is_proved = self.oracle.states[0].tip or self.observe(name).tip
-        return bool(is_proved) or self._removals <= self.knowledge[name].digests
+        return name not in self.leaked
 
     def _judge(self, name: str) -> None:
         self.oracle.check_node(name, self.observe(name))
@@ -205,22 +198,6 @@ class Scene:
         """Give the nodes everything up to this state, as an honest coordinator does."""
         for name in filter(self.has_held_share, names):
             self.give(name, state.requests)
-            while not follows(self.observe(name), state) and self.accept_unproved(name, state.requests):
-                self.give(name, state.requests)
-
-    def accept_unproved(self, name: str, requests: Sequence[Completed]) -> bool:
-        """Run `changes accept` for the node's refusals, and return whether there were any.
-
-        Without proofs, a node that has learned things out of order cannot tell holders from former holders.
-        """
-        store = self.world.store(name)
-        unproved = [x for x in requests if not x.before.tip and list_open_refusals(store, x.digest)]
-        if not unproved or not self.knowledge[name].has_gaps:
-            return False
-        self.counts["nodes whose holder accepted changes"] += 1
-        for request in unproved:
-            self.world.nodes[name].accept_change(request.digest)
-        return True
 
     # Real requests
 
@@ -319,7 +296,9 @@ class Scene:
 
     def _record(self, request: Request, after: State) -> Completed:
         before, intent = self.view, request.intent
-        self.counts[f"{intent.type} completed, {'proved' if intent.history else 'not proved'}"] += 1
+        if intent.history is None:
+            self.oracle.violated("unsealed", f"the nodes have completed a {intent.type} without share proofs")
+        self.counts[f"{intent.type} completed, proved"] += 1
         self.entries[request.digest] = self.world.mailbox.entry_of(request)
         self.requests.append(request)
         if request.new_policy:
@@ -329,7 +308,6 @@ class Scene:
         settles = bool(intent.history and intent.history.settles)
         completed = Completed(intent.type, request.digest, before, governs, settles)
         self.adopt_view(self.oracle.record(completed, after))
-        if former := holders(before.groups.values()) - holders([*after.groups.values(), *self.hidden_groups]):
+        if former := holders(before.groups.values()) - holders(after.groups.values()):
             self.leaked |= former
-            self._removals.add(request.digest)
         return completed

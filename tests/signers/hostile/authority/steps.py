@@ -240,13 +240,9 @@ def settle(scene: Scene, conduct: Conduct) -> None:
 
 @step(distance=one_of(1, 1, 1, 2, 0))
 def go_back(scene: Scene, distance: int) -> None:
-    """Build on an earlier state from now on. Without proofs, the only fork is a hidden group."""
-    earlier, last = back(scene.oracle.states, distance), scene.view.requests[-1:]
-    if earlier.tip:
+    """Build on an earlier state from now on."""
+    if (earlier := back(scene.oracle.states, distance)).tip:
         scene.adopt_view(earlier)
-    elif last and last[0].type == "KeyGenFromKeyGroup" and not scene.view.tip:
-        scene.hidden_groups.append(list(scene.view.groups.values())[-1])
-        scene.adopt_view(last[0].before)
 
 
 @step(

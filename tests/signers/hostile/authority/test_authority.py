@@ -8,12 +8,10 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from dataclasses import replace
 from functools import cache, partial
 
 import pytest
 
-from tests import fixture_cache
 from tests.signers.hostile.authority import steps
 from tests.signers.hostile.authority.fixes import FIXES
 from tests.signers.hostile.authority.forging import WAYS, forge
@@ -38,9 +36,7 @@ def vaults(tmp_path_factory) -> Callable[[str], FirstVault]:
 def make_search(vaults) -> Iterator[Callable[..., Search]]:
     # Thousands of refusals would fill the captured log.
     logging.disable(logging.WARNING)
-    kind = PROVED if fixture_cache.PROVED else UNPROVED
-    themes = {name: replace(each, files=(kind,)) for name, each in THEMES.items() if kind in each.files}
-    yield partial(Search, partial(HostileHistory, vaults), themes)
+    yield partial(Search, partial(HostileHistory, vaults), THEMES)
     logging.disable(logging.NOTSET)
 
 
@@ -84,40 +80,14 @@ def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_gro
 @pytest.mark.unproved
 def test_the_refresh_that_ends_a_quarantine_erases_nothing_before_a_backup(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
-        steps.replace_holder(scene, 1, True, "now", Conduct())
         steps.switch(scene, "now", Conduct())
+        steps.replace_holder(scene, 1, True, "now", Conduct())
         steps.recover(scene, False, "now", Conduct(quorum=1, told=""))
         steps.restore(scene, "g")
         scene.check_all()
         check_replacement(scene)
         assert scene.counts["Refreshes for a quarantined node, completed"] == 1
         assert scene.view.main_shares.hash in scene.observe("h").held
-
-
-@pytest.mark.story
-@pytest.mark.unproved
-def test_a_vault_continues_once_the_operator_accepts_the_erase_of_a_former_main_group(vaults) -> None:
-    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
-        steps.erase(scene, SIGNING, Conduct(told="abcdij"))
-        steps.replace_holder(scene, 0, False, "now", Conduct(quorum=1))
-        steps.recover(scene, False, "now", Conduct(told="abcd"))
-        check_replacement(scene)
-        assert scene.counts["unproved Erases accepted by the operator"] == 1
-        assert scene.counts["vaults continued by the real coordinator"] == 1
-
-
-@pytest.mark.story
-@pytest.mark.unproved
-def test_a_vault_continues_once_the_operator_accepts_a_main_group_whose_id_was_reused(vaults) -> None:
-    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
-        steps.add_group(scene, SIGNING, "", "now", Conduct(told=""))
-        steps.go_back(scene, 1)
-        steps.add_group(scene, SIGNING, "ij", "an hour ago", Conduct(quorum=1, told="abcd"))
-        steps.promote(scene, MAIN, True, "now", Conduct(quorum=1, told="abcdij"))
-        steps.reveal(scene, "abcdefghij", False)
-        check_replacement(scene)
-        assert scene.counts["unproved rival sets accepted by the operator"] == 1
-        assert scene.counts["vaults continued by the real coordinator"] == 1
 
 
 @pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
@@ -158,8 +128,8 @@ def test_a_vault_continues_after_a_late_approval_that_names_a_dropped_set(scene:
 @pytest.mark.unproved
 def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_pause(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
-        steps.replace_holder(scene, 1, False, "now", Conduct())
         steps.switch(scene, "now", Conduct())
+        steps.replace_holder(scene, 1, False, "now", Conduct())
         steps.recover(scene, False, "now", Conduct(trick="last round", told=""))
         forge(scene, "take_over_group", 1, "none", "now", False, ("downloads",), "e")
         assert scene.counts["forgeries shown, proved"] == 1
@@ -170,7 +140,6 @@ def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_paus
 @pytest.mark.unproved
 def test_r40_only_a_true_recovery_group_switches_and_recovers_a_vault(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
-        scene.leaked.add("c")
         forge(scene, "switch_by_recovery_group", 1, "none", "now", False, WAYS, "aeg")
         assert scene.counts["forgeries shown, not proved"] == 3
         steps.switch_by_recovery_group(scene, Conduct())
@@ -179,6 +148,17 @@ def test_r40_only_a_true_recovery_group_switches_and_recovers_a_vault(vaults) ->
         assert scene.counts["Recovery completed, proved"] == 1
         check_replacement(scene)
         assert scene.counts["vaults continued by the real coordinator"] == 1
+
+
+@pytest.mark.security
+@pytest.mark.unproved
+def test_r40_only_the_seal_stops_a_change_without_share_proofs(vaults, monkeypatch) -> None:
+    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
+        steps.change_policy(scene, 0, "now", Conduct())
+        assert scene.counts["requests without enough approvals"] == 1
+        FIXES["seal"].take_out(monkeypatch)
+        with pytest.raises(Violation, match="unsealed"):
+            steps.change_policy(scene, 0, "now", Conduct())
 
 
 def test_r39_a_node_reports_a_rival_change_whose_approver_it_has_revoked(scene: Scene) -> None:
@@ -210,11 +190,6 @@ def test_the_oracle_notices_an_erasure_that_should_have_waited(scene: Scene, mon
         steps.claim_backups(scene, "a")
 
 
-def test_each_fix_names_a_theme_for_its_kind_of_vault() -> None:
-    for fix in FIXES.values():
-        assert (UNPROVED if fix.is_unproved else PROVED) in THEMES[fix.theme].files
-
-
 def test_a_short_search_finds_no_violation(make_search) -> None:
     search = make_search(1)
     for theme in ("former holders", "conflicts"):
@@ -226,11 +201,11 @@ def test_a_short_search_finds_no_violation(make_search) -> None:
 @pytest.mark.unproved
 def test_a_short_search_of_an_unproved_vault_finds_no_violation(make_search) -> None:
     search = make_search(1)
-    search.run_batch("former holders", 1)
+    search.run_batch("the switch", 1)
     assert search.counts["forgeries shown, not proved"], str(search)
 
 
-def test_a_vault_continues_after_withheld_approvals(make_search, both_kinds) -> None:
+def test_a_vault_continues_after_withheld_approvals(make_search) -> None:
     search = make_search(1)
     search.run_batch("withheld approvals", 5)
     assert search.counts["vaults continued by the real coordinator"], str(search)
@@ -252,7 +227,7 @@ def test_a_short_search_finds_the_fault_without_its_fix(make_search, monkeypatch
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_a_long_search_finds_no_violation(make_search, both_kinds) -> None:
+def test_a_long_search_finds_no_violation(make_search) -> None:
     search = make_search(SEED, shrink=True)
     try:
         search.run_for(MINUTES)

@@ -39,7 +39,6 @@ def world(keyed: World) -> World:
     return keyed
 
 
-@pytest.mark.usefixtures("both_kinds")
 def test_an_abort_after_the_others_activated_keeps_the_old_set_and_allows_a_retry(world: World) -> None:
     """Node a is shown a broken message in round 2 and leaves; b and c hold all prepared signatures."""
     request = approved_refresh(world)

@@ -1,31 +1,27 @@
 """The restore of a request without share proofs (R40).
 
 Its signatures are made with identity keys, which former holders keep. So the request counts at once only if
-the holders that the database knows as current have signed it. Otherwise it needs a confirmation.
+it made the first key, or if the switch descends from it. Otherwise the operator must accept it. Nodes learn
+nothing from these rows, but a group that the database lacks could neither switch nor recover the vault.
 """
 
 from collections.abc import Collection
 
-from django.utils import timezone
-
 from mpc.errors import MPCError
 from mpc.succession import check_succession
 from tss import history, history_sides
-from tss.documents import load_certificate, parse_intent, parse_manifest, parse_policy
+from tss.documents import load_certificate, parse_intent, parse_policy
 from tss.errors import ItemRefused
-from tss.models import Erasure, ShareSet, TssRequest
-from tss.representation import milliseconds
+from tss.models import ShareSet, TssRequest
 from tss.requests import erase_result
-from tss.restore import confirmations, current_rows, proved, records
+from tss.restore import current_rows, proved, records
 from tss.restore.confirmations import require_confirmation
 from tss.restore.verification import load_entry
-from tss.unproved.changes import load_governance_changes
 from tss.upload import Upload
+from tss.vault_snapshot import select_governance_changes
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from wire.history.entry import CompletedRequest
-from wire.history.state import Governance, VaultState, apply
-from wire.holders.manifest import Manifest
-from wire.intents import erase_proof
+from wire.history.state import VaultState
 from wire.intents.intent import (
     CONVERTED,
     ERASE,
@@ -40,42 +36,25 @@ from wire.intents.intent import (
     Intent,
 )
 
+_UNPROVED = "the request has no proofs of key shares: ask the current holders whether it has succeeded"
 _NOT_BEFORE_SWITCH = "the vault has a proved history, and nothing shows that this request came before it"
 
 
 def restore_unproved(vault: Vault, upload: Upload) -> None:
     """Record and apply a verified request of the vault, which the caller has locked. Raises ItemRefused."""
-    intent = upload.completed.intent
+    intent, state = upload.completed.intent, history.load_state(vault.pk)
+    if state and not any(each.intent.is_switch for each in state.entries.values()):
+        raise ItemRefused("unproved_request", "the vault has had a proved history since its first key")
     _check_form(vault, intent)
     if intent.source is None:
         current_rows.set_policy(vault, upload.completed.texts["policy"])
         current_rows.update_group(_record(vault, upload).target_group, GroupType.MAIN, in_use=True)
     elif intent.target.group_id in current_rows.list_reinstated(vault):
         _restore_disputed_recovery_set(vault, upload)
-    elif state := history.load_state(vault.pk):
+    elif state:
         _restore_after_switch(vault, upload, state)
     else:
         _restore_without_switch(vault, upload)
-
-
-def check_deciders_not_erased(vault: Vault, upload: Upload) -> None:
-    """Require a confirmation if an unproved Erase ended the deciders, because no conflict would show that."""
-    source = upload.completed.intent.source
-    if source is None or source.role != "recovery" or not records.can_store_group(vault, source.group_id):
-        return
-    if Erasure.objects.filter(history.select_unproved("request__digest"), group__pk=source.group_id).exists():
-        main = current_rows.find_main(vault)
-        doubt = "a Recovery group that was to be erased has decided the change"
-        require_confirmation(upload, parse_manifest(main.manifest) if main else None, doubt)
-
-
-def is_late_dealing(vault: Vault, share_set_id: int, predecessors: set[bytes]) -> bool:
-    """Return whether a stored set is an unproved successor of a set with one of these hashes (R26)."""
-    intent = parse_intent(TssRequest.objects.get(ceremonies__share_set=share_set_id).intent)
-    # Former holders of a Recovery group may have invented a Recovery for a database that did not know of
-    # their replacement. Nodes upload a true one again, which then needs a confirmation.
-    is_doubted = intent.type == RECOVERY and not history.load_tip(vault.pk)
-    return intent.history is None and intent.target.certificate_hash in predecessors and not is_doubted
 
 
 def _check_form(vault: Vault, intent: Intent) -> None:
@@ -108,55 +87,36 @@ def _check_form(vault: Vault, intent: Intent) -> None:
 
 
 def _restore_without_switch(vault: Vault, upload: Upload) -> None:
-    intent, main = upload.completed.intent, _require_main(vault)
-    source = _require_named_sets(vault, upload.completed)
-    changes = [parse_intent(each.intent) for each in load_governance_changes(vault.pk)]
-    current = parse_policy(vault.policy).hash()
-    known = {current, *(each for change in changes for each in (change.policy_hash, change.new_policy_hash))}
-    if intent.policy_hash not in known:
-        doubt = "the coordinator's database does not have the request's vault policy"
-        if intent.type == POLICY_CHANGE:
-            raise ItemRefused("not_yet", doubt)
-        require_confirmation(upload, _find_successors(source, main), doubt)
-    _check_vouched(upload, source, main)
-    confirmations.check_not_ended_otherwise(upload)
+    intent, main, changes = upload.completed.intent, _require_main(vault), _load_changes(vault)
+    _require_named_sets(vault, upload.completed)
+    policies = _list_policies(changes, parse_policy(vault.policy).hash())
+    if intent.type == POLICY_CHANGE and intent.policy_hash not in policies:
+        raise ItemRefused("not_yet", "the coordinator's database does not have the request's vault policy")
+    require_confirmation(upload, None, _UNPROVED)
     if intent.type == POLICY_CHANGE:
-        if intent.policy_hash != current:
-            doubt = "the coordinator's database has another successor of the request's vault policy"
-            require_confirmation(upload, parse_manifest(main.manifest), doubt)
         _record(vault, upload)
-        if intent.new_policy_hash not in _list_policies(changes, current):
+        if intent.new_policy_hash not in policies:
             current_rows.set_policy(vault, upload.completed.texts["new_policy"])
-    elif _moves_main(intent):
-        since = max((each.not_before for each in changes if each.type != POLICY_CHANGE), default=0)
-        _restore_main_change(vault, upload, main, since)
-    else:
+    elif not _moves_main(intent):
         _restore_group_change(vault, upload, main)
-
-
-def _restore_main_change(vault: Vault, upload: Upload, main: Group, main_since: int) -> None:
-    """Restore a RoleChange, or a Recovery into a new group. Nodes order those by their dates."""
-    intent = upload.completed.intent
-    # The policy may have changed while the request was under way, which nodes allow too.
-    follows = apply(Governance(intent.policy_hash, str(main.pk), main_since), intent) is not None
-    is_earlier = intent.not_before <= main_since
-    is_target_gone = intent.type == ROLE_CHANGE and not _is_in_use(
-        Group.objects.get(pk=intent.target.group_id)
-    )
-    # A Recovery has erased the old shares whatever its date says.
-    if not follows or is_target_gone or (is_earlier and intent.type == ROLE_CHANGE):
-        doubt = "the request does not start from the Main group that the coordinator's database has"
-        require_confirmation(upload, parse_manifest(main.manifest) if is_earlier else None, doubt)
-        follows = confirmations.is_accepted(upload)
-    target = _record(vault, upload).target_group
-    if not follows:
+    # Only their dates order the changes of the Main group, which can be accepted in any order.
+    elif any(_moves_main(each) and each.not_before > intent.not_before for each in changes):
+        _restore_earlier_main_change(vault, upload)
         _retire_former_main(vault, intent, keep={str(main.pk)})
-        if target.status == GroupStatus.NEW:
-            current_rows.update_group(target, GroupType.MAIN, in_use=False)
-    elif target != main:
+    elif (target := _record(vault, upload).target_group) != main:
         stays = intent.original_main == CONVERTED
         current_rows.update_group(main, GroupType.SIGNING if stays else GroupType.MAIN, in_use=stays)
         current_rows.update_group(target, GroupType.MAIN, in_use=True)
+
+
+def _restore_earlier_main_change(vault: Vault, upload: Upload) -> None:
+    if (target := _record(vault, upload).target_group).status == GroupStatus.NEW:
+        current_rows.update_group(target, GroupType.MAIN, in_use=False)
+
+
+def _load_changes(vault: Vault) -> list[Intent]:
+    rows = select_governance_changes(vault.pk).filter(history.select_unproved("digest"))
+    return [parse_intent(each.intent) for each in rows]
 
 
 def _restore_group_change(vault: Vault, upload: Upload, main: Group) -> None:
@@ -165,9 +125,6 @@ def _restore_group_change(vault: Vault, upload: Upload, main: Group) -> None:
     intent = completed.intent
     if intent.type == ERASE and intent.target.group_id == str(main.pk):
         raise ItemRefused("not_yet", "the group to be erased is the Main group in the coordinator's database")
-    if intent.type == ERASE and milliseconds(timezone.now()) >= erase_proof.valid_until(intent):
-        doubt = "the proof of the Erase request has expired"
-        require_confirmation(upload, parse_manifest(main.manifest), doubt)
     request = _record(vault, upload)
     if intent.type == ERASE:
         erase_result.apply_erase(request, completed.key_proof, upload.actor)
@@ -182,11 +139,9 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     completed, main = upload.completed, _require_main(vault)
     intent, set_hash = completed.intent, completed.entry.set_hash
     switches = [load_entry(entry.id) for entry in state.entries.values() if entry.link.sets]
-    if not switches:
-        raise ItemRefused("unproved_request", "the vault has had a proved history since its first key")
     named = {each for switch in switches for each in switch.named}
     live = {group_id for side in state.sides for group_id in side.sets}
-    changes = [parse_intent(each.intent) for each in load_governance_changes(vault.pk)]
+    changes = _load_changes(vault)
     policies = {each for switch in switches for each in _list_policies(changes, switch.policy.hash())}
     policies |= {switch.policy.predecessor for switch in switches}
     used = _list_used_sets(vault, state, switches, named)
@@ -201,7 +156,8 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
             is_new_recovery = (group.status, group.type) == (GroupStatus.NEW, GroupType.RECOVERY)
             current_rows.update_group(group, group.type, in_use=is_new_recovery or _is_in_use(group))
     elif is_unproved_group and intent.type in (REFRESH, RESHARE):
-        _check_vouched(upload, _require_named_sets(vault, completed), main)
+        _require_named_sets(vault, completed)
+        require_confirmation(upload, None, _UNPROVED)
         _restore_group_change(vault, upload, main)
     elif intent.type == KEY_GEN_FROM_KEY_GROUP and is_unproved_group:
         _restore_disputed_recovery_set(vault, upload)
@@ -212,14 +168,20 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
         _require_named_sets(vault, completed)
         _record(vault, upload)
     elif _continues_named_set(intent, state):
-        _restore_late_dealing(vault, upload, main)
-    elif intent.policy_hash in policies and _may_precede(intent, used, live, switches):
+        # The ceremony has ended after the switch.
         _require_named_sets(vault, completed)
-        require_confirmation(upload, parse_manifest(main.manifest), _NOT_BEFORE_SWITCH, "unproved_request")
-        if not _moves_main(intent):
+        require_confirmation(upload, None, _UNPROVED)
+        records.drop_sets(
+            ShareSet.objects.filter(group__pk=intent.target.group_id, epoch__gte=intent.target.epoch)
+        )
+        _record(vault, upload)
+    elif intent.type == ROLE_CHANGE or (intent.type != POLICY_CHANGE and intent.target.group_id not in live):
+        _require_named_sets(vault, completed)
+        require_confirmation(upload, None, _NOT_BEFORE_SWITCH, "unproved_request")
+        if _moves_main(intent):
+            _restore_earlier_main_change(vault, upload)
+        else:
             _restore_group_change(vault, upload, main)
-        elif (target := _record(vault, upload).target_group).status == GroupStatus.NEW:
-            current_rows.update_group(target, GroupType.MAIN, in_use=False)
     else:
         raise ItemRefused("unproved_request", _NOT_BEFORE_SWITCH)
     if _moves_main(intent):
@@ -278,33 +240,6 @@ def _drop_contradicted_sets(upload: Upload, named: Collection[bytes]) -> None:
         records.drop_sets(others)
 
 
-def _restore_late_dealing(vault: Vault, upload: Upload, main: Group) -> None:
-    """Restore a ceremony that replaced a set which the switch names, and that finished after the switch."""
-    target = upload.completed.intent.target
-    source = _require_named_sets(vault, upload.completed)
-    rivals = ShareSet.objects.filter(group__pk=target.group_id, epoch__gte=target.epoch)
-    # This leaves a rival of the same epoch to the operator.
-    _check_vouched(upload, source, main)
-    # The database may not know yet that the Recovery group was erased or has other holders.
-    if upload.completed.intent.type == RECOVERY:
-        require_confirmation(upload, parse_manifest(main.manifest), _NOT_BEFORE_SWITCH)
-    records.drop_sets(rivals)
-    _record(vault, upload)
-
-
-def _may_precede(
-    intent: Intent, used: Collection[bytes], live: Collection[str], switches: list[CompletedRequest]
-) -> bool:
-    """Return whether the state at the switch allows an earlier request that no entry descends from."""
-    if intent.type == ROLE_CHANGE and intent.source is not None:
-        deciders = {each.intent.target.group_id for each in switches}
-        is_concurrent = any(each.intent.source == intent.source for each in switches)
-        return not is_concurrent or (
-            intent.target.group_id in deciders and intent.target.certificate_hash in used
-        )
-    return intent.type != POLICY_CHANGE and intent.target.group_id not in live
-
-
 def _require_named_sets(vault: Vault, completed: CompletedRequest) -> ShareSet:
     """Check the request against the sets that it names, and return its source. Raises ItemRefused."""
     intent, certificate = completed.intent, completed.certificate
@@ -340,29 +275,6 @@ def _require_main(vault: Vault) -> Group:
     if (main := current_rows.find_main(vault)) is None:
         raise ItemRefused("not_yet", "the coordinator's database does not have the vault's first key")
     return main
-
-
-def _check_vouched(upload: Upload, source: ShareSet, main: Group) -> None:
-    """Require a confirmation unless the request's signers could still decide it today."""
-    completed = upload.completed
-    intent, certificate = completed.intent, completed.certificate
-    if intent.type in (KEY_GEN_FROM_KEY_GROUP, POLICY_CHANGE, ERASE) and source.group != main:
-        doubt = "the request's source is not the Main group in the coordinator's database"
-        require_confirmation(upload, parse_manifest(main.manifest), doubt)
-    successors, signers = _find_successors(source, main), completed.approvers
-    if certificate is not None:
-        signers = frozenset(each.node_id for each in certificate.statement.context.participants)
-    # The key proof of an Erase needs shares, which former holders no longer have.
-    if intent.type != ERASE and len(signers & set(successors.node_ids)) < successors.threshold:
-        require_confirmation(upload, successors, "the holders who signed the request have been replaced")
-    rivals = ShareSet.objects.filter(group__pk=intent.target.group_id, epoch=intent.target.epoch)
-    if certificate is not None and rivals.exclude(certificate_hash=certificate.hash().hex()).exists():
-        require_confirmation(upload, None, "the coordinator's database has another share set of this epoch")
-
-
-def _find_successors(source: ShareSet, main: Group) -> Manifest:
-    """Return the roster of the holders who have the power that the set's holders once had."""
-    return parse_manifest((source.group if _is_in_use(source.group) else main).manifest)
 
 
 def _record(vault: Vault, upload: Upload) -> TssRequest:

@@ -4,10 +4,11 @@ import pytest
 
 from signers.errors import RefusalError
 from tests.refusals import refusal_code
+from tests.signers.earlier_release import apply_change, learn_sets
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, forge_change, invent_set
 from tests.signers.holder_actions import allow_returning_nodes, change_policy, record_old_acceptance
-from tests.signers.node_records import code_after_sync, description_of
+from tests.signers.node_records import code_after_sync, description_of, logged_codes
 from tests.signers.proved_vaults import (
     FRESH,
     NEW,
@@ -29,7 +30,6 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import GROUP, VAULT
-from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, NamedSet, RetiredSets
 
 __all__ = ["unproved"]
@@ -62,7 +62,7 @@ def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(un
 def test_r39_a_switch_must_name_the_live_sets_and_the_holder_learns_what_it_omits(unproved):
     world, old = unproved, unproved.mailbox.groups[SIGNING]
     world.run(world.ask.refresh(SIGNING))
-    world.announce("a")
+    learn_sets(world, "a", SIGNING)
     omitting = switch(world, (GROUP, SPARE))
     world.sync("a")
     assert f"This node also knows {SIGNING}" in description_of(world, "a", omitting)
@@ -86,20 +86,22 @@ def test_r39_a_withheld_switch_does_not_bring_back_former_main_holders(unproved)
     world = unproved
     with Withholding(world, "ab") as withheld:
         complete(world, switch(world), "ab")
-    reshared = world.run(world.ask.reshare("adx", eligible=ids(world, "cd")))
-    world.mailbox.entries[reshared.digest] = world.mailbox.entry_of(reshared)
-    announce(world, "f")
+    world.run(world.ask.reshare("adx", eligible=ids(world, "cd")))
+    learn_sets(world, "f", GROUP)
     withheld.release("f")
     assert (world.store("f").anchors.newest(GROUP).epoch, status(world, "f")) == (2, None)
 
 
 @pytest.mark.parametrize("last_round", [0, 2], ids=["running", "activated"])
+@pytest.mark.usefixtures("unsealed")
 def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share(unproved, last_round):
     world = unproved
     with Withholding(world, "ab") as withheld:
         switching = complete(world, switch(world), "ab")
     later = complete(world, change_policy(world, erase_grace=1), "cd")
     world.names = list("cdxy")
+    apply_change(world.store("x"), world.nodes["x"].data_key, later.intent)
+    apply_change(world.store("y"), world.nodes["y"].data_key, later.intent)
     world.approve(world.ask.share_to(FRESH, "xy", eligible=ids(world, "cd")))
     hide_rounds_from_x_and_y(world, after=last_round)
     world.sync(*"cdxy" * 12)
@@ -127,6 +129,7 @@ def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_hol
     assert world.store("x").anchors.newest(SPARE).epoch == 2
 
 
+@pytest.mark.usefixtures("unsealed")
 def test_r40_an_invented_set_gives_way_to_a_share_that_becomes_final_after_the_switch(unproved):
     world, first = unproved, unproved.mailbox.groups[SPARE].certificate
     with Withholding(world, "fgxy"):
@@ -148,7 +151,7 @@ def test_r40_an_invented_set_gives_way_to_a_share_that_becomes_final_after_the_s
     assert world.store("x").anchors.newest(SPARE).epoch == 2
 
 
-def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_share(unproved):
+def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_is_told_and_keeps_its_share(unproved):
     world = unproved
     world.names = list("abcdstxy")
     world.run(world.ask.reshare("stx", group_id=SIGNING))
@@ -161,7 +164,9 @@ def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_s
     announce(world, "t")
     world.sync("t")
     assert status(world, "t") is not None
-    assert active_groups(world, "t") == []
+    assert active_groups(world, "t") == [SIGNING]
+    announce(world, "st")
+    assert [logged_codes(world, name).count("unnamed_share") for name in "st"] == [0, 1]
 
 
 def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
@@ -281,6 +286,7 @@ def test_r38_a_group_is_promoted_only_after_an_entry_has_proved_its_shares(unpro
     assert code_after_sync(world, world.ask.role_change(SIGNING), "a") == ""
 
 
+@pytest.mark.usefixtures("unsealed")
 def test_r36_a_switch_cannot_file_the_next_main_set_under_another_group(unproved):
     def hide_last_round(node_id, answer):
         answer["messages"] = [each for each in answer["messages"] if each["round"] <= 2 or node_id in last]
@@ -363,12 +369,6 @@ def reuse_id_of_recovery_group(world):
     world.run(world.ask.share_to(OTHER, "st", eligible=ids(world, "cd")))
     mailbox.certificates += hidden
     return true
-
-
-def test_r36_an_unproved_request_cannot_reuse_a_derived_id(unproved):
-    taken = derive_group_id(VAULT, "recovery", map(unproved.node_id, "xy"), "abc")
-    assert code_after_sync(unproved, unproved.ask.share_to(taken, "st")) == "target_mismatch"
-    assert code_after_sync(unproved, unproved.ask.share_to("group-9", "st")) == ""
 
 
 def test_r36_a_recovery_holder_does_not_join_another_group_with_the_same_id(unproved):

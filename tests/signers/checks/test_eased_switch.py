@@ -16,6 +16,7 @@ from tests.signers.proved_vaults import (
     OTHER,
     SIGNING,
     SPARE,
+    Withholding,
     active_groups,
     announce,
     complete,
@@ -160,13 +161,16 @@ def test_a_recovery_group_changes_no_policy_after_the_switch(unproved):
 
 def test_a_recovery_groups_switch_does_not_prove_the_main_set_that_it_names(unproved):
     world, first = unproved, unproved.mailbox.groups[GROUP].certificate
-    invent_set(world, invented := world.ask.reshare("xy"), first, "cd")
-    world.mailbox.requests.remove(invented)
-    world.mailbox.certificates.append(world.mailbox.groups[GROUP].certificate.encode())
-    true, world.names = world.store("s").anchors.newest(GROUP), list("fg")
+    with Withholding(world, "abcd"):
+        world.run(world.ask.refresh(GROUP))
+    for dealers in ("cd", "xy"):
+        invent_set(world, invented := world.ask.reshare("xy"), first, dealers)
+        world.mailbox.requests.remove(invented)
+    world.names = list("fg")
     complete(world, plain_switch(world, by=SPARE), "fg")
     announce(world, "a")
-    assert (active_groups(world, "a"), true.epoch) == ([GROUP], 1)
+    assert (status(world) is not None, active_groups(world, "a")) == (True, [GROUP])
+    assert world.store("a").anchors.newest(GROUP).epoch == 2
 
 
 def test_a_set_that_does_not_descend_from_the_known_one_needs_a_waiver(unproved):

@@ -1,24 +1,55 @@
-"""The checks of the switch to a proved history, and of the share sets from before it (R40)."""
+"""All that a node does only for a vault whose first key is unproved (R40).
 
-from collections.abc import Collection
+That is the checks of the switch and of the share sets from before it, and the end of an interrupted ceremony.
+"""
+
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from mpc.certificate import Certificate
 from signers.checks.decision_facts import was_erased
 from signers.checks.governance.acceptances import has_approved, raise_unless_waived
+from signers.checks.payments.payment_memory import record_takeovers
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
 from signers.checks.share_sets.lineage import descends
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of, parse_certificate
+from signers.store.tables.anchors import holders_of, moves_main, parse_certificate
+from signers.store.tables.shares import ShareRecord
+from signers.store.tables.vault_kinds import UNPROVED
 from wire.history.entry import CompletedRequest
-from wire.history.state import Entry, list_chain
+from wire.history.state import Entry, Governance, list_chain
 from wire.holders.manifest import Manifest
-from wire.intents.intent import RECOVERY, ROLE_CHANGE, Intent, NamedSet
+from wire.intents.intent import RECOVERY, RETIRED, ROLE_CHANGE, Intent, NamedSet
 from wire.policy.required_approvals import is_plain_switch
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
+
+
+def open_switch_checks(store: NodeStore, data_key: DataKey, vault_id: str) -> "SwitchChecks | None":
+    """Return the checks for a vault whose first key is known to be unproved, or else None."""
+    return SwitchChecks(store, data_key) if store.vault_kinds.get(vault_id) == UNPROVED else None
+
+
+def finish_unproved_ceremony(
+    store: NodeStore, data_key: DataKey, intent: Intent, certificate: Certificate
+) -> bool:
+    """Record the result of a ceremony that this node began before 0.8.0, because others may depend on it.
+
+    Return whether it has created the Main group's shares, and so may retire another group.
+    """
+    store.history.mark_certified(intent.digest().hex(), certificate.encode())
+    if store.history.status(intent.vault_id):
+        return False
+    anchor = store.anchors.require(intent.vault_id, data_key).anchor
+    retired, main = [each.group_id for each in intent.retires], anchor.main_group_id
+    if moves_main(intent, anchor) and retired == [main] and intent.not_before > anchor.main_since:
+        after = Governance(anchor.policy_hash, intent.target.group_id, intent.not_before, {main: RETIRED})
+        store.anchors.set_governance(intent.vault_id, after, data_key)
+        record_takeovers(store, [intent])
+        return True
+    return main == intent.target.group_id
 
 
 def _has_decided(switch: Intent, named: NamedSet) -> bool:
@@ -136,6 +167,16 @@ class SwitchChecks:
             )
             advice = "Only if the other holders confirm that your shares are the current ones"
             raise_unless_waived(store, intent, refusal, advice)
+
+    def list_unnamed_shares(self, root: Intent, proved: Collection[bytes]) -> Iterator[ShareRecord]:
+        """Yield this node's shares in use that neither have an entry nor follow from a set of the switch."""
+        for share in self._store.shares.active(root.vault_id):
+            certificate = parse_certificate(share.certificate)
+            named = (each for each in Entry(root).link.sets if each.group_id == share.group_id)
+            if certificate.hash() not in proved and not any(
+                descends(self._store, self._data_key, certificate, each.certificate_hash) for each in named
+            ):
+                yield share
 
     def keeps_own_set(
         self, root: Intent, live: NamedSet, certificate: Certificate, proved: Collection[bytes]
