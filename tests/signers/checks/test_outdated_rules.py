@@ -142,7 +142,7 @@ def test_the_update_never_adds_a_requester_or_a_limit(keyed, holder, file):
     for text in (result.output, page):
         assert "rule[0].requesters is missing" in text
         assert "rule[0].per_day is missing" in text
-    assert (result.exit_code, file.read_text(), "Update the rules" in page) == (1, UNLIMITED, False)
+    assert (result.exit_code, file.read_text(), 'name="shown"' in page) == (1, UNLIMITED, False)
 
 
 def test_the_command_keeps_an_edit_that_was_made_while_it_asked(keyed, file, monkeypatch):
