@@ -8,6 +8,7 @@ from enum import StrEnum
 
 from tss.ceremonies.failure_reasons import FailureCode
 from wire.node_api.node_api_limits import WRONG_CODE
+from wire.node_api.setup_report import OUTDATED_RULES
 
 
 class Who(StrEnum):
@@ -132,6 +133,13 @@ _ROWS: dict[str, Advice] = {
         "Otherwise the requester must ask for something that they allow",
         "not allowed by its rules",
     ),
+    OUTDATED_RULES: Advice(
+        Who.HOLDER,
+        Retry.AFTER_FIX,
+        "review and update the node's outdated rules, under “Rules and limits” on its page or with {signer} "
+        "policy --upgrade. Until then, the node approves no payment by itself",
+        "rules outdated",
+    ),
     "bare_digest gives_account_away": Advice(
         Who.REQUESTER,
         Retry.WITHOUT_NODE,
@@ -184,7 +192,7 @@ _ROWS: dict[str, Advice] = {
         Retry.WITHOUT_NODE,
         "replace this request if it needs the node of {nodes}, which can no longer take part in it",
     ),
-    """already_succeeded too_many_attempts backdated own_card_mismatch card_rolled_back
+    """already_succeeded too_many_attempts own_card_mismatch card_rolled_back
     former_credential receiver_removed key_proof_expired may_be_erased bad_remaining_recovery
     missing_approval""": Advice(
         Who.REQUESTER,

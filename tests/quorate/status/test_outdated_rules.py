@@ -6,7 +6,7 @@ from django.utils import timezone
 from quorate.status import vault_health
 from tests.signers.world import DEMO_POLICY
 from tests.tss.push_network import text_batch
-from tests.tss.real_vaults import coordinator
+from tests.tss.real_vaults import coordinator, current_main_group
 from tests.tss.request_helpers import explanation_of
 from tss.models import ShareBackup, ShareSet
 from vaults.models import Node, Vault
@@ -49,4 +49,6 @@ def test_only_a_sign_request_is_said_to_wait_for_outdated_rules(coordinator):
     (reason,) = (each for each in payment["waiting_for"] if each["code"] == "outdated_rules")
     assert reason["node_ids"] == [coordinator.nodes["Alice"].identity.node_id]
     assert "policy --upgrade" in payment["next"]
-    assert "outdated_rules" not in str(explanation_of(coordinator.ask("Refresh")))
+    assert "outdated_rules" not in str(
+        explanation_of(coordinator.ask("Refresh", current_main_group(coordinator)))
+    )

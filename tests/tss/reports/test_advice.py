@@ -256,9 +256,9 @@ def test_a_node_cannot_claim_a_finding_of_the_coordinator(coordinator, fail):
 def test_a_new_request_is_advised_only_if_the_other_holders_cannot_approve_the_open_one(keyed):
     request, (first, second, _) = keyed.request(**sign_params()), keyed.signers
     for signer, code, expected in (
-        (first, "backdated", "The other holders can still approve the request: run "),
+        (first, "own_card_mismatch", "The other holders can still approve the request: run "),
         (second, "no_rule", "to see whether the request still needs an approval."),
-        (second, "backdated", "Cancel it, and create a new one if you need it."),
+        (second, "own_card_mismatch", "Cancel it, and create a new one if you need it."),
     ):
         refuse(signer, request, code)
         told = explanation_of(request)["next"]
