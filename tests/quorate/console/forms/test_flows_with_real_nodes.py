@@ -86,8 +86,6 @@ def coordinator(tmp_path, monkeypatch):
         return handle(handlers.NodeRequest(node_id, path, int(time), bytes.fromhex(signature), content))
 
     monkeypatch.setattr(HttpTransport, "call", call)
-    # The console leads these nodes through pairwise pinning, as it does for nodes of older releases.
-    monkeypatch.setattr("quorate.status.node_setup._PAIRING_SINCE", "999.0.0")
     with closing(CoordinatorWithRealNodes(tmp_path)) as made:
         yield made
 
