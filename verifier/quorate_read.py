@@ -2918,7 +2918,7 @@ def spent_output(spends: bytes, fields: Fields, scheme: str) -> Output:
 # The prefix of signed messages on EVM chains, which begins with the byte 0x19 (EIP-191).
 SIGNED_TEXT = re.compile(rb"\x19[ -~]+ Signed Message:\n")
 ETHEREUM_TEXT = b"\x19Ethereum Signed Message:\n"
-DECODERS: Mapping[tuple[str, str], Callable[[bytes, bool], Iterator[Effect]]] = {
+DECODERS: Mapping[tuple[str, str], Callable[[bytes], Iterator[Effect]]] = {
     ("ecdsa", "keccak256"): decode_ethereum,
     ("ecdsa", "sha256"): decode_protobuf_transaction,
     ("ed25519", "none"): decode_solana,
