@@ -81,13 +81,12 @@ def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_gro
 def test_the_refresh_that_ends_a_quarantine_erases_nothing_before_a_backup(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
         steps.switch(scene, "now", Conduct())
-        steps.replace_holder(scene, 1, True, "now", Conduct())
         steps.recover(scene, False, "now", Conduct(quorum=1, told=""))
         steps.restore(scene, "g")
         scene.check_all()
         check_replacement(scene)
         assert scene.counts["Refreshes for a quarantined node, completed"] == 1
-        assert scene.view.main_shares.hash in scene.observe("h").held
+        assert scene.view.main_shares.hash in scene.observe("j").held
 
 
 @pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
