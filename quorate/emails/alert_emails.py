@@ -39,12 +39,10 @@ def list_due(kind: LetterKind) -> set[tuple[str, UUID]]:
     if kind == LetterKind.OBJECTED:
         rows, ability = rows.filter(request__in=Objection.objects.values("request")), Ability.VOTE
     else:
-        rows, ability = (
-            rows.filter(
-                request__type__in=NOTIFYING_TYPES, source=False, request__state=State.AWAITING_APPROVAL
-            ),
-            Ability.OBJECT,
-        )
+        # The only PolicyChange that tells holders without a vote is a Recovery group's switch.
+        notifies = Q(request__type__in=NOTIFYING_TYPES) | Q(request__source_group__type=GroupType.RECOVERY)
+        rows = rows.filter(notifies, source=False, request__state=State.AWAITING_APPROVAL)
+        ability = Ability.OBJECT
     return {
         (each.request_id, each.node.owner_id)
         for each in rows.select_related("request", "node")

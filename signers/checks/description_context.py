@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from mpc.certificate import Certificate
+from signers.checks.governance.seen_policies import find_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of
@@ -13,6 +14,7 @@ from wire.intents.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, Intent
 from wire.policy.attachments import AttachmentLoader
 from wire.policy.vault_policy import VaultPolicy
 from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
+from wire.trust_anchor import TrustAnchor
 
 
 def parse_documents(
@@ -46,11 +48,21 @@ def _load_earlier_policy(store: NodeStore, intent: Intent) -> VaultPolicy | None
     """Return a policy that a settlement overrules, if possible one that this node's holder has decided on.
 
     The policy that the node enforces would not do, because the coordinator chooses which side arrives first.
+    A switch has no sides, and overrules that policy.
     """
+    if anchor := _find_other_policy_anchor(store, intent):
+        return find_policy(store, anchor)
     entries = store.history.get([each.hex() for each in intent.history.settles] if intent.history else [])
     entries.sort(key=lambda each: store.requests.own_decision(each.digest, store.card().node_id) is None)
     policies = (store.attachments.parse_policy(each.new_policy or each.policy) for each in entries)
     return next((each for each in policies if each.hash() != intent.policy_hash), None)
+
+
+def _find_other_policy_anchor(store: NodeStore, intent: Intent) -> TrustAnchor | None:
+    """Return the vault's anchor if the request is a switch that keeps another policy than the anchor's."""
+    anchor = store.anchors.unauthenticated(intent.vault_id) if intent.is_switch else None
+    is_other = anchor and anchor.policy_hash not in (intent.policy_hash, intent.new_policy_hash)
+    return anchor if is_other else None
 
 
 def _load_for_type(store: NodeStore, intent: Intent) -> VaultContext:
@@ -61,9 +73,8 @@ def _load_for_type(store: NodeStore, intent: Intent) -> VaultContext:
         return VaultContext(
             lifts_freeze=lifts_freeze,
             recovery=tuple(_load_recovery(store, intent.vault_id)),
-            is_policy_unknown=bool(
-                anchor and anchor.policy_hash not in (intent.policy_hash, intent.new_policy_hash)
-            ),
+            is_policy_unknown=bool(_find_other_policy_anchor(store, intent)),
+            known_main_id=anchor.main_group_id if anchor else "",
         )
     if intent.type == RECOVERY and intent.retires:
         return _load_old_main(store, intent.retires[0].group_id)

@@ -67,6 +67,6 @@ def _check_all_can_verify(context: CreationContext) -> None:
     if old := sorted(name for name, node in nodes.items() if not supports(node, EASED_SWITCH_SINCE)):
         raise wrong_state(
             f"software_too_old: This switch needs node version {EASED_SWITCH_SINCE} or newer. Upgrade the "
-            f"nodes of these holders: {', '.join(old)}.",
+            f"nodes of these holders: {', '.join(old)}. If such a node is stolen, choose its replacement.",
             "prove_history",
         )

@@ -54,6 +54,8 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     intent, manifest = documents.intent, documents.manifest
     yield from _list_history_changes(intent)
     if intent.type == POLICY_CHANGE:
+        if (known := documents.context.known_main_id) not in ("", intent.target.group_id):
+            yield ChangeRow("Main group", short_id(known), short_id(intent.target.group_id), alarm=True)
         rules = list(policy_changes(documents))
         yield from rules
         yield from _list_service_changes(documents, GroupQuorum.of(manifest))

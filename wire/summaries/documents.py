@@ -53,6 +53,7 @@ class VaultContext:
     that a holder has confirmed on their node. `recovery` has the voters of each known Recovery group.
     `earlier_policy` is that of a side which the request overrules, if it differs from the request's policy.
     `is_policy_unknown` means that a switch keeps another policy than the one that the node enforces.
+    `known_main_id` is the Main group that the node knows, if the request is a switch.
     """
 
     old_main: GroupQuorum | None = None
@@ -62,6 +63,7 @@ class VaultContext:
     earlier_policy: VaultPolicy | None = None
     old_main_holders: tuple[str, ...] = ()
     is_policy_unknown: bool = False
+    known_main_id: str = ""
 
 
 @dataclass(frozen=True)
@@ -117,7 +119,8 @@ class ParsedDocuments:
         result, overruled = self.new_policy or self.policy, self.context.earlier_policy
         own = dict.fromkeys(compare(self.policy_before, result))
         others = [row for row in compare(overruled, result) if row not in own] if overruled else []
-        return [*own, *(replace(row, what=f"Compared with the overruled side: {row.what}") for row in others)]
+        side = "your node's policy" if self.intent.is_switch else "the overruled side"
+        return [*own, *(replace(row, what=f"Compared with {side}: {row.what}") for row in others)]
 
     @property
     def current_roster(self) -> Manifest | None:

@@ -87,6 +87,9 @@ def _describe_policy_change(documents: ParsedDocuments) -> str:
     if purpose := describe_history_change(documents.intent):
         policy = "stays the same" if keeps_policy(documents.intent, documents.policy) else "also changes"
         policy = "differs from that of the overruled side" if documents.context.earlier_policy else policy
+        policy = (
+            "differs from the one that your node knows" if documents.context.is_policy_unknown else policy
+        )
         text = f"{purpose} in {documents.vault_phrase}. Its policy {policy}."
         if documents.intent.rule_type == RECOVERY:
             text += " A Recovery group decides this, because the Main group is said to be lost."

@@ -116,13 +116,21 @@ class SwitchChecks:
 
     def _check_starts_here(self, anchor: TrustAnchor, switch: Intent, main: Manifest) -> None:
         """Refuse a switch from another policy or Main group than this node knows, unless that is waived."""
-        starts_here = (switch.policy_hash, main.group_id) == (anchor.policy_hash, anchor.main_group_id)
+        differences = []
+        if switch.policy_hash != anchor.policy_hash:
+            differences.append("replaces this node's policy by another one, which may be older and weaker")
         known = self._store.anchors.newest_certificate(anchor.main_group_id)
-        if known is not None and known.statement.context.epoch > main.epoch:
-            starts_here &= holders_of(known).keys() == set(main.node_ids)
-        if not starts_here:
-            message = "the switch to a proved history starts from another policy or other Main holders"
-            advice = "Only if the other holders confirm that this node has missed a change"
+        if main.group_id != anchor.main_group_id:
+            differences.append(f"makes group {main.group_id} Main, in place of group {anchor.main_group_id}")
+        elif (
+            known is not None
+            and known.statement.context.epoch > main.epoch
+            and holders_of(known).keys() != set(main.node_ids)
+        ):
+            differences.append("goes back to former holders of the Main group")
+        if differences:
+            message = f"the switch to a proved history {', and '.join(differences)}"
+            advice = "Only if the Main holders whom you know confirm that, or their shares are lost"
             raise_unless_waived(self._store, switch, RefusalError("bad_decree", message), advice)
 
     def find_hearsay(self, entries: Collection[Entry]) -> set[bytes]:

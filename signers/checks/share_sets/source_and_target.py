@@ -20,7 +20,7 @@ from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
 from wire.holders.manifest import Manifest, has_derived_id, is_bound_group_id
-from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, RetiredSets
+from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, GroupReference, Intent, RetiredSets
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -80,16 +80,20 @@ def verify_share_sets(
     certificate_chain.check_source(source, source_manifest, certificate)
     check_group_vault(store.database, vault_id, source.group_id)
     target, target_certificate = intent.target, None
+    # A Recovery group's switch says that the target's shares are lost. `check_named_set` checks their set.
+    is_rescue = intent.is_switch and intent.rule_type == RECOVERY
     if target.certificate_hash:
         target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
-        _check_target_group(anchors, target, hearsay)
+        if not is_rescue:
+            _check_target_group(anchors, target, hearsay)
         _check_keeps_recovery_share(store, peers, intent, manifest, target_certificate)
     else:
         check_new_group_id(store, intent, manifest)
     _check_source_is_newest(anchors, intent, source, anchor, history, hearsay)
     if peers.own.node_id in source_manifest.node_ids:
         _check_not_former_main(store, anchor, source)
-    _check_target_is_newest(anchors, intent, target_certificate, hearsay)
+    if not is_rescue:
+        _check_target_is_newest(anchors, intent, target_certificate, hearsay)
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
         _check_can_become_main(intent)

@@ -1,5 +1,6 @@
 """The switch with the approvals of a Reshare, the voter's waiver, and the Recovery group's switch (R40)."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -33,6 +34,7 @@ from tests.signers.world import GROUP, VAULT
 from wire.codec.fields import WireError
 from wire.intents.intent import HistoryLink, Intent, LiftedFreeze
 from wire.policy.required_approvals import required_votes
+from wire.summaries.documents import short_id
 
 __all__ = ["unproved"]
 pytestmark = [pytest.mark.unproved, pytest.mark.security]
@@ -105,6 +107,45 @@ def test_a_voter_who_missed_a_change_waives_that_for_a_plain_switch_and_sees_the
     assert ["Who may create" in description_of(world, name, switching) for name in "ac"] == [False, True]
     announce(world, "cd")
     assert (status(world, "c").tip, status(world, "d")) == (switching.digest, None)
+
+
+def test_a_switch_to_an_older_policy_shows_what_it_weakens(unproved):
+    world, older = unproved, unproved.ask.policy
+    change(world, required_approvals=3)
+    world.ask.policy = older
+    switching = plain_switch(world)
+    assert code_after_sync(world, switching) == "bad_decree"
+    assert "may be older and weaker" in stored_record(world, switching).message
+    world.nodes["a"].accept_change(switching.digest)
+    assert code_after_sync(world, switching) == ""
+    shown = description_of(world, "a", switching)
+    assert "differs from the one that your node knows" in shown
+    assert "Compared with your node's policy" in shown
+
+
+def test_a_switch_that_makes_another_group_main_says_so(unproved):
+    world = unproved
+    switching = plain_switch(world, by=SIGNING, main=SIGNING)
+    assert code_after_sync(world, switching, "s") == "bad_decree"
+    assert f"makes group {SIGNING} Main" in stored_record(world, switching, "s").message
+    world.nodes["s"].accept_change(switching.digest)
+    assert code_after_sync(world, switching, "s") == ""
+    shown = description_of(world, "s", switching)
+    assert re.search(f"Main group.*{short_id(GROUP)}.*{short_id(SIGNING)}", shown)
+
+
+def test_a_recovery_group_rescues_a_vault_although_it_knows_a_newer_main_set_than_the_coordinator(unproved):
+    world, known = unproved, unproved.mailbox.groups[GROUP]
+    world.run(world.ask.refresh(GROUP))
+    newer, world.mailbox.groups[GROUP] = world.mailbox.groups[GROUP].certificate, known
+    world.names = list("fgxy")
+    switching = plain_switch(world, by=SPARE)
+    for name in "fg":
+        world.store(name).anchors.trust(newer, VAULT, world.nodes[name].data_key, group_id=GROUP)
+        assert code_after_sync(world, switching, name) == "target_mismatch"
+        world.nodes[name].accept_change(switching.digest)
+    complete(world, switching, "fg")
+    assert world.run(world.ask.recovery_into(NEW, "xy", SPARE)).state == SUCCEEDED
 
 
 def test_a_recovery_group_switches_and_recovers_and_other_nodes_follow(unproved):

@@ -4,16 +4,21 @@ import json
 from datetime import timedelta
 
 import pytest
+from django.contrib.auth.models import User
 from django.utils import timezone
 
+from quorate.dashboard.models import LetterKind
+from quorate.emails import alert_emails
 from tests.tss.history.sides import report_version, tip_of
 from tests.tss.request_helpers import anchor_of, apply_change, intent, overwrite_policy, request_error
+from tests.tss.simulation import SYSTEM
 from tests.verifier.documents import check
 from tss import services
 from tss.models import ReportedSet, TssRequest
 from tss.reports.verification_documents import build_intent_documents
 from vaults.models import Node
 from vaults.policies import current_policy
+from vaults.services import add_member
 
 pytestmark = [pytest.mark.usefixtures("unproved"), pytest.mark.security]
 SWITCH = {"type": "PolicyChange", "prove_history": True}
@@ -75,6 +80,16 @@ def test_a_recovery_group_decides_only_a_switch_that_keeps_the_policy(keyed, rec
     assert {*told} == {each.node_id for each in keyed.signers[:2]}
     services.cancel_request(actor=keyed.actor, request=again)
     assert_verifies(apply_change(keyed, **by_recovery))
+
+
+def test_a_main_holder_gets_an_email_about_a_recovery_groups_switch(keyed, recovery_group):
+    user = User.objects.create(username="alice", email="alice@example.com")
+    owner = add_member(
+        actor=SYSTEM, organisation=keyed.organisation, user=user, role="approver", name="Alice"
+    )
+    Node.objects.filter(pk=keyed.signers[0].node_id).update(owner=owner)
+    request = keyed.request(**SWITCH, source_group_id=str(recovery_group.pk))
+    assert alert_emails.list_due(LetterKind.NOTICE) == {(request.pk, owner.pk)}
 
 
 def test_a_recovery_groups_switch_needs_the_right_to_request_a_recovery(keyed, recovery_group):
