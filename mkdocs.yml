@@ -149,7 +149,6 @@ nav:
       - reference/public-interface.md
       - reference/security.md
       - reference/glossary.md
-  - Older releases:
   - Specification for auditors:
       - specification/reviewing.md
       - specification/trust-rules.md

@@ -238,7 +238,6 @@ def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists(
 
 
 MAY_NAME_OLD_RELEASES = (
-    "older-releases/",
     "specification/",
     "development/",
     "operators/upgrading.md",
@@ -293,7 +292,7 @@ def test_the_pages_for_users_name_no_old_release():
         if not page.relative_to(DOCS).as_posix().startswith(MAY_NAME_OLD_RELEASES)
         for mention in re.findall(old, re.sub(VERSIONS_AS_VALUES, "", read_unwrapped(page)))
     ]
-    assert not found, "move these facts to docs/older-releases/ or to the upgrade guide"
+    assert not found, "move these facts to the upgrade guide"
 
 
 @pytest.mark.core

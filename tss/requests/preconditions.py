@@ -10,13 +10,12 @@ from tss.requests.erase_safety import find_erase_risk
 from tss.requests.stalled import find_unfinished_dealing
 from tss.vault_snapshot import VaultSnapshot, load_live_sets, load_vault_snapshot
 from tss.vote_tally import tally_votes
-from vaults import upgrades
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
 from vaults.selectors import retired_nodes
 from wire.ceremonies.ceremony_context import protocol_for
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.intents.intent import PROVED_HISTORY_SINCE, Intent
+from wire.intents.intent import Intent
 from wire.policy.required_approvals import SOURCE
 
 # These are the group types that the source group may have, by request type.
@@ -172,8 +171,6 @@ def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultSnaps
         return "the request is not part of a proved history, which every change of a vault now needs"
     if link.after.hex() != vault.history_tip:
         return "the vault's policy or Main group has changed since the request was created"
-    if not link.after and not upgrades.is_finished(PROVED_HISTORY_SINCE):
-        return "the coordinator's operator is preparing a rollback to a release without proved histories"
     if link.sets and {*link.sets} != {*load_live_sets(request.vault_id)}:
         return "the key shares of one of the vault's groups have changed since the request was created"
     if vault.history_conflict and not link.settles:

@@ -1,7 +1,6 @@
 """Transactions of web3.js, spl-token, tronweb and cosmjs: descriptions, rules and spending tiers (R34)."""
 
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
@@ -22,7 +21,7 @@ from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
 
-verdict = partial(local_rules.verdict, version=4)
+verdict = local_rules.verdict
 MOST = {"SOL": "10", "USDC": "30", "PYUSD": "30", "TRX": "200", "USDT": "30", "ATOM": "10"}
 RULE = {"to": sorted({each.name for each in BOOK.payees}), "most": MOST}
 TIERS = policy(
