@@ -34,7 +34,7 @@ class SwitchForm(RequestForm):
         super().__init__(data)
         groups = selectors.groups(vault=vault, types=[GroupType.RECOVERY]).filter(status=GroupStatus.VALID)
         choices = [
-            (str(each.pk), f"The Recovery group of {', '.join(x.name for x in each.holders.all())}")
+            (str(each.pk), f"The Recovery group of {', '.join(sorted(x.name for x in each.holders.all()))}")
             for each in groups.prefetch_related("holders")
         ]
         if choices:
