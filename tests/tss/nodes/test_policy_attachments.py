@@ -9,6 +9,7 @@ from django.db import transaction
 
 from chains.addresses import evm_account
 from signers.backups import backup_restore, file_format
+from signers.checks.governance import seen_policies
 from signers.coordinator.responses import RequestDocuments, UploadedRequest
 from signers.coordinator.transport import TransportError
 from signers.store.tables import attachments as attachment_store
@@ -37,6 +38,7 @@ from tss.services import cancel_request, resubmit_request
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
 from vaults.models import PolicyAttachment, Vault
+from vaults.policies import current_policy
 from vaults.services import create_vault
 from verifier.quorate_verify import verify
 from wire.intents.intent import Intent
@@ -317,6 +319,8 @@ def test_r35_a_required_memo_is_enforced_by_nodes_and_shown_in_the_receipt(coord
         )
         coordinator.nodes[name].store.close()
         coordinator.open(name)
+        policy = current_policy(Vault.objects.get())
+        seen_policies.record_read(coordinator.nodes[name].store, policy, policy.book)
     batch = library_transactions.library_batch("solana: deposit")
     request = coordinator.succeed("Sign", current_main_group(coordinator), batch=batch)
     assert request.approvals_needed == 2
