@@ -12,8 +12,7 @@ from mpc.base58 import b58decode
 from signers.checks.rules.rule_input import RuleInput
 from tests.chains.library_transactions import BOOK, COSMOS, HUB, MESSAGES, PATH, SOLANA, TRON, library_batch
 from tests.chains.misdecoded_transactions import tier_approvals
-from tests.signers.checks import local_rules
-from tests.signers.checks.local_rules import MIDNIGHT
+from tests.signers.checks.local_rules import MIDNIGHT, verdict
 from tests.wire.builders import EXPECTED, intent, policy
 from tests.wire.summaries.summarizing import rows, summarize
 from verifier import quorate_read as reader
@@ -21,9 +20,8 @@ from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
 
-verdict = local_rules.verdict
 MOST = {"SOL": "10", "USDC": "30", "PYUSD": "30", "TRX": "200", "USDT": "30", "ATOM": "10"}
-RULE = {"to": sorted({each.name for each in BOOK.payees}), "most": MOST}
+RULE = {"to": sorted({each.name for each in BOOK.payees}), "most": MOST, "fee": {"ATOM": "1"}}
 TIERS = policy(
     book=BOOK, spending=(SpendingTier({name: int(most) * 10**36 for name, most in MOST.items()}, 3),)
 )

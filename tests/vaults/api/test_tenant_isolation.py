@@ -269,6 +269,7 @@ def test_ids_of_another_tenant_in_queries_and_bodies_are_treated_as_unknown(
     mine, theirs = (ids_of(each) | {"spare_node_id": each.node_ids[1]} for each in (tenant, other_tenant))
     nobodys = UNKNOWN | {"spare_node_id": UNKNOWN["tss_node_id"]}
     Group.objects.filter(pk=mine["key_share_holder_group_id"]).update(status="Valid")
+    Vault.objects.filter(pk=mine["vault_id"]).update(history_tip="ab" * 32)
     before = snapshot()
 
     def answer(call: str, given: Any) -> tuple[int, Any]:
