@@ -203,6 +203,7 @@ version = 7
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
+requesters = ["*"]
 per_day = { ETH = "1", USDC = "1000" }
 action = "auto"
 [[rule.calls]]
