@@ -64,7 +64,8 @@ from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedToken
 from wire.summaries import transaction_expiry
 
-_WITHOUT_SYSVARS = ("stake", "delegate stake", "deactivate stake", "withdraw", "merge stake")
+# Initialize, Delegate, Withdraw, Deactivate and Merge must also be executed without their sysvar accounts.
+_WITHOUT_SYSVARS = {0, 2, 4, 5, 7}
 # litesvm lacks the last of these programs, so its memos are decoded but fail.
 MEMO_PROGRAMS = [
     Pubkey.from_string(each)
@@ -123,7 +124,7 @@ class Solana:
             message = to_bytes_versioned(Message.new_with_blockhash(steps, VAULT, Hash(b"h" * 32)))
             result = self._chain.send_transaction(unsigned(message))
             assert isinstance(result, TransactionMetadata), result
-        self.untested = {*KINDS, *((action, 4) for action in _WITHOUT_SYSVARS)}
+        self.untested = {*KINDS, *_WITHOUT_SYSVARS}
 
     def case(self, random: Random) -> str:
         message = generate(random)
@@ -144,7 +145,7 @@ class Solana:
                 self._chain.set_account(key, account or Account(0, b"", SYSTEM))
         if isinstance(result, TransactionMetadata):
             self.untested -= set(map(kind_of, effects))
-            self.untested -= {(kind_of(each), getattr(each, "since", 0)) for each in effects}
+            self.untested -= set(short_stake_forms(transaction.message))
         try:
             compare(effects, str(keys[0]), before, after, self._chain.minimum_balance_for_rent_exemption)
         except AssertionError as error:
@@ -163,6 +164,15 @@ def unsigned(message):
     except Exception:  # noqa: BLE001 (the errors of solders have no common base)
         return None
     return transaction
+
+
+def short_stake_forms(message):
+    """Yield the number of each stake instruction that names no sysvar account."""
+    keys = [str(key) for key in message.account_keys]
+    for step in message.instructions:
+        is_short = not any(keys[at].startswith("Sysvar") for at in step.accounts)
+        if keys[step.program_id_index].startswith("Stake1") and is_short:
+            yield step.data[0]
 
 
 def kind_of(effect):
