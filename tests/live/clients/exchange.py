@@ -37,6 +37,8 @@ class Exchange:
         stack.api.put(f"/vaults/{id}/policy", {"book": {"tokens": [entry]}})
         stack.api.request(stack.key_gen(id, stack.group(id, HOLDERS, 2))).wait(120)
         stack.save_backups(id, HOLDERS)
+        for name in HOLDERS:
+            stack.nodes[name].run_command("vault-policy", "confirm", id, "--yes")
         keys = stack.wait_for(lambda: stack.stored_keys("alice"), "the node's key")
         (xpub,) = [key for _, curve, key in keys if curve == "SECP256K1"]
         vault = stack.api.vault(id, xpub=xpub)

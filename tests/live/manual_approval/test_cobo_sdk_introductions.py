@@ -79,11 +79,11 @@ class NodeOperators:
                     self.compare(name, status)
 
     def approve(self, node: DemoNode, request_id: str) -> None:
-        """The node has forgotten the request if others were enough while this person was reading."""
+        """The request is over, or already forgotten, if others were enough while this person was reading."""
         try:
             node.run_command("approve", request_id, "--yes")
         except DemoNodeError as error:
-            if "unknown_request" not in str(error):
+            if not re.search(r"unknown_request|already_ended.*Succeeded", str(error)):
                 raise
 
     def compare(self, name: str, refusal: str) -> None:

@@ -31,6 +31,7 @@ from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
 from quorate.payments.tasks import poll_due_chains
 from quorate.webhooks.representation import event_fields
+from signers.checks.governance import seen_policies
 from signers.store.tables.requests import ASK
 from tests.due_jobs import run_lane
 from tests.provider_notes import forget_providers
@@ -44,7 +45,8 @@ from tss import job_queue
 from tss.ceremonies import driver
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.nodes import handlers
-from vaults.models import Node
+from vaults.models import Node, Vault
+from vaults.policies import current_policy
 from vaults.services import set_first_policy
 from vaults.withdrawals import record
 
@@ -87,6 +89,9 @@ class Installation:
             coordinator.join(name, kind="service" if name == SERVICE else "api")
         set_first_policy(actor=SYSTEM, vault=self.vault, changes={"book": chain.book})
         self.group_id = str(coordinator.succeed("KeyGen", coordinator.group(*self.names)).target_group_id)
+        policy = current_policy(Vault.objects.get(pk=self.vault.pk))
+        for node in self._nodes.values():
+            seen_policies.record_read(node.store, policy, policy.book)
         # Reading the balances of all of the first 100 addresses would take much of the time.
         AddressCounter.objects.update(unwatched=[[0, OWN_ADDRESSES]])
         self.run_workers()
