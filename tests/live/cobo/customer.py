@@ -59,6 +59,8 @@ class Customer:
         id = admin.create_tss_request(vault, CreateTssRequestRequest=body)["tss_request_id"]
         stack.wait_for(lambda: admin.get_tss_request_by_id(vault, id)["status"] == "Success", "the key")
         stack.save_backups(vault, list(HOLDERS))
+        for name in HOLDERS:
+            stack.nodes[name].run_command("vault-policy", "confirm", vault, "--yes")
         return vault
 
     def deposit(self, wei):
