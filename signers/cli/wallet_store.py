@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from signers.backups import backup_restore, file_format
+from signers.backups.second_store import NODE_FILE, RULES, SecondStore, StoreDown
 from signers.backups.snapshot import read_node_state
 from signers.cli.backup import password_option, read_backup_password
 from signers.cli.context import CliContext, pass_context
@@ -19,7 +20,6 @@ from signers.rooms.key_store import RoomKeyStore
 from signers.store.engine.encryption import write_new_private_file
 from signers.store.identity import NodeIdentity
 from signers.wallets.rules import RULES_FILE
-from signers.wallets.second_store import NODE_FILE, RULES, SecondStore, StoreDown
 from signers.wallets.state_store import StateStore
 from signers.wallets.upkeep import copy_rules
 from wire.wallets.wallet_order import DOMAIN
@@ -72,10 +72,6 @@ def init(context: CliContext, folder: Path, backup_password_file: Path | None) -
             copy_rules(second, context.state / RULES_FILE)
     click.echo(f"Add this line at the top of {context.state / RULES_FILE}:\n\n{_setting(folder)}")
     click.echo("Keep the backup password in a third place, apart from this machine's disk and this folder.")
-    if folder.stat().st_dev == context.state.stat().st_dev:
-        click.echo(
-            f"warning: {folder} is on the node's file system, so one failed disk would lose both.", err=True
-        )
 
 
 @wallet_store.command()

@@ -3,7 +3,6 @@
 import json
 import time
 from base64 import b64decode
-from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
@@ -21,8 +20,7 @@ from signers.store.engine.database import PerThreadDatabase
 from signers.store.engine.encryption import write_private_text
 from signers.store.engine.opening import open_database
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
-from signers.wallets.rules import RULES_FILE, find_second_store
-from signers.wallets.second_store import SecondStore
+from signers.wallets.rules import RULES_FILE, open_second_store
 from signers.wallets.signer import WalletSigner
 from signers.wallets.state_store import StateStore
 from signers.workflow.node import create_node
@@ -54,9 +52,7 @@ def wallet_signer(context: CliContext, coordinator: str) -> None:
             holder=node.identity.node_id,
         )
         rules_path = context.state / RULES_FILE
-        store = StateStore(
-            keys, node.identity, SecondStore(node.identity, partial(find_second_store, rules_path))
-        )
+        store = StateStore(keys, node.identity, open_second_store(node.identity, rules_path, url))
         WalletSigner(store, transport, HttpRelay(url), rules_path).run(time.sleep, ensure_lock)
 
 

@@ -6,9 +6,9 @@ gives no authority, because devices check each file against the signer's state o
 
 from dataclasses import dataclass
 
+from signers.backups.second_store import copy_name
 from signers.coordinator.transport import HttpTransport, parse_response
 from signers.errors import RefusalError
-from signers.wallets.second_store import copy_name
 from signers.wallets.state_store import StateStore
 from signers.wallets.stored_wallet import StoredWallet
 from wire.wallets.wallet_report import COPIES_PATH, CopyRequest, CopyResponse

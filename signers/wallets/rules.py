@@ -2,6 +2,7 @@
 
 - `version`: 2. Version 1 is read in the same way, which only refuses more.
 - `second_store`: the absolute path of the folder that `wallet-store init` has prepared.
+- `second_store_is_replicated`: true lets a store on the signer's own file system count for new wallets.
 - `[[environment]]`: an application for whose wallets this signer holds shares.
     - `id`: the environment's ID.
     - `operations`: any of create, import, refresh, reshare, sign, sign-digest and export. sign-digest allows
@@ -16,8 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
+from signers.backups.second_store import SecondStore, is_independent
 from signers.checks.rules.toml_file import TomlId, TomlTable, read_toml, table_list, text_list
 from signers.errors import NodeError, RefusalError
+from signers.store.identity import NodeIdentity
 from wire.codec.record import integer, text
 from wire.wallets.user_token import Issuer
 from wire.wallets.wallet_order import WalletOperation
@@ -47,6 +50,7 @@ class WalletRules(TomlTable):
     version: Annotated[int, integer(low=1)] = LATEST
     environments: Annotated[tuple[EnvironmentRules, ...], table_list(EnvironmentRules, "environment")] = ()
     second_store: Annotated[str, text()] = ""
+    second_store_is_replicated: bool = False
 
 
 def load_rules(path: Path) -> WalletRules:
@@ -68,6 +72,18 @@ def find_second_store(rules_path: Path) -> Path | None:
     """Return the folder of the second store, if the rules name one."""
     folder = load_rules(rules_path).second_store
     return Path(folder) if folder else None
+
+
+def open_second_store(identity: NodeIdentity, rules_path: Path, coordinator_url: str) -> SecondStore:
+    """Return the second store, which follows changes of the rules."""
+
+    def counts(folder: Path) -> bool:
+        is_replicated = load_rules(rules_path).second_store_is_replicated
+        return is_independent(
+            folder, state=rules_path.parent, url=coordinator_url, is_replicated=is_replicated
+        )
+
+    return SecondStore(identity, lambda: find_second_store(rules_path), counts)
 
 
 def rules_for(rules: WalletRules, environment_id: str) -> EnvironmentRules:

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from mpc.encoding import tagged_hash
 from signers import __version__
+from signers.backups.second_store import StoreDown
 from signers.coordinator.backoff import BackOff
 from signers.coordinator.transport import HttpTransport, TransportError, parse_response
 from signers.errors import NodeError, RefusalError
@@ -30,7 +31,6 @@ from signers.store.store import clock
 from signers.wallets.authorization import authorize_ceremony, require_wallet_owner, verify_token
 from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules, rules_for
-from signers.wallets.second_store import StoreDown
 from signers.wallets.state_room import StateRoom
 from signers.wallets.state_store import StateStore
 from signers.wallets.stored_wallet import StoredWallet

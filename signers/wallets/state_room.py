@@ -21,6 +21,7 @@ from mpc.pairs import Pairs
 from mpc.protocol import BROADCAST
 from mpc.signing import SIGN_ECDSA, SigningContext, SigningMachine, SigningStep
 from mpc.xpub import ExtendedPublicKey
+from signers.backups.second_store import StoreDown
 from signers.errors import NodeError, RefusalError
 from signers.rooms.errors import RELAY_CHEATS, CeremonyFailed
 from signers.rooms.join_room import to_ceremony_failure
@@ -35,7 +36,6 @@ from signers.wallets.authorization import require_right, signing_right, unknown_
 from signers.wallets.pair_protocols import HeldSet
 from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules, rules_for
-from signers.wallets.second_store import StoreDown
 from signers.wallets.state_store import StateStore
 from signers.wallets.stored_wallet import HAS_STATE, StoredKey, StoredWallet, root_key_of
 from signers.wallets.sync_messages import RoomOffer

@@ -10,11 +10,11 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from mpc.pairs import Pairs
+from signers.backups.second_store import SecondStore, StoreDown, record_name
 from signers.errors import NodeError, RefusalError
 from signers.rooms.key_store import RoomKeyStore
 from signers.store.engine.database import STORAGE_FAILED, LockTakenOver
 from signers.store.identity import NodeIdentity
-from signers.wallets.second_store import SecondStore, StoreDown, record_name
 from signers.wallets.stored_wallet import StoredWallet
 from signers.wallets.wallet_disk import WalletDisk
 from wire.codec.fields import WireError

@@ -7,12 +7,12 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from signers.backups.second_store import RULES, SecondStore, StoreDown
 from signers.coordinator.transport import HttpTransport, TransportError, parse_response
 from signers.errors import NodeError, RefusalError
 from signers.input_files import read_file
 from signers.rooms.party import RoomParty
 from signers.wallets.backup_copies import BackupCopies
-from signers.wallets.second_store import RULES, SecondStore, StoreDown
 from signers.wallets.state_store import StateStore
 from signers.wallets.stored_wallet import StoredWallet
 from wire.codec.canonical_json import Json

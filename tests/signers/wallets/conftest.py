@@ -2,7 +2,8 @@
 
 import pytest
 
-from signers.wallets import second_store, wallet_shares
+from signers.backups import second_store
+from signers.wallets import wallet_shares
 from tests.signers.wallets.signer_rig import SignerRig
 from tests.signers.wallets.state_device import UserWallet
 

@@ -15,6 +15,7 @@ from uuid import uuid4
 import jwt
 from click.testing import CliRunner
 
+from signers.backups.second_store import record_name
 from signers.cli.commands import main
 from signers.cli.context import CliContext
 from signers.coordinator.transport import TransportError
@@ -25,8 +26,7 @@ from signers.store.engine.encryption import DataKey, write_private_text
 from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 from signers.wallets.pair_protocols import HeldSet
-from signers.wallets.rules import OPERATIONS, find_second_store
-from signers.wallets.second_store import SecondStore, record_name
+from signers.wallets.rules import OPERATIONS, open_second_store
 from signers.wallets.signer import PATH, WalletSigner
 from signers.wallets.state_store import StateStore
 from signers.wallets.stored_wallet import StoredWallet
@@ -103,8 +103,9 @@ class SignerRig:
         assert result.exit_code == status, result.output
         return result.output
 
-    def allow(self, operations=OPERATIONS, *, has_store=True):
+    def allow(self, operations=OPERATIONS, *, has_store=True, is_replicated=True):
         setting = f"second_store = {json.dumps(str(self.second))}\n" if has_store else ""
+        setting += "second_store_is_replicated = true\n" if is_replicated else ""
         rules = rules_text(*map(str, operations), ceremonies=1, version=2)
         other_issuer = rules[rules.index("[[environment.issuer]]") :].replace('"shop"', '"other"')
         (self.state / "wallets.toml").write_text(setting + rules + other_issuer)
@@ -114,7 +115,7 @@ class SignerRig:
             identity, data_key, rules = node.identity, node.data_key, self.state / "wallets.toml"
         self.database = PerThreadDatabase(partial(open_database, self.state))
         keys = RoomKeyStore(self.database, data_key, domain="wallet", holder=identity.node_id)
-        self.store = StateStore(keys, identity, SecondStore(identity, partial(find_second_store, rules)))
+        self.store = StateStore(keys, identity, open_second_store(identity, rules, "http://127.0.0.1"))
         self.signer = WalletSigner(self.store, self, self.relay, rules)
 
     # The coordinator.

@@ -5,8 +5,8 @@ from uuid import uuid4
 
 import pytest
 
+from signers.backups.second_store import copy_name
 from signers.coordinator.transport import TransportError
-from signers.wallets.second_store import copy_name
 from tests.signers.wallets.signer_rig import OldDevice, refusal
 from tests.signers.wallets.state_device import UserWallet, hash_of
 from wire.wallets.wallet_report import MAX_COPY, CopyResponse

@@ -7,14 +7,13 @@ import pytest
 
 from mpc.ecdsa import EcdsaSigning
 from mpc.errors import BannedParticipant
-from signers.backups import file_format
+from signers.backups import file_format, second_store
 from signers.backups.contents import BackupPart, SavedShare
 from signers.backups.password import generate_password
+from signers.backups.second_store import record_name
 from signers.errors import NodeError
 from signers.rooms.key_store import RoomKey
 from signers.store.engine.encryption import PASSWORD, UnlockSecret
-from signers.wallets import second_store
-from signers.wallets.second_store import record_name
 from tests.signers.wallets.signer_rig import OldDevice, refusal, token
 from tests.signers.wallets.state_device import UserWallet, hash_of, id_of
 from verifier import quorate_recover
@@ -282,8 +281,26 @@ def test_an_interrupted_activation_leaves_an_old_ecdsa_device_working(rig):
     assert device.run("sign", key)
 
 
+@pytest.mark.security
+def test_a_store_on_the_signers_file_system_counts_only_if_it_is_replicated_or_in_a_demo(rig):
+    second = rig.store.second
+    second.require_independent()
+    with rig.store_down(), pytest.raises(second_store.StoreDown):
+        second.require_independent()
+    for settings, advice in (
+        ({"has_store": False}, "is not set: run `wallet-store init`"),
+        ({"is_replicated": False}, "second_store_is_replicated = true"),
+    ):
+        rig.allow(**settings)
+        with pytest.raises(second_store.StoreDown) as refused:
+            second.require_independent()
+        assert advice in refused.value.cause
+    second.probe()
+    (rig.state / "policy.toml").write_text("version = 1\ndemo = true\n")
+    second.require_independent()
+
+
 def test_another_node_can_neither_initialise_nor_use_the_store(rig, wallet):
-    assert "on the node's file system" in rig.command("wallet-store", "init", rig.second, *rig.password)
     assert "already_initialised" in rig.command(
         "wallet-store", "restore", rig.second, *rig.password, status=1
     )

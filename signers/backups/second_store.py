@@ -1,4 +1,4 @@
-"""The wallet signer's second store: a folder on another disk, with one encrypted file for each wallet.
+"""A node's second store: a folder on another disk, with one encrypted file for each wallet.
 
 The files are encrypted under a key that follows from the node's identity, which the folder has in a backup.
 So the folder and the backup password are enough to restore the signer.
@@ -16,9 +16,11 @@ from typing import Any, TypeVar
 
 from mpc.encoding import tagged_hash
 from signers.backups import file_format
+from signers.checks.rules.local_policy import POLICY_FILE, load_policy
 from signers.errors import NodeError, RefusalError
 from signers.platforms import files
 from signers.store.engine.encryption import AssociatedData, DataKey, write_new_private_file
+from signers.store.engine.opening import DATABASE_FILE
 from signers.store.identity import NodeIdentity
 from signers.threads import start_thread
 from wire.wallets.wallet_order import DOMAIN
@@ -52,18 +54,42 @@ def copy_name(wallet_id: str) -> str:
     return _COPY + record_name(wallet_id)
 
 
+def is_independent(folder: Path, *, state: Path, url: str, is_replicated: bool) -> bool:
+    """Return whether a store in `folder` counts for the new keys of the node in `state`.
+
+    `url` is that of the node's coordinator or relay, because a demo runs only on loopback.
+    """
+    # With Postgres, the disk of the state folder still has the key file or the settings.
+    own = {path.stat().st_dev for path in (state, state / DATABASE_FILE) if path.exists()}
+    return is_replicated or folder.stat().st_dev not in own or load_policy(state / POLICY_FILE, url).demo
+
+
 class SecondStore:
     """Thread-safe access to the folder that `locate` returns. All methods raise StoreDown.
 
-    `failures` counts the failed accesses. A write that has failed may still arrive.
+    `counts` tells whether that folder counts for new keys. `failures` counts the failed accesses. A write
+    that has failed may still arrive.
     """
 
-    def __init__(self, identity: NodeIdentity, locate: Callable[[], Path | None]) -> None:
-        self.locate, self.failures = locate, 0
+    def __init__(
+        self,
+        identity: NodeIdentity,
+        locate: Callable[[], Path | None],
+        counts: Callable[[Path], bool] = lambda _: False,
+    ) -> None:
+        self.locate, self._counts, self.failures = locate, counts, 0
         self._node_id = identity.node_id
         self._key = DataKey(tagged_hash("quorate/wallet-store/v1", identity.secret()))
         self._busy = threading.Lock()
         self._last_failed: Future[Any] | None = None
+
+    def require_independent(self) -> None:
+        """Check that the store is set up and counts for new wallets and keys."""
+        if not self._access(self._counts):
+            raise StoreDown(
+                f"{self.locate()} is on the node's own file system: run `wallet-store init` on another disk,"
+                " or set `second_store_is_replicated = true` if this storage is replicated"
+            )
 
     def read(self, name: str) -> tuple[int, bytes]:
         """Return the highest revision of a record, or 0, with its contents, or b"" if they are damaged."""
@@ -114,7 +140,7 @@ class SecondStore:
         """Run `job` alone and in its own thread, because a network mount can block for ever."""
         root = self.locate()
         if root is None:
-            raise StoreDown("wallets.toml has no second_store")
+            raise StoreDown("`second_store` is not set: run `wallet-store init` on another disk")
         if (self._last_failed and not self._last_failed.done()) or not self._busy.acquire(timeout=_WAIT_S):
             raise StoreDown(f"{root} does not respond")
 
