@@ -166,7 +166,8 @@ class Node:
         }
         if now is not None:
             paid = [each for each in self.spends if not each.pays_nobody]
-            own = [each for each in self.spends if not each.cancels and each.external_id == spend.external_id]
+            # All orders here make the same payment, so an output's id names that payment too.
+            own = [each for each in self.spends if not each.cancels and spend.external_id in each.ids]
             # A payment that shares the anchor of the signed transfer is already in conflict with it.
             free = {coin for each in paid if own and each.coins[0] == spend.coins[0] for coin in each.coins}
             others = {coin for each in paid for coin in each.coins} - free
