@@ -25,6 +25,7 @@ from typing import Any
 
 import pytest
 
+from benchmarks.sign_throughput import hash_of
 from product import PREVIOUS_VERSION
 from quickstart.private_files import write_atomically
 from quickstart.processes import ProcessDied
@@ -139,7 +140,14 @@ class Upgrade:
     def older_nodes_can_only_say_no(self) -> None:
         """`migrate` demands a stop; the nodes are told to upgrade, but withdraw, reject and freeze"""
         at, before = self._at, self._before
-        request_id = at.ask(self._vault_id, "PolicyChange", policy={"erase_grace": 1})
+        # The later steps need a vault that is not frozen.
+        vault_id, _ = at.key_gen("to be frozen", HOLDERS, 2)
+        # Only a signature stays open in a vault that is unproved.
+        for name in HOLDERS:
+            at.write_policy(name, "Sign")
+        self._start(before, *HOLDERS)
+        batch = {"scheme": "ed25519", "hash": hash_of("ed25519"), "items": [{"message": "00", "path": "m/0"}]}
+        request_id = at.ask(vault_id, "Sign", sign=batch)
         at.approve("alice", request_id)
         at.wait_for("bob's node", lambda: request_id in at.signer(before, "bob", "requests"))
         with pytest.raises(AssertionError, match="Nothing was migrated"):
@@ -157,8 +165,10 @@ class Upgrade:
             query = "SELECT 1 FROM tss_approval WHERE node_id = %s AND decision = %s"
             at.wait_for(f"{name}'s decision", partial(at.sql, query, at.node_id(name), decision))
         if before.version != "0.1.0":  # That release cannot freeze.
-            at.signer(before, "carol", "freeze", self._vault_id, "--yes")
+            at.signer(before, "carol", "freeze", vault_id, "--yes")
             at.wait_for("the freeze", lambda: at.sql("SELECT 1 FROM tss_freeze"))
+        for name in HOLDERS:
+            at.write_policy(name, "PolicyChange")
 
     def everything_is_upgraded(self) -> None:
         """today's nodes: the switch if it is needed, a new key, PolicyChange, Refresh, signatures"""
