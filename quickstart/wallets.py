@@ -62,6 +62,7 @@ class DemoWalletUser:
     environment_id: str
     token: str
     device: Path
+    signer: str = ""
 
     def request(self, path: str, body: dict[str, Any] | None = None, method: str = "POST") -> Any:
         """Send a request to `path` under /waas and return the JSON response.
@@ -90,7 +91,8 @@ class DemoWalletUser:
         """Return the arguments that run the client's party on this device from any working directory."""
         relay_url = self.base_url.removesuffix("/api/v0")
         options = ("--state", str(self.device), "--key-file", f"{self.device}.key", "--relay", relay_url)
-        return (*product.command_line("signer"), "wallet-party", *options, *arguments)
+        pin = ("--signer", self.signer) if self.signer else ()
+        return (*product.command_line("signer"), "wallet-party", *options, *pin, *arguments)
 
     def run_party(self, *arguments: str) -> Any:
         """Run the client's party and return its JSON output. Raises `DemoFailed`."""
@@ -112,12 +114,12 @@ class DemoWalletUser:
         credential = self.request(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
         return DemoWallet(credential["id"], credential["wallet_properties"]["shareSetId"], address)
 
-    def finish_ceremony(self, room: Any) -> "DemoWallet":
-        """Run the client's party in `room`, then activate the new share set."""
+    def finish_ceremony(self, room: Any, locations: Sequence[Any] = ()) -> "DemoWallet":
+        """Run the client's party in `room`, then activate the new share set with its backups' `locations`."""
         address = self.run_party("--room", room["roomId"])["address"]
         result = self.request(
             f"{room['walletId']}/keyShares/backup/locations",
-            {"shareSetId": room["shareSetId"], "locations": []},
+            {"shareSetId": room["shareSetId"], "locations": locations},
         )
         return DemoWallet(result["walletId"], result["shareSetId"], address)
 
@@ -171,6 +173,10 @@ class DemoWalletService:
         self._node.run_command("wallet-store", "init", str(folder), "--backup-password-file", str(password))
         write_atomically(rules, f"{line}\n{text}")
 
+    def node_id(self) -> str:
+        """Return the wallet signer's node ID, from the card that it has written itself."""
+        return str(json.loads(self._node.card_path().read_text())["card"]["node_id"])
+
     def token(self, environment_id: str) -> str:
         """Return a new token for the demo's user."""
         output = self._manage("wallets", "token", "--environment", environment_id, "--user", USER)
@@ -203,7 +209,9 @@ def run_wallet_demo(
         output.show("Creating an embedded wallet with one share on the user's device and one on the server")
         environment_id, token = service.create(coordinator_url, setup)
     service.start(coordinator_url)
-    user = DemoWalletUser(f"{coordinator_url}/api/v0", environment_id, token, state / "device")
+    user = DemoWalletUser(
+        f"{coordinator_url}/api/v0", environment_id, token, state / "device", service.node_id()
+    )
     wallet = user.get_wallet(saved["address"]) if saved else user.create_wallet()
     record.update(
         waas={

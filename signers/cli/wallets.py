@@ -19,6 +19,7 @@ from signers.rooms.relay_client import HttpRelay
 from signers.store.engine.database import PerThreadDatabase
 from signers.store.engine.encryption import write_private_text
 from signers.store.engine.opening import open_database
+from signers.store.identity import check_node_id
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
 from signers.wallets.rules import RULES_FILE, open_second_store
 from signers.wallets.signer import WalletSigner
@@ -99,6 +100,12 @@ def wallet_signer(context: CliContext, coordinator: str) -> None:
     type=click.Path(path_type=Path),
     help="A new file to which the exported private key is written.",
 )
+@click.option(
+    "--signer",
+    default="",
+    help="The wallet signer's node ID, from its operator. A creation, an import, and a reshare that adds this"
+    " device or a party of the signer need it.",
+)
 @click.option("--own", multiple=True, help="The ID of a party on another of your devices. Can be repeated.")
 @click.option(
     "--patience",
@@ -120,6 +127,7 @@ def wallet_party(
     import_from: Path | None,
     ed25519_hex: str | None,
     export_to: Path | None,
+    signer: str,
     own: tuple[str, ...],
     patience: float,
 ) -> None:
@@ -131,6 +139,8 @@ def wallet_party(
         raise click.UsageError(f"{export_to} already exists. Choose another file name.")
     if [room, new_parties, certificate].count(None) != 2:
         raise click.UsageError("Give exactly one of --room, --new-parties and --certificate.")
+    if signer:
+        check_node_id(signer)
     device_context = context.with_overrides(state, key_file)
     with device_context.open_node_store(create=True) as store:
         if not store.initialised:
@@ -147,7 +157,9 @@ def wallet_party(
             click.echo(json.dumps({"clientKeygenIds": device.create_parties(new_parties or 0)}))
             return
         private_key = decode_text(read_private_file(import_from), import_from.name) if import_from else ""
-        params = DeviceParams(message, formatted, own, private_key, export_to is not None, ed25519_hex)
+        params = DeviceParams(
+            message, formatted, own, private_key, export_to is not None, ed25519_hex, signer
+        )
         outcome = device.join(room, params)
         if export_to is not None:
             write_private_text(export_to, outcome.private_key)

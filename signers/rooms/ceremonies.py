@@ -13,7 +13,7 @@ from mpc.xprv import ExtendedPrivateKey
 from signers.errors import NodeError
 from signers.rooms import key_export, signing
 from signers.rooms.errors import TIMED_OUT, UNKNOWN_ROOM, CeremonyFailed
-from signers.rooms.join_room import JoinedRoom, RoomJoinParams
+from signers.rooms.join_room import JoinedRoom, NotesCheck, RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, RUNNING, RoomKey, RoomKeyStore
 from signers.rooms.keygen_reshare import DealingRun, HelloNotes
 from signers.rooms.pre_dealing import exchange_certificates, find_dealer, verify_source_set
@@ -158,7 +158,9 @@ class RoomCeremonies:
             with suppress(NodeError):
                 self.resume(key, relay_at(key.relay), _RESUME_TIMEOUT_S)
 
-    def resume(self, key: RoomKey, relay: Relay, timeout_s: float) -> RoomKey:
+    def resume(
+        self, key: RoomKey, relay: Relay, timeout_s: float, check_notes: NotesCheck | None = None
+    ) -> RoomKey:
         """Resume the unfinished ceremony of `key`, and return the key in its new state.
 
         Raises NodeError `busy`, or `unknown_key` if the ceremony was abandoned and the key was deleted.
@@ -166,7 +168,7 @@ class RoomCeremonies:
         with self._lock_key(key):
             key = self.keys.get(key.key_id)
             if key.room:
-                self._resume(key, RoomJoinParams(relay, key.room, timeout_s))
+                self._resume(key, RoomJoinParams(relay, key.room, timeout_s, check_notes=check_notes))
             return self.keys.get(key.key_id)
 
     def _resume(self, key: RoomKey, join_params: RoomJoinParams) -> None:

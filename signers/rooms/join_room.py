@@ -12,13 +12,17 @@ from signers.rooms.relay_client import Relay, RoomConnection
 from signers.rooms.room_channel import RoomChannel
 from signers.rooms.session_params import RoomSessionParams
 
+# A check of another party's hello, which gets the session ID, the party's ID and its notes.
+NotesCheck = Callable[[bytes, str, bytes], None]
+
 
 @dataclass(frozen=True)
 class RoomJoinParams:
     """The relay and room in which a ceremony runs.
 
     `timeout_s` is the timeout for the whole ceremony. `binding` is extra data that all parties must agree on
-    (see `RoomSessionParams`). `before_send` is passed to `RoomConnection`.
+    (see `RoomSessionParams`). `before_send` is passed to `RoomConnection`. `check_notes` can end a dealing
+    before this party deals.
     """
 
     relay: Relay
@@ -26,13 +30,16 @@ class RoomJoinParams:
     timeout_s: float = 60.0
     binding: bytes = b""
     before_send: Callable[[], None] | None = None
+    check_notes: NotesCheck | None = None
 
 
 class JoinedRoom:
     """One party's connection to a full room, with the session parameters that all its parties share."""
 
-    def __init__(self, connection: RoomConnection, params: RoomSessionParams) -> None:
-        self.connection, self.params = connection, params
+    def __init__(
+        self, connection: RoomConnection, params: RoomSessionParams, check_notes: NotesCheck | None = None
+    ) -> None:
+        self.connection, self.params, self.check_notes = connection, params, check_notes
 
     @classmethod
     def join(
@@ -54,9 +61,8 @@ class JoinedRoom:
             join_params.relay, join_params.room_id, party, deadline, join_params.before_send
         )
         roster = connection.join()
-        room = cls(
-            connection, RoomSessionParams(domain, role, join_params.room_id, roster, join_params.binding)
-        )
+        params = RoomSessionParams(domain, role, join_params.room_id, roster, join_params.binding)
+        room = cls(connection, params, join_params.check_notes)
         if party_ids is not None and {*party_ids, party.name} != set(roster):
             error = CeremonyFailed(
                 WRONG_ROSTER, "the parties in the room are not the parties listed in the request"

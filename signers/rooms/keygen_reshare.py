@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 
 from mpc.certificate import MAX_STATEMENT_BYTES, Statement
 from mpc.dealing import Dealing
-from mpc.dealing_messages import MAX_BODY, ROUND_ACTIVATED
+from mpc.dealing_messages import MAX_BODY, ROUND_ACTIVATED, ROUND_HELLO
 from mpc.encoding import Reader, Writer, parse_record
 from mpc.errors import EncodingError, MPCError
 from mpc.keyshare import KeyShare
@@ -99,7 +99,7 @@ class DealingRun:
         party = joined_room.connection.party
         index = joined_room.params.roster.index(party.name) + 1
         dealt = share if any(dealer.index == index for dealer in context.dealers) else None
-        self._channel = joined_room.open_channel(context.session_id(), context.protocol)
+        self._open_channel(joined_room, context)
         self._checkpoint, self._round = DealingCheckpoint(context, source, first_round, b"", ()), first_round
         notes = hello_notes(context.session_id(), party.name) if hello_notes else b""
         with self._convert_errors():
@@ -117,7 +117,7 @@ class DealingRun:
             sign = room.connection.party.sign
             self._machine = Dealing.from_bytes(context, self._checkpoint.state, sign, source=source)
             self._round = self._machine.round + self._checkpoint.first_round
-        self._channel = room.open_channel(context.session_id(), context.protocol)
+        self._open_channel(room, context)
 
     def finish(self) -> RoomKey:
         """Run the remaining rounds until there is a certificate, and return the key with its share.
@@ -127,7 +127,14 @@ class DealingRun:
         with self._convert_errors():
             while True:
                 bodies = self._channel.exchange(self._round, self._checkpoint.envelopes)
+                is_hello = self._machine.round == ROUND_HELLO
                 step = self._machine.receive(bodies)
+                if is_hello and self._check_notes:
+                    context, notes = self._checkpoint.context, self._machine.notes
+                    for index in bodies:
+                        self._check_notes(
+                            context.session_id(), context.participants[index - 1].node_id, notes[index]
+                        )
                 if step.certificate is not None:
                     self.key = self._keys.activate(self.key, step.certificate)
                     return self.key
@@ -138,6 +145,10 @@ class DealingRun:
     def send_abort(self, reason: CeremonyFailed) -> None:
         """Tell the other parties that this party has abandoned the dealing."""
         self._channel.send_abort(self._round, reason)
+
+    def _open_channel(self, room: JoinedRoom, context: SessionContext) -> None:
+        self._channel = room.open_channel(context.session_id(), context.protocol)
+        self._check_notes = room.check_notes
 
     @contextmanager
     def _convert_errors(self) -> Iterator[None]:

@@ -6,6 +6,7 @@ operations that cannot take the wallet away from its user, and signs only the me
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import sha256
 
 from mpc.signing import Signature
@@ -16,6 +17,7 @@ from signers.wallets.chain_key_formats import format_chain_private_key, parse_ch
 from signers.wallets.wallet_shares import WalletShares, certified_statement, order_chain, wallet_address
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.wallets.signer_proof import is_signer_proof
 from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
 
@@ -29,6 +31,7 @@ class DeviceParams:
     * `private_key` is a key to import, in a format of the chain's wallets.
     * `export` allows the complete private key to be exported to this device.
     * `ed25519_hex` is described in `signers.private_key_formats`.
+    * `signer` is the wallet signer's node ID, which must not come from the coordinator.
     """
 
     message: str | None = None
@@ -37,6 +40,7 @@ class DeviceParams:
     private_key: str = field(default="", repr=False)
     export: bool = False
     ed25519_hex: str | None = None
+    signer: str = ""
 
 
 @dataclass(frozen=True)
@@ -87,11 +91,18 @@ class WalletDevice:
         if order.operation is WalletOperation.EXPORT:
             return self._export(invitation, params)
         private_key = self._private_key_to_import(order, params)
-        new_keys = self._wallet_shares.resume(order)
+        known = self._known_parties(order, params)
+        check_notes = partial(_check_stranger, params.signer, known)
+        new_keys = self._wallet_shares.resume(order, check_notes)
         if not new_keys:
             keys = self._invited_parties(order)
-            _check_roster(invitation, keys, params)
-            new_keys = self._wallet_shares.make_shares(invitation, keys, private_key)
+            _check_roster(invitation, keys, params, known)
+            new_keys = self._wallet_shares.make_shares(invitation, keys, private_key, check_notes)
+        if order.operation is WalletOperation.CREATE:
+            # Money must not reach the address before the signer has its share in both of its stores.
+            self._wallet_shares.wait_for_receipt(
+                order, new_keys[0], _signer_party(invitation, new_keys[0], known)
+            )
         self._erase_replaced_shares(order)
         share_set = certified_statement(new_keys[0]).certificate_hash().hex()
         return DeviceResult(order, wallet_address(order, new_keys[0]), share_set)
@@ -157,7 +168,8 @@ class WalletDevice:
         except (WireError, CanonicalError) as error:
             raise NodeError(
                 "bad_invitation",
-                f"the room's invitation is invalid, or is not supported by this version: {error}",
+                f"the room's invitation is invalid, or its wallet follows rules 2 and needs the browser"
+                f" wallet: {error}",
             ) from None
         if invitation.order.room_id != room_id:
             raise NodeError("bad_invitation", "the room's invitation belongs to another room")
@@ -180,6 +192,14 @@ class WalletDevice:
         if not invited:
             raise NodeError("not_invited", "none of the wallet's parties is on this device")
         return invited
+
+    def _known_parties(self, order: WalletOrder, params: DeviceParams) -> set[str]:
+        """Return the user's own parties, and the holders of the share set that the order replaces."""
+        keys = self._wallet_shares.keys
+        sources = self._wallet_shares.find_shares(order.wallet_id, order.share_set)
+        holders = (each.node_id for key in sources for each in certified_statement(key).context.participants)
+        own = (key.party_id for owner in ("", order.wallet_id) for key in keys.owned_by(owner))
+        return {*params.own, *own, *holders}
 
     def _private_key_to_import(self, order: WalletOrder, params: DeviceParams) -> bytes:
         """Return the scalar to import, or b"" if the order is not an import.
@@ -208,8 +228,10 @@ class WalletDevice:
             self._wallet_shares.erase_superseded(order.wallet_id, order.share_set)
 
 
-def _check_roster(invitation: RoomInvitation, keys: list[RoomKey], params: DeviceParams) -> None:
-    """Raise NodeError if the other parties would get enough shares to sign without the user (R1, R32)."""
+def _check_roster(
+    invitation: RoomInvitation, keys: list[RoomKey], params: DeviceParams, known: set[str]
+) -> None:
+    """Raise NodeError if a stranger would get a share, or others could sign without the user (R1, R32)."""
     order = invitation.order
     everyone = {*order.client_ids, *invitation.server_ids}
     others = everyone - {key.party_id for key in keys} - set(params.own)
@@ -219,3 +241,33 @@ def _check_roster(invitation: RoomInvitation, keys: list[RoomKey], params: Devic
             f"{len(others)} parties are not on this device, and {order.threshold} of them could sign without"
             " it. If some of them are on your other devices, list them as your own parties",
         )
+    if strangers := set(order.client_ids) - known:
+        raise NodeError(
+            "unknown_party",
+            f"the party {min(strangers)} would get a share: if it is on another of your devices, list it"
+            " with --own",
+        )
+    if not params.signer and not everyone <= known:
+        raise NodeError(
+            "signer_missing",
+            "a new party of the wallet signer must prove itself: give the signer's node ID with --signer, as"
+            " `quorate-signer info` prints it there",
+        )
+
+
+def _check_stranger(signer: str, known: set[str], session_id: bytes, party_id: str, notes: bytes) -> None:
+    """Raise NodeError unless a party is known, or proves that it is the pinned wallet signer's (R32)."""
+    if party_id not in known and not is_signer_proof(signer, session_id, party_id, notes):
+        raise NodeError(
+            "wrong_signer",
+            f"the party {party_id} did not prove that it belongs to the wallet signer: check --signer",
+        )
+
+
+def _signer_party(invitation: RoomInvitation, key: RoomKey, known: set[str]) -> str:
+    """Return a holder of a new wallet that has proved itself as the wallet signer's. Raises NodeError."""
+    proved = {each.node_id for each in certified_statement(key).context.participants} - known
+    for party_id in invitation.server_ids:
+        if party_id in proved:
+            return party_id
+    raise NodeError("bad_invitation", "the room's invitation gives the wallet signer no share")

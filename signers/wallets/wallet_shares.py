@@ -19,8 +19,8 @@ from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.rooms import key_export, signing
 from signers.rooms.ceremonies import RoomCeremonies
-from signers.rooms.errors import TIMED_OUT, CeremonyFailed
-from signers.rooms.join_room import JoinedRoom, RoomJoinParams
+from signers.rooms.errors import DISAGREEMENT, TIMED_OUT, CeremonyFailed
+from signers.rooms.join_room import JoinedRoom, NotesCheck, RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, READY, RoomKey, RoomKeyStore
 from signers.rooms.keygen_reshare import HelloNotes
 from signers.rooms.party import RoomParty
@@ -98,7 +98,11 @@ class WalletShares:
         channel.exchange(0, (), senders=order.client_ids)
 
     def make_shares(
-        self, invitation: RoomInvitation, keys: Sequence[RoomKey], private_key: bytes = b""
+        self,
+        invitation: RoomInvitation,
+        keys: Sequence[RoomKey],
+        private_key: bytes = b"",
+        check_notes: NotesCheck | None = None,
     ) -> list[RoomKey]:
         """Run the order's dealing for the parties of `keys`, and return their new shares.
 
@@ -111,22 +115,27 @@ class WalletShares:
         return _run_for_each_key(
             keys,
             lambda key: _retry_while_busy(
-                lambda: self._run_dealing(invitation, key, private_key if key == keys[0] else b"")
+                lambda: self._run_dealing(
+                    invitation, key, private_key if key == keys[0] else b"", check_notes
+                )
             ),
         )
 
     def send_receipt(self, order: WalletOrder, key: RoomKey) -> None:
         """Tell the other parties of a new wallet that `key` has its certificate, and is therefore usable."""
-        context, deadline = certified_statement(key).context, time.monotonic() + self._timeout_s
-        connection = RoomConnection(self._relay, order.room_id, self.keys.load_party(key), deadline)
-        roster = tuple(member.node_id for member in context.participants)
-        channel = RoomChannel(connection, roster, context.session_id(), context.protocol)
+        connection, channel = self._rejoin(order, key)
         # After a restart, the room may have expired, or may already have the receipt.
         with suppress(CeremonyFailed):
             receipt = channel.seal(_ROUND_RECEIPT, {BROADCAST: key.certificate})
             connection.send_and_wait(-1, receipt, lambda _: True, "the receipt was not sent")
 
-    def resume(self, order: WalletOrder) -> list[RoomKey]:
+    def wait_for_receipt(self, order: WalletOrder, key: RoomKey, sender: str) -> None:
+        """Wait for `send_receipt` of the party `sender`. Raises CeremonyFailed."""
+        receipts = self._rejoin(order, key)[1].exchange(_ROUND_RECEIPT, (), senders=(sender,))
+        if set(receipts.values()) != {key.certificate}:
+            raise CeremonyFailed(DISAGREEMENT, "the wallet signer has stored another certificate")
+
+    def resume(self, order: WalletOrder, check_notes: NotesCheck | None = None) -> list[RoomKey]:
         """Finish the order's ceremony if it was interrupted, and return the shares that it created here.
 
         The list is empty if the ceremony never started. Raises CeremonyFailed if it was abandoned or is still
@@ -138,7 +147,8 @@ class WalletShares:
                 if key.source and key.state != BOUND:
                     self._require_stored(key.source)
             resumed = _run_for_each_key(
-                unfinished, lambda key: self._ceremonies.resume(key, self._relay, self._timeout_s)
+                unfinished,
+                lambda key: self._ceremonies.resume(key, self._relay, self._timeout_s, check_notes),
             )
         except NodeError as error:
             raise CeremonyFailed("given_up", f"the ceremony was interrupted: {error.message}") from None
@@ -212,9 +222,18 @@ class WalletShares:
                 for key in self._superseded(wallet_id, certified_statement(active[0])):
                     self.keys.delete(key)
 
-    def _run_dealing(self, invitation: RoomInvitation, key: RoomKey, private_key: bytes) -> RoomKey:
+    def _rejoin(self, order: WalletOrder, key: RoomKey) -> tuple[RoomConnection, RoomChannel]:
+        """Return a connection and a channel for the finished dealing of `key`."""
+        context, deadline = certified_statement(key).context, time.monotonic() + self._timeout_s
+        connection = RoomConnection(self._relay, order.room_id, self.keys.load_party(key), deadline)
+        roster = tuple(member.node_id for member in context.participants)
+        return connection, RoomChannel(connection, roster, context.session_id(), context.protocol)
+
+    def _run_dealing(
+        self, invitation: RoomInvitation, key: RoomKey, private_key: bytes, check_notes: NotesCheck | None
+    ) -> RoomKey:
         """Run the dealing that the order's operation requires, for one party."""
-        order, join_params = invitation.order, self._join_params(invitation.order, key)
+        order, join_params = invitation.order, self._join_params(invitation.order, key, check_notes)
         party_ids = (*order.client_ids, *invitation.server_ids)
         if order.operation is WalletOperation.REFRESH:
             return self._ceremonies.refresh(key, join_params)
@@ -230,13 +249,17 @@ class WalletShares:
             )
         return self._ceremonies.reshare(key, join_params, party_ids, order.threshold)
 
-    def _join_params(self, order: WalletOrder, key: RoomKey) -> RoomJoinParams:
+    def _join_params(
+        self, order: WalletOrder, key: RoomKey, check_notes: NotesCheck | None = None
+    ) -> RoomJoinParams:
         def before_send() -> None:
             self._require_stored(key.key_id)
             self._check_order(order)
 
         # The encoded order binds the session to the operation, wallet, share set, message and room (R32).
-        return RoomJoinParams(self._relay, order.room_id, self._timeout_s, order.encode(), before_send)
+        return RoomJoinParams(
+            self._relay, order.room_id, self._timeout_s, order.encode(), before_send, check_notes
+        )
 
     def _require_stored(self, key_id: str) -> None:
         """Raise CeremonyFailed if the key was erased after its ceremony had loaded it.

@@ -48,9 +48,8 @@ def add_application(stack):
         + f'[[environment.issuer]]\nname = "{ISSUER}"\nalgorithm = "EdDSA"\n'
         + f'public_key = """{file.read_text()}"""\n'
     )
-    signer = json.loads((stack.folder / "wallets.card.json").read_text())["card"]["node_id"]
     return {
-        "client": {"url": stack.url, "environmentId": stack.environment_id, "walletSigner": signer},
+        "client": {"url": stack.url, "environmentId": stack.environment_id, "walletSigner": stack.signer_id},
         "issuer": ISSUER,
         "issuerKey": key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode(),
     }

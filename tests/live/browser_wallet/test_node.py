@@ -11,6 +11,7 @@ from bin._typescript import WALLET, provide_packages
 from product import ROOT
 from quickstart.nodes import DemoNode
 from tests.campaigns.releases import extract_release
+from tests.live.wallets.wallet_stack import ELSEWHERE
 
 pytestmark = pytest.mark.campaign
 
@@ -19,7 +20,7 @@ def test_the_whole_life_of_a_wallet_under_rules_1(project, application):
     project.run("lifecycle.mjs", **application)
 
 
-@pytest.mark.parametrize("version", ["0.5.0", "0.6.0"])
+@pytest.mark.parametrize("version", ["0.5.0", "0.6.0", "0.7.0"])
 def test_the_released_package_keeps_working_and_its_wallets_move(project, application, tmp_path, version):
     extract_release(version, tmp_path / "release")
     source, packages = tmp_path / "release/client/wallet", provide_packages(WALLET)
@@ -62,6 +63,6 @@ def test_a_backup_opens_in_the_python_device_and_in_the_recovery_program(
     passwords.write_text(wallet["password"])
     first, second = (replace(coordinator.user("found"), token=token) for token in wallet["tokens"])
     DemoNode("found", first.device).run_command("restore", str(own), "--backup-password-file", str(passwords))
-    first.finish_ceremony(first.request(f"{wallet['id']}/refresh"))
+    first.finish_ceremony(first.request(f"{wallet['id']}/refresh"), [ELSEWHERE])
     room = second.request(f"{wallet['id']}/signMessage", {"message": "hello"})
     assert second.run_party("--room", room["roomId"], "--message", "hello")["address"] == wallet["address"]

@@ -13,7 +13,7 @@ from mpc.curves import ED25519
 from quickstart.nodes import DemoNode
 from signers.errors import NodeError
 from signers.wallets.device import DeviceParams
-from tests.live.wallets.wallet_stack import Phone, WalletStack, assert_signs
+from tests.live.wallets.wallet_stack import ELSEWHERE, Phone, WalletStack, assert_signs
 
 pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
@@ -55,7 +55,7 @@ def test_a_backup_restores_a_wallet_on_a_new_device_from_the_command_line(coordi
     password = str(backup.with_suffix(".password"))
     DemoNode("found", found.device).run_command("restore", str(backup), "--backup-password-file", password)
     # What ECDSA needs of each two parties is in no backup (R30): new shares bring it.
-    assert found.finish_ceremony(found.request(f"{wallet_id}/refresh")).address == address
+    assert found.finish_ceremony(found.request(f"{wallet_id}/refresh"), [ELSEWHERE]).address == address
     room = found.request(f"{wallet_id}/signMessage", {"message": "hello"})
     signed = found.run_party("--room", room["roomId"], "--message", "hello")
     assert (signed["wallet_id"], signed["address"]) == (wallet_id, address)

@@ -32,6 +32,7 @@ from tests.waiting import wait_for
 from wire.wallets.wallet_order import DOMAIN
 
 _PATIENCE_S = 60.0
+ELSEWHERE = {"location": "external", "passwordEncrypted": True}
 
 
 class WalletStack:
@@ -56,6 +57,7 @@ class WalletStack:
         service = DemoWalletService(DemoNode("wallets", self.folder / "wallets"), self.processes, self.manage)
         operations = (*OPERATIONS, "import", "export")
         self.environment_id, self.token = service.create(self.url, setup, operations)
+        self.signer_id = service.node_id()
         service.start(self.url)
 
     def stop(self) -> None:
@@ -64,7 +66,9 @@ class WalletStack:
 
     def user(self, name: str = "phone") -> DemoWalletUser:
         """Return the demo's user on the device `name`."""
-        return DemoWalletUser(f"{self.url}/api/v0", self.environment_id, self.token, self.folder / name)
+        return DemoWalletUser(
+            f"{self.url}/api/v0", self.environment_id, self.token, self.folder / name, self.signer_id
+        )
 
     def manage(self, *arguments: str) -> Any:
         return self._run(python_command("manage.py", *arguments))
@@ -135,7 +139,7 @@ class Phone:
 
     def finish(self, room: Any, wish: DeviceParams = DeviceParams()) -> str:  # noqa: B008 - immutable
         """Take part in the room's ceremony, activate the new share set, and return the wallet id."""
-        self.device.join(room["roomId"], wish)
+        self.device.join(room["roomId"], replace(wish, signer=self.user.signer))
         self.activate(room)
         return str(room["walletId"])
 

@@ -268,7 +268,7 @@ def test_R32_the_device_refuses_a_roster_in_which_other_parties_reach_the_thresh
     assert join_refusal(phone, crowd, DeviceParams(), "site 1", "site 2") == "too_many_others"
     # With the user's word for the other device it goes on, and finds no relay here.
     mine = order(WalletOperation.CREATE, client_ids=(own, "laptop"), server_shares=1)
-    assert join_refusal(phone, mine, DeviceParams(own=("laptop",)), "server") == "timed_out"
+    assert join_refusal(phone, mine, DeviceParams(own=("laptop",), signer="quo"), "server") == "timed_out"
     assert (
         join_refusal(phone, order(WalletOperation.CREATE, client_ids=("site 1",)), DeviceParams(), "site 2")
         == "not_invited"
