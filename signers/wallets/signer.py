@@ -43,7 +43,7 @@ from wire.wallets.signer_proof import make_signer_proof
 from wire.wallets.user_token import UserToken
 from wire.wallets.wallet_order import ROLE, RoomInvitation, WalletOperation, WalletOrder
 from wire.wallets.wallet_report import MAX_LISTED_SETS, ListedSet, Listing
-from wire.wallets.wallet_state import Operation
+from wire.wallets.wallet_state import Opening, Operation
 
 log = logging.getLogger("quorate.wallets")
 
@@ -82,6 +82,8 @@ class WalletSigner:
         # These are the Unix times at which the requests with empty rooms were first authorized, by
         # `_request_key`.
         self._postponed: dict[bytes, int] = {}
+        # Dynamic's call has told the user of these empty rooms' new share sets, so their parties must stay.
+        self._left_rooms: dict[Opening, tuple[float, StateRoom]] = {}
 
     def run(self, sleep: Callable[[float], None], ensure_lock: Callable[[], None]) -> None:
         """Poll the coordinator until the process is stopped.
@@ -115,6 +117,7 @@ class WalletSigner:
         with self._lock:
             oldest = time.time() - _CEREMONY_TIMEOUT_S
             self._postponed = {key: since for key, since in self._postponed.items() if since > oldest}
+            self._left_rooms = {key: left for key, left in self._left_rooms.items() if left[0] > oldest}
         for ceremony_id in response.malformed_ids:
             self._report(
                 ceremony_id,
@@ -152,7 +155,8 @@ class WalletSigner:
             log.error("event=taken_over room=%s", order.room_id)
         except NodeError as error:
             party = error.blamed if isinstance(error, CeremonyFailed) else ""
-            log.info("event=ceremony_failed room=%s code=%s", order.room_id, error.code)
+            cause = error.cause if isinstance(error, StoreDown) else ""
+            log.info("event=ceremony_failed room=%s code=%s detail=%s", order.room_id, error.code, cause)
             detail = error.message[:MAX_REASON]
             self._report(request.ceremony_id, "failed", code=error.code, detail=detail, party=party)
         except Exception:
@@ -169,14 +173,22 @@ class WalletSigner:
 
     def _run_room(self, offer: RoomOffer) -> dict[str, Json]:
         """Run an operation under rules 2, and return the fields of its last report."""
-        if offer.is_open:
+        with self._lock:
+            _, room = self._left_rooms.pop(offer.opening, (0.0, None))
+        if offer.is_open and not room:
             raise CeremonyFailed("given_up", "the wallet signer has left this room: start again")
-        room = StateRoom(offer, self._store, self._rules_path, self.upkeep)
+        room = room or StateRoom(offer, self._store, self._rules_path, self.upkeep)
         if offer.opening.operation is Operation.STATUS:
             return {"hello": room.hello}
         parties = [] if offer.opening.nonce else room.list_parties()
         announce = partial(self._report, offer.ceremony_id, "joined", hello=room.hello, server_ids=parties)
-        room.run(self._relay, _CEREMONY_TIMEOUT_S, announce)
+        try:
+            room.run(self._relay, _CEREMONY_TIMEOUT_S, announce)
+        except RoomEmpty:
+            if offer.opening.operation is Operation.REFRESH and not offer.opening.nonce:
+                with self._lock:
+                    self._left_rooms[offer.opening] = time.time(), room
+            raise
         return {}
 
     def _run_order(self, request: WalletCeremonyRequest) -> dict[str, Json]:
@@ -202,6 +214,7 @@ class WalletSigner:
             if wallet.is_frozen and order.operation.makes_shares:
                 raise StoreDown
             if not order.share_set:
+                self._store.second.require_independent()
                 # Nothing is stored for a new wallet until the user's parties have proved their keys.
                 raise _Rollback
         if order.operation.makes_shares and (new_keys := self._wallet_shares.resume(order)):
@@ -284,7 +297,8 @@ class WalletSigner:
                 )
                 self._store.commit(wallet, replace(wallet, listing_text=listing.encode().decode()))
         if order.operation is WalletOperation.CREATE:
-            self._wallet_shares.send_receipt(order, new_keys[0])
+            for key in new_keys:
+                self._wallet_shares.send_receipt(order, key)
         return new_keys[0].certificate
 
     def _check_still_live(self, order: WalletOrder) -> None:

@@ -1,7 +1,7 @@
 """The wallet signer's side of one operation under rules 2 (R32, docs/specification/protocol.md).
 
 Until the device has proved a live share, the signer sends only its hello, and stores nothing for the caller.
-Nothing is resumed: after a failure, the device asks for the state and starts again.
+Nothing that has begun is resumed: after a failure, the device asks for the state and starts again.
 """
 
 import json
@@ -83,6 +83,8 @@ class StateRoom:
         is_down = wallet.is_frozen or not store.needs_copies
         if is_down and (self._operation.deals or self._operation is Operation.GUARD):
             raise StoreDown
+        if self._operation is Operation.CREATE:
+            store.second.require_independent()
         self._party = RoomParty.generate()
         self._new_parties = [RoomParty.generate() for _ in self._operation.deals]
         held = wallet.pruned().hashes

@@ -9,12 +9,14 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest.mock import patch
 
+from signers.backups.second_store import SecondStore
 from signers.cli import main
 from signers.wallets.state_store import StateStore
 from signers.wallets.upkeep import Upkeep
 from signers.wallets.wallet_disk import WalletDisk
 
 PORT_VARIABLE = "PARKING_PORT"
+_WITHOUT_CHECK = patch.object(SecondStore, "require_independent")
 
 
 def method_server(target, port=0):
@@ -52,6 +54,13 @@ class Parking:
     def serve(self, upkeep):
         self.sweep = upkeep.run_once
         method_server(self, int(os.environ[PORT_VARIABLE])).serve_forever()
+
+    def create_as_before(self, is_on):
+        """Let the signer create wallets without a second store, as releases up to 0.7.0 did."""
+        if is_on:
+            _WITHOUT_CHECK.start()
+        else:
+            _WITHOUT_CHECK.stop()
 
     def park(self, subject, step):
         self._wanted[subject, step] = threading.Event()

@@ -10,6 +10,7 @@ from functools import partial
 from hashlib import sha256
 from queue import Queue
 from threading import Condition
+from unittest.mock import patch
 from uuid import uuid4
 
 import jwt
@@ -259,6 +260,12 @@ class OldDevice:
             return result
 
         return run
+
+    def create_without_store(self):
+        """Create a wallet on the signer's disk alone, as releases up to 0.7.0 did."""
+        self._rig.allow(has_store=False)
+        with patch.object(self._rig.store.second, "require_independent"):
+            return self.run("create")
 
     def run(self, operation, key=None):
         return self.open(operation, key)()

@@ -128,7 +128,7 @@ def test_a_signer_without_a_second_store_asks_for_no_copy_and_keeps_its_revision
     wallet = UserWallet(rig)
     rig.answer_copy = fail_with(503)
     device = OldDevice(rig, wallet)
-    assert device.run("sign", device.run("create"))
+    assert device.run("sign", device.create_without_store())
     before = rig.store.load(wallet.id).revision
     rig.signer.upkeep.copies.renew(wallet.id)
     assert rig.store.load(wallet.id).revision == before

@@ -63,10 +63,9 @@ def test_R26_one_fault_at_any_step_of_a_commit_loses_and_revives_nothing(rig, wa
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_R26_a_wallet_from_before_the_second_store_survives_one_fault(rig, fault):
-    rig.allow(has_store=False)
     wallet = UserWallet(rig)
     device = OldDevice(rig, wallet)
-    first = device.run("create")
+    first = device.create_without_store()
     # An earlier release wrote no such rows.
     rig.database.execute("DELETE FROM wallet_records")
     apply_fault = FAULTS[fault](rig)
@@ -83,6 +82,29 @@ def test_R26_a_wallet_from_before_the_second_store_survives_one_fault(rig, fault
     assert refusal(device.run, "sign", first) == "wallet_not_active"
     assert device.run("sign", second)
     assert len(rig.in_file(wallet).keys) == 1
+
+
+@pytest.mark.parametrize("lack", [{"has_store": False}, {"is_replicated": False}], ids=["none", "same disk"])
+def test_no_entrance_creates_a_wallet_that_one_disk_would_lose(rig, lack):
+    rig.allow(**lack)
+    assert refusal(UserWallet(rig).create) == "second_store_down"
+    for operation in ("create", "import"):
+        assert refusal(OldDevice(rig, UserWallet(rig)).run, operation) == "second_store_down"
+    assert rig.store.disk.summaries() == rig.store.disk.keys.all() == []
+    rig.signer.upkeep.run_once()
+    assert rig.status == "none"
+
+
+def test_a_store_on_the_signers_disk_still_serves_and_restores_existing_wallets(rig, wallet):
+    older = UserWallet(rig)
+    device = OldDevice(rig, older)
+    key = device.run("create")
+    rig.allow(is_replicated=False)
+    key, (laptop,) = device.run("refresh", key), wallet.run("refresh", wallet.device)
+    rig.signer.upkeep.run_once()
+    rig.lose_disk()
+    assert device.run("sign", key)
+    assert wallet.signs(laptop)
 
 
 @pytest.mark.core

@@ -4,12 +4,15 @@ import json
 import time
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from signers.wallets import state_room, state_rules
+from signers.wallets.wallet_shares import RoomEmpty
 from tests.signers.wallets.signer_rig import OldDevice, refusal, token
 from tests.signers.wallets.state_device import UserWallet, before, hash_of, id_of
+from tests.waiting import wait_for
 from wire.ceremonies.envelope import ABORT
 from wire.wallets.wallet_state import SavedSets
 
@@ -257,3 +260,16 @@ def test_a_guarded_wallet_refreshes_and_signs_without_the_backup(wallet):
     wallet.run("guard", wallet.device, wallet.backup, guarded=True)
     (refreshed,) = wallet.run("refresh", wallet.device)
     assert wallet.signs(refreshed)
+
+
+def test_the_signer_returns_to_the_empty_room_of_dynamics_refresh(rig, wallet, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(state_room, "wait_for_user", Mock(side_effect=RoomEmpty))
+        refresh, signature = wallet.open("refresh"), wallet.open("sign")
+        wait_for(lambda: not rig.signer._running, "the signer to leave both rooms")
+    assert refusal(rig.offer, signature.opening, open=True) == "given_up"
+    assert rig.offer(refresh.opening, open=True)["hello"] == refresh.text
+    (laptop,) = refresh.run(wallet.device)
+    assert wallet.signs(laptop)
+    wait_for(lambda: not rig.signer._running, "the end of the refresh")
+    assert refusal(rig.offer, refresh.opening, open=True) == "given_up"

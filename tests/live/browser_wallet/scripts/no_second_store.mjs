@@ -1,11 +1,15 @@
-// A set-up from before the second store keeps its wallets under rules 1.
+// A signer without a second store creates no wallet, and keeps its existing wallets under rules 1.
 import assert from "node:assert/strict";
 import { device, intercepting } from "./devices.mjs";
-import { password } from "./settings.mjs";
+import { password, remote, settings } from "./settings.mjs";
 
+const signer = remote(settings.signer);
 const [laptop, options] = [device(), { chain: "solana", password }];
 await assert.rejects(laptop.openWallet(options), { reason: "second_store_down" });
+await assert.rejects(laptop.createWallet(options), { reason: "second_store_down" });
+await signer("create_as_before", true);
 const { address } = await laptop.createWallet(options);
+await signer("create_as_before", false);
 
 async function assertOpens(client) {
   const wallet = await client.openWallet({ ...options, password: () => password });
