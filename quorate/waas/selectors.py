@@ -3,7 +3,8 @@
 import re
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import CharField, Exists, Min, OuterRef, Q, QuerySet, Value
+from django.db.models.functions import Cast, Coalesce, Replace
 
 from mpc.xpub import ExtendedPublicKey
 from quorate.waas.authentication import WalletCaller
@@ -11,6 +12,8 @@ from quorate.waas.errors import malformed, not_active, not_found, upgraded
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
 from wire.wallets.wallet_state import DEVICE, LiveSet, WalletState
 
+# The location of a backup whose file this coordinator stores.
+STORED_HERE = "dynamic"
 # EVM and native SegWit addresses are case-insensitive. All other addresses are case-sensitive.
 _CASE_INSENSITIVE_PREFIXES = ("0x", "bc1")
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -45,6 +48,15 @@ def caller_wallets(caller: WalletCaller) -> "QuerySet[Wallet]":
     return wallets.filter(issuer__in=("", caller.token.issuer)).select_related("user")
 
 
+def listed_wallets(caller: WalletCaller) -> list[Wallet]:
+    """Return the caller's wallets that have an address, in the order in which they became usable.
+
+    `openWallet` takes the first wallet of a chain, so a creation that finishes late must not come first.
+    """
+    since = Coalesce(Min("share_sets__activated_at"), "created_at")
+    return list(caller_wallets(caller).exclude(address="").annotate(since=since).order_by("since", "pk"))
+
+
 def signed_state(wallet: Wallet) -> WalletState | None:
     """Return the coordinator's copy of the wallet's signed state, or None under rules 1."""
     return WalletState.from_stored(wallet.state) if wallet.state else None
@@ -72,13 +84,32 @@ def active_backups(wallet: Wallet) -> list[Backup]:
         Backup(
             share_set=refilled,
             id=file.pk,
-            location="dynamic",
+            location=STORED_HERE,
             external_id=str(file.pk),
             password_encrypted=file.password_encrypted,
         )
         for refilled in active.filter(is_refilled=True)
         for file in wallet.stored_shares.order_by("created_at", "pk")
     ]
+
+
+def backed_up_sets() -> "QuerySet[ShareSet]":
+    """Return the share sets that have a backup in a stored file, or at any other location."""
+    # SQLite casts a UUID to text without hyphens.
+    files = StoredShare.objects.annotate(name=Replace(Cast("pk", CharField()), Value("-")))
+    file = files.filter(
+        wallet=OuterRef("share_set__wallet"), name=Replace(OuterRef("external_id"), Value("-"))
+    )
+    backups = Backup.objects.filter(~Q(location=STORED_HERE) | Exists(file), share_set=OuterRef("pk"))
+    return ShareSet.objects.filter(Exists(backups))
+
+
+def wallets_without_backup() -> "QuerySet[Wallet]":
+    """Return the wallets under rules 1 whose active set has no known backup. Rules 2 always make one."""
+    bare = ShareSet.objects.filter(state=ShareSetState.ACTIVE).exclude(
+        Exists(backed_up_sets().filter(pk=OuterRef("pk")))
+    )
+    return Wallet.objects.filter(Exists(bare.filter(wallet=OuterRef("pk"))))
 
 
 def list_backups(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, StoredShare | None]]:

@@ -28,7 +28,7 @@ _MAX_IDS = 100
 _MAX_ROOMS = 20
 NEW_ROOM = strict_object(
     {"operation": TEXT, "nonce": TEXT, "chain": TEXT},
-    {"shareSetId": TEXT, "addressType": TEXT, "storesFiles": BOOLEAN},
+    {"shareSetId": TEXT, "addressType": TEXT, "storesFiles": BOOLEAN, "joinsOpenRoom": BOOLEAN},
 )
 
 
@@ -67,6 +67,8 @@ def open_room(request: WalletApiRequest) -> Ceremony:
         raise malformed("shareSetId", f"must be empty for {operation}")
     if body.optional_text("addressType") and body.text("chain") != "BTC":
         raise malformed("addressType", "must be empty unless the chain is BTC")
+    if body.boolean("joinsOpenRoom") and operation != Operation.REFRESH:
+        raise malformed("joinsOpenRoom", "is only for refresh")
     opening = Opening(
         operation=Operation(operation),
         environment_id=str(request.caller.environment.pk),
@@ -82,6 +84,7 @@ def open_room(request: WalletApiRequest) -> Ceremony:
         opening=opening,
         idempotency_key=request.idempotency_key,
         expects_files=body.boolean("storesFiles"),
+        joins_open_room=body.boolean("joinsOpenRoom"),
     )
 
 
@@ -105,7 +108,11 @@ def _open_room_for_dynamic(
         nonce="",
     )
     return start_ceremony.open_room(
-        caller=request.caller, opening=opening, idempotency_key=request.idempotency_key, message=message
+        caller=request.caller,
+        opening=opening,
+        idempotency_key=request.idempotency_key,
+        message=message,
+        joins_open_room=operation is Operation.REFRESH,
     )
 
 

@@ -6,11 +6,12 @@ from quorate.waas.api.base import WalletApiRequest
 from quorate.waas.errors import malformed
 from quorate.waas.representation import serialize_key_share, serialize_settings, serialize_user
 from quorate.waas.selectors import (
-    caller_wallets,
+    STORED_HERE,
     get_active_share_set,
     get_live_set,
     get_wallet_by_address,
     list_backups,
+    listed_wallets,
     parse_uuid,
     signed_state,
 )
@@ -34,6 +35,7 @@ def register_backup_locations(request: WalletApiRequest) -> dict[str, Any]:
         locations=[
             _parse_location(item) for item in request.body.objects("locations", max_length=_MAX_SHARES)
         ],
+        skips_backup=request.body.boolean("dangerouslySkipBackup"),
     )
     return {
         "locationsWithKeyShares": [
@@ -57,7 +59,7 @@ def _parse_location(item: RequestBody) -> BackupLocation:
     if name not in LOCATIONS:
         raise malformed("locations.location", f"must be one of {', '.join(LOCATIONS)}")
     external_id = item.optional_text("externalKeyShareId")
-    if name == "dynamic" and not external_id:
+    if name == STORED_HERE and not external_id:
         raise malformed("locations.externalKeyShareId", "is required for this location")
     return BackupLocation(
         name, external_id[:200], item.optional_text("keygenId")[:100], item.boolean("passwordEncrypted")
@@ -121,7 +123,7 @@ def find_by_address(request: WalletApiRequest) -> dict[str, Any]:
 
 def show_user(request: WalletApiRequest) -> dict[str, Any]:
     """Return the user together with all of the user's wallets that have an address."""
-    wallets = list(caller_wallets(request.caller).exclude(address="").order_by("created_at", "pk"))
+    wallets = listed_wallets(request.caller)
     # A user without a wallet has no database row yet.
     user_id = str(wallets[0].user.pk) if wallets else request.caller.token.subject
     return serialize_user(user_id, str(request.caller.environment.pk), wallets)

@@ -7,6 +7,7 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import Q
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -15,7 +16,7 @@ from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, not_active, not_found, upgraded
 from quorate.waas.models import Backup, Ceremony, CeremonyState, ShareSet, ShareSetState, StoredShare, Wallet
-from quorate.waas.selectors import active_backups, get_live_set, signed_state
+from quorate.waas.selectors import STORED_HERE, active_backups, backed_up_sets, get_live_set, signed_state
 from quorate.waas.services.outcomes import expire
 from quorate.waas.services.start_ceremony import signer_key
 from quorate.waas.services.states import announce_activation, find_files, record_set
@@ -93,13 +94,20 @@ def store_shares(
 
 
 def register_backups(
-    *, caller: WalletCaller, wallet: Wallet, share_set_id: UUID | None, locations: Sequence[BackupLocation]
+    *,
+    caller: WalletCaller,
+    wallet: Wallet,
+    share_set_id: UUID | None,
+    locations: Sequence[BackupLocation],
+    skips_backup: bool = False,
 ) -> tuple[ShareSet, list[Backup]]:
     """Record where the shares of a set are backed up, and activate the set if it is pending.
 
     If `share_set_id` is None, the pending set is used, or else the active set. Repeating the request changes
     nothing. Raises `WalletError` 404 for an unknown set, and 422 for a set that is unfinished or was
     replaced. Under rules 2, the room has already activated the set, and the state must list it.
+
+    Only with `skips_backup` does a set without a backup replace a set that has one.
     """
     for location in locations:
         _check_encrypted(caller, location.password_encrypted)
@@ -107,7 +115,10 @@ def register_backups(
     share_set = (_listed_set_to_back_up if wallet.state else _share_set_to_back_up)(wallet, share_set_id)
     with transaction.atomic():
         _request_copy_check(wallet)
+        _require_stored_files(wallet, locations)
         if share_set.state == ShareSetState.PENDING:
+            if not (locations or skips_backup):
+                _require_no_backup(wallet, share_set)
             _activate(caller, share_set)
         elif ShareSet.objects.filter(
             pk=share_set.pk, state=ShareSetState.ACTIVE, until__lte=timezone.now()
@@ -121,6 +132,32 @@ def register_backups(
     if (share_set.activation_token or share_set.until) and caller.environment.second_store:
         raise ActivationUnseenError(share_set)
     return share_set, backups
+
+
+def _require_stored_files(wallet: Wallet, locations: Sequence[BackupLocation]) -> None:
+    """Raise `WalletError` 422 if a location names a file that is missing, as after a restore."""
+    stored = {*map(str, wallet.stored_shares.values_list("pk", flat=True))}
+    for location in locations:
+        if location.name == STORED_HERE and location.external_id not in stored:
+            message = (
+                f"locations: this wallet has no stored file {location.external_id}. "
+                "Store the file again with keyShares/backup, and name its new id."
+            )
+            raise WalletError(422, "backup_missing", message)
+
+
+def _require_no_backup(wallet: Wallet, successor: ShareSet) -> None:
+    """Raise `WalletError` 422 if the active set may have a backup, which `successor` would make useless."""
+    # A restore has lost a refilled set's rows, so its backups are unknown.
+    active = wallet.share_sets.filter(type=successor.type, state=ShareSetState.ACTIVE).exclude(
+        pk=successor.pk
+    )
+    if active.filter(Q(is_refilled=True) | Q(pk__in=backed_up_sets().filter(wallet=wallet))).exists():
+        message = (
+            "locations: the new share set makes the wallet's backup useless, so it needs its own backup. "
+            "To leave the wallet without a backup, send dangerouslySkipBackup: true."
+        )
+        raise WalletError(422, "backup_required", message)
 
 
 def _request_copy_check(wallet: Wallet) -> None:

@@ -20,7 +20,7 @@ from nacl.secret import SecretBox
 
 from foundation.runtime.encryption import secret_box
 from quorate.waas.models import Backup, CopyStatus, ShareSet, ShareSetState, StoredShare, Wallet
-from quorate.waas.selectors import list_backups, signed_state
+from quorate.waas.selectors import STORED_HERE, list_backups, signed_state
 from quorate.waas.services import states
 from vaults.selectors import parse_id
 from wire.wallets.wallet_report import MAX_COPY, CopyRequest, CopyResponse
@@ -158,7 +158,7 @@ def _refill(wallet: Wallet, files: list[_File]) -> None:
             StoredShare.objects.get_or_create(pk=file.id, wallet=wallet, defaults=values)
         if share_set:
             values = {"party_id": file.party_id, "password_encrypted": file.password_encrypted}
-            share_set.backups.get_or_create(location="dynamic", external_id=file.id, defaults=values)
+            share_set.backups.get_or_create(location=STORED_HERE, external_id=file.id, defaults=values)
 
 
 def _find_live_set(wallet: Wallet, digest: str) -> ShareSet | None:

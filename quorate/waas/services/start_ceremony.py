@@ -16,7 +16,7 @@ from foundation.runtime import db_clock, pubsub
 from mpc.encoding import tagged_hash
 from mpc.xpub import ExtendedPublicKey
 from quorate.relay import services as relay
-from quorate.waas.authentication import WalletCaller
+from quorate.waas.authentication import WalletCaller, authenticate
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet, WalletUser
 from quorate.waas.selectors import caller_wallets, get_active_share_set, get_wallet
@@ -25,7 +25,7 @@ from quorate.waas.services.states import announce
 from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
 from vaults.errors import RateLimitError
 from wire.wallets.wallet_order import WalletOperation, WalletOrder
-from wire.wallets.wallet_state import Opening, Operation
+from wire.wallets.wallet_state import Hello, Opening, Operation
 
 _RETRY_S = 10
 
@@ -165,15 +165,19 @@ def open_room(
     idempotency_key: str,
     message: str = "",
     expects_files: bool = False,
+    joins_open_room: bool = False,
 ) -> Ceremony:
     """Start a ceremony under rules 2, in a new room unless the opening names one. Raises `WalletError`.
 
-    Only the wallet signer judges the request, because this database may be older than the wallet.
+    Only the wallet signer judges the request, because this database may be older than the wallet. With
+    `joins_open_room`, a refresh gets the room that Dynamic's call has opened for its set, if there is one.
     """
     _check_chain(opening.chain, opening.address_type)
     wallet = caller_wallets(caller).filter(pk=opening.wallet_id).first() or _reserve_wallet(caller, opening)
     try:
         with transaction.atomic():
+            if joins_open_room and (found := _find_open_refresh(caller, opening, idempotency_key)):
+                return found
             _check_open_ceremony_limits(caller)
             is_status = opening.operation is Operation.STATUS
             room_id = opening.room_id or str(uuid4() if is_status else relay.create_room(size=2).pk)
@@ -187,6 +191,31 @@ def open_room(
         if order != existing.order or (existing.state in RUNNING_STATES and message != existing.message):
             raise _idempotency_mismatch_error() from None
         return existing
+
+
+def _find_open_refresh(caller: WalletCaller, opening: Opening, idempotency_key: str) -> Ceremony | None:
+    """Return a refresh that Dynamic's call has opened, and that the opening's set can still finish."""
+    # The lock gives concurrent calls one room.
+    wallet = Wallet.objects.select_for_update(no_key=True).get(pk=opening.wallet_id)
+    if _find_by_idempotency_key(caller, idempotency_key, is_opening=True):
+        return None
+    running = wallet.ceremonies.filter(state__in=RUNNING_STATES, expires_at__gt=db_clock.now_for_write())
+    # A device can also use a room that names no set.
+    set_ids = {opening.share_set_id, ""} if opening.nonce else {opening.share_set_id}
+    for ceremony in running.filter(operation=Operation.REFRESH, new_set=None).order_by("-created_at"):
+        other = Opening.from_text(ceremony.order)
+        if not other.nonce and other.share_set_id in set_ids and _is_usable(ceremony, wallet):
+            return ceremony
+    return None
+
+
+def _is_usable(ceremony: Ceremony, wallet: Wallet) -> bool:
+    """Return whether the wallet signer would still accept the room's token and state."""
+    try:
+        authenticate(ceremony.token)
+    except WalletError:
+        return False
+    return not ceremony.hello or Hello.from_stored(ceremony.hello).state == wallet.state
 
 
 def _reserve_wallet(caller: WalletCaller, opening: Opening) -> Wallet:

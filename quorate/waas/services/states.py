@@ -1,6 +1,7 @@
 """The coordinator's copy of the wallet signer's records, which the signer also refills after a restore."""
 
 from collections.abc import Collection
+from datetime import UTC, datetime
 from hashlib import sha256
 from uuid import UUID, uuid4
 
@@ -29,6 +30,10 @@ def store_state(*, signer_id: str, text: str) -> None:
     if state.counter <= wallet.counter:
         return
     previous, environment = signed_state(wallet), user.environment
+    if not wallet.root_key:
+        # A restore can lose the row, and `openWallet` returns the user's oldest wallet.
+        dealt_at = datetime.fromtimestamp(min(each.created_at for each in state.sets) / 1000, UTC)
+        wallet.created_at = min(wallet.created_at, dealt_at)
     wallet.user, wallet.issuer, wallet.state, wallet.counter = user, state.issuer, text, state.counter
     _set_key(wallet, Listing(state.chain, state.address_type, imported=False), state.root_key)
     if state.exported and not wallet.exported_at:

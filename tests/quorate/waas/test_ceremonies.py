@@ -320,7 +320,8 @@ def test_an_encrypted_backup_can_be_recovered_until_its_share_set_is_replaced(
     }
     wallet_env.opened(f"{wallet_id}/refresh")
     wallet_env.finish()
-    assert wallet_env.call(f"{wallet_id}/keyShares/backup/locations", {"locations": []}).status == 200
+    skip = {"locations": [], "dangerouslySkipBackup": True}
+    assert wallet_env.call(f"{wallet_id}/keyShares/backup/locations", skip).status == 200
     assert wallet_env.call(f"{wallet_id}/keyShares/recover").json == {"keyShares": []}, (
         "of shares that are gone"
     )
@@ -339,9 +340,8 @@ def test_a_user_cannot_recover_the_encrypted_backups_of_another_user(
     named = wallet_env.call(
         f"{theirs}/keyShares/backup/locations", {"locations": [location]}, subject="mallory"
     )
-    assert named.status == 200
-    (share,) = wallet_env.call(f"{theirs}/keyShares/recover", subject="mallory").json["keyShares"]
-    assert "sealed" not in str(share)
+    assert status_and_code(named) == (422, "backup_missing")
+    assert wallet_env.call(f"{theirs}/keyShares/recover", subject="mallory").json == {"keyShares": []}
 
 
 def test_only_referenced_backups_and_the_newest_100_others_are_kept(
@@ -356,8 +356,8 @@ def test_only_referenced_backups_and_the_newest_100_others_are_kept(
         found: list[str] = wallet_env.call(store, body).json["keyShareIds"]
         return found
 
-    def name(ids: list[str]) -> ApiReply:
-        place = {"location": "dynamic", "passwordEncrypted": True}
+    def name(ids: list[str], location: str = "dynamic") -> ApiReply:
+        place = {"location": location, "passwordEncrypted": True}
         return wallet_env.call(
             locations, {"locations": [place | {"externalKeyShareId": each} for each in ids]}
         )
@@ -369,5 +369,8 @@ def test_only_referenced_backups_and_the_newest_100_others_are_kept(
     kept = {str(each) for each in StoredShare.objects.values_list("pk", flat=True)}
     assert len(kept) == 101
     assert {named, *newest} <= kept
-    assert status_and_code(name([f"drawer {number}" for number in range(100)])) == (422, "too_many_backups")
+    assert status_and_code(name([f"drawer {number}" for number in range(100)], "external")) == (
+        422,
+        "too_many_backups",
+    )
     assert Backup.objects.count() == 1

@@ -1,12 +1,23 @@
 """POST /waas/{walletId}/refresh, and the request that activates the new share set."""
 
+import json
 import re
+from io import StringIO
+from uuid import uuid4
 
 import pytest
+from django.core.management import call_command
 
-from quorate.waas.models import ShareSet
+from quorate.waas.models import Ceremony, ShareSet, StoredShare
 from quorate.waas.services import backups, start_ceremony
-from tests.quorate.waas.wallet_environment import WalletTestEnvironment, active_share_set, share_set_states
+from tests.quorate.waas.signed_states import LAPTOP, PHONE, ROOM, open_room, push, state_report
+from tests.quorate.waas.wallet_environment import (
+    NOBODY,
+    WalletTestEnvironment,
+    active_share_set,
+    share_set_states,
+    status_and_code,
+)
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
@@ -58,3 +69,112 @@ def test_a_refresh_is_refused_if_its_share_set_is_superseded_during_the_request(
     reply = wallet_env.call(f"{wallet_id}/refresh")
     assert (reply.status, reply.json.get("code")) == (422, "wallet_not_active")
     assert share_set_states(wallet_id) == ["superseded", "active"]
+
+
+DRAWER = {"location": "external", "passwordEncrypted": True}
+
+
+def stored_file(env, wallet_id):
+    body = {"encryptedAccountCredentials": ["sealed"], "passwordEncrypted": True}
+    (share_id,) = env.call(f"{wallet_id}/keyShares/backup", body).json["keyShareIds"]
+    return {"location": "dynamic", "externalKeyShareId": share_id, "passwordEncrypted": True}
+
+
+def register(env, wallet_id, *locations, **fields):
+    return env.call(f"{wallet_id}/keyShares/backup/locations", {"locations": locations, **fields})
+
+
+def run_refresh(env, wallet_id):
+    env.opened(f"{wallet_id}/refresh")
+    env.finish()
+
+
+def without_backup():
+    call_command("wallets", "backups", stdout=(output := StringIO()))
+    listed = json.loads(output.getvalue())["wallets"]
+    return [each["wallet_id"] for each in listed if each["status"] == "no_backup"]
+
+
+@pytest.mark.security
+def test_a_file_that_a_restore_has_lost_activates_nothing(wallet_env):
+    wallet_id = wallet_env.wallet()
+    run_refresh(wallet_env, wallet_id)
+    lost = stored_file(wallet_env, wallet_id)
+    StoredShare.objects.all().delete()
+    for fields in ({}, {"dangerouslySkipBackup": True}):
+        assert status_and_code(register(wallet_env, wallet_id, DRAWER, lost, **fields)) == (
+            422,
+            "backup_missing",
+        )
+    assert share_set_states(wallet_id) == ["active", "pending"]
+    assert register(wallet_env, wallet_id, stored_file(wallet_env, wallet_id)).status == 200
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("backup", ["stored", "elsewhere", "unknown after a restore"])
+def test_only_an_explicit_request_retires_the_only_backup(wallet_env, backup):
+    wallet_id = wallet_env.wallet()
+    if backup == "unknown after a restore":
+        ShareSet.objects.update(is_refilled=True)
+    else:
+        register(wallet_env, wallet_id, stored_file(wallet_env, wallet_id) if backup == "stored" else DRAWER)
+    run_refresh(wallet_env, wallet_id)
+    assert status_and_code(register(wallet_env, wallet_id)) == (422, "backup_required")
+    assert share_set_states(wallet_id) == ["active", "pending"]
+    assert register(wallet_env, wallet_id, dangerouslySkipBackup=True).status == 200
+    assert (share_set_states(wallet_id), without_backup()) == (["superseded", "active"], [wallet_id])
+
+
+def test_the_command_lists_the_wallets_without_any_backup(wallet_env):
+    bare, stored, elsewhere, lost = (wallet_env.wallet(chain="SVM") for _ in range(4))
+    for wallet_id in (stored, lost):
+        register(wallet_env, wallet_id, stored_file(wallet_env, wallet_id))
+    register(wallet_env, elsewhere, DRAWER)
+    # Releases up to 0.7.0 recorded a location without its file.
+    StoredShare.objects.filter(wallet=lost).delete()
+    push(wallet_env, state_report(wallet_env))
+    assert without_backup() == [bare, lost]
+
+
+@pytest.mark.core
+def test_under_rules_2_a_repeated_call_and_the_browser_get_the_open_room(wallet_env):
+    report = state_report(wallet_env)
+    push(wallet_env, report)
+    offer, room = open_room(wallet_env, "refresh", {"shareSetId": PHONE.id}, report.state)
+
+    def room_of(path, **body):
+        return wallet_env.call(f"{NOBODY}/{path}", body, X_Idempotency_Key=uuid4().hex).json.get("roomId")
+
+    own = ROOM | {"operation": "refresh", "shareSetId": PHONE.id}
+    assert (
+        room_of("refresh", shareSetId=PHONE.id)
+        == room_of("rooms", **own, joinsOpenRoom=True)
+        == room["roomId"]
+    )
+    assert Ceremony.objects.count() == 1
+    # Another set, a package that cannot join, an expired token and a changed wallet all need a new room.
+    assert room_of("refresh", shareSetId=LAPTOP.id) is room_of("rooms", **own) is None
+    Ceremony.objects.filter(pk=offer["ceremony_id"]).update(token=wallet_env.token(lifetime_s=-600))
+    assert room_of("rooms", **own, joinsOpenRoom=True) is None
+    Ceremony.objects.filter(pk=offer["ceremony_id"]).update(token=wallet_env.token())
+    push(wallet_env, state_report(wallet_env, 2))
+    assert room_of("rooms", **own, joinsOpenRoom=True) is None
+    assert Ceremony.objects.count() == 5
+    assert wallet_env.call(f"{NOBODY}/rooms", ROOM | {"joinsOpenRoom": True}).status == 400
+
+
+@pytest.mark.security
+def test_the_order_of_a_users_wallets_survives_a_late_creation_and_a_restore(wallet_env):
+    def listed():
+        return [each["id"] for each in wallet_env.call("../users", method="GET").json["verifiedCredentials"]]
+
+    late = wallet_env.opened(
+        "create", {"chain": "SVM", "clientKeygenIds": wallet_env.client_ids()}, X_Idempotency_Key="late"
+    )
+    wallet_env.finish()
+    first = wallet_env.wallet(chain="SVM")
+    register(wallet_env, late["walletId"])
+    assert listed() == [first, late["walletId"]]
+    # The signer refills a wallet whose sets are older than both.
+    push(wallet_env, state_report(wallet_env))
+    assert listed() == [NOBODY, first, late["walletId"]]

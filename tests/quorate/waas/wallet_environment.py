@@ -81,7 +81,7 @@ class WalletTestEnvironment:
         content = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
         given = {"Authorization": f"Bearer {self.token(subject)}", "Content-Type": "application/json"}
         given |= {name.replace("_", "-"): value for name, value in headers.items()}
-        full_path = f"/api/v0/sdk/{self.environment.pk}/waas/{path}"
+        full_path = f"/api/v0/sdk/{self.environment.pk}/waas/{path}".replace("waas/../", "")
         return send(SignedApiRequest(method, full_path, "", content, given))
 
     def client_ids(self, count: int = 1) -> list[str]:

@@ -7,10 +7,12 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
+from django.db.models import Q
 
 from foundation.runtime.commands import QuorateCommand
 from quorate.waas import embedded_issuer
 from quorate.waas.models import CopyStatus, Environment, IssuerKey, Wallet
+from quorate.waas.selectors import wallets_without_backup
 from quorate.waas.services import environments, second_copies
 from vaults.management.command_helpers import (
     as_command_errors,
@@ -62,7 +64,9 @@ class Command(QuorateCommand):
             required=True,
             help="the key number that add-issuer printed",
         )
-        backups = subcommands.add_parser("backups", help="list the wallets whose backup has no second copy")
+        backups = subcommands.add_parser(
+            "backups", help="list the wallets that have no backup, or no second copy of it"
+        )
         backups.add_argument(
             "--not-stored", action="store_true", help="list the wallets that have no backup here instead"
         )
@@ -138,18 +142,26 @@ def _remove_issuer(options: dict[str, Any]) -> dict[str, Any]:
 
 def _list_backups(options: dict[str, Any]) -> dict[str, Any]:
     not_stored = Wallet.objects.exclude(root_key="").filter(copy_status=CopyStatus.NOT_STORED)
-    wallets = not_stored if options["not_stored"] else second_copies.without_second_copy()
+    has_none = Q(pk__in=wallets_without_backup())
+    at_risk = Wallet.objects.filter(has_none | Q(pk__in=second_copies.without_second_copy()))
+    wallets = (not_stored if options["not_stored"] else at_risk).annotate(has_none=has_none)
     return {
         "wallets": [
             {
                 "wallet_id": str(wallet.pk),
                 "environment_id": str(wallet.user.environment_id),
                 "user": wallet.user.subject,
-                "status": second_copies.current_status(wallet),
+                "status": _backup_status(wallet, has_none=wallet.has_none),
             }
             for wallet in wallets.select_related("user").order_by("created_at", "pk").iterator()
         ]
     }
+
+
+def _backup_status(wallet: Wallet, *, has_none: bool) -> str:
+    status = second_copies.current_status(wallet)
+    # An unreadable copy is still a backup, which the earlier SECRET_KEY brings back.
+    return "no_backup" if has_none and status != CopyStatus.UNREADABLE else status
 
 
 def _token(options: dict[str, Any]) -> dict[str, Any]:
