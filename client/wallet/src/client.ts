@@ -162,7 +162,8 @@ export function createClient(device: Device, platform: Platform = {}): WalletCli
   }
   return {
     async openWallet(options) {
-      const open = () => ask("openWallet", ["chain", "files", ...SECRET, ...NEW_SECRET, ...DEVICE], options);
+      const open = () =>
+        ask("openWallet", ["chain", "walletId", "files", ...SECRET, ...NEW_SECRET, ...DEVICE], options);
       const signal = begin({ ...options });
       return opened(await (platform.withOpeningLock?.(options?.chain, signal, open) ?? open()));
     },

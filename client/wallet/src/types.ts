@@ -69,7 +69,10 @@ export type NewSecret = { password?: AskWithPrompt; passkey?: PasskeyOptions } &
 /** `requireBackupSecret` applies when the call creates a wallet, or moves it to rules 2. */
 export type DeviceOptions = { deviceLabel?: string; requireBackupSecret?: boolean };
 
-export type OpenOptions = { chain: Chain; files?: string[] } & Secret & NewSecret & DeviceOptions;
+/** `walletId` selects another wallet than the user's first of the chain, and never creates one. */
+export type OpenOptions = { chain: Chain; walletId?: string; files?: string[] } & Secret &
+  NewSecret &
+  DeviceOptions;
 export type CreateOptions = { chain: Chain } & ({ password: string } | { dangerouslySkipBackup: true });
 export type RefreshOptions = { password: string } | { newPassword: string } | { dangerouslySkipBackup: true };
 export type RestoreOptions = { walletId: string; password: string; files?: string[] };

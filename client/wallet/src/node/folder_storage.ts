@@ -2,7 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { xchacha20, xchacha20poly1305 } from "@noble/ciphers/chacha.js";
+import { xchacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { randomBytes } from "@noble/hashes/utils.js";
 import { requireArgument, WalletError } from "../errors.js";
@@ -14,8 +14,8 @@ import type { WalletStorage } from "../wallets/stored_value.js";
 import { field } from "../wire/json.js";
 
 const NONCE_SIZE = 24;
-// This is the size of an empty list of wallets, with its nonce and its tag.
-const MIN_SEALED_SIZE = 60;
+const WRONG_KEY =
+  "The folder's wallets have another storage key. If the key is right, they are damaged: use a new folder.";
 const SQLITE_BUSY = 5;
 const LOCK_POLL_MS = 50;
 const SETUP = `PRAGMA busy_timeout = 10000; PRAGMA synchronous = EXTRA; PRAGMA secure_delete = ON;
@@ -44,21 +44,25 @@ export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
     attempt(() => cipher(name, sealed.subarray(0, NONCE_SIZE)).decrypt(sealed.subarray(NONCE_SIZE)));
   const seal = (name: string, value: Bytes, nonce = randomBytes(NONCE_SIZE)) =>
     concat(nonce, cipher(name, nonce).encrypt(value));
+  // An empty message under the value's key tells a wrong key from damage.
+  const hasCheck = (name: string) => Boolean(open(name, select("key_checks", name) ?? EMPTY));
+  function storeCheck(name: string): void {
+    if (!hasCheck(name)) query("REPLACE INTO key_checks VALUES (?, ?)", name, seal(name, EMPTY));
+  }
   return {
     async read(name) {
       const sealed = select("users", name);
-      const value = sealed && open(name, sealed);
-      if (value || !sealed) return value;
-      // An empty message under the value's key tells a wrong key from damage. Release 0.6.0 wrote none.
-      const check = select("key_checks", name);
-      if ((check && open(name, check)) || fitsKey(sealed, ownKey)) throw new DamagedValue();
-      throw new WalletError("storage_failed", "The folder's wallets have another storage key.", "wrong_key");
+      if (!sealed) return undefined;
+      const value = open(name, sealed);
+      if (!value && hasCheck(name)) throw new DamagedValue();
+      if (!value) throw new WalletError("storage_failed", WRONG_KEY, "wrong_key");
+      // A folder of release 0.6.0 has no check. A full disk must not keep the wallets from being read.
+      attempt(() => storeCheck(name));
+      return value;
     },
     async write(name, value) {
+      storeCheck(name);
       query("REPLACE INTO users VALUES (?, ?)", name, seal(name, value));
-      const check = select("key_checks", name);
-      if (!check || !open(name, check))
-        query("REPLACE INTO key_checks VALUES (?, ?)", name, seal(name, EMPTY));
     },
     async copy(name, newName) {
       query("INSERT INTO users SELECT ?, sealed FROM users WHERE name = ?", newName, name);
@@ -73,14 +77,6 @@ export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
       }
     },
   };
-}
-
-/** Return whether a value that fails its authentication still decrypts in part, or is cut off. */
-function fitsKey(sealed: Bytes, key: Bytes): boolean {
-  if (sealed.length < MIN_SEALED_SIZE) return true;
-  // The AEAD encrypts from the cipher's second block on (RFC 8439, section 2.8).
-  const text = xchacha20(key, sealed.subarray(0, NONCE_SIZE), sealed.subarray(NONCE_SIZE), undefined, 1);
-  return /"(wallets|base64)":/.test(new TextDecoder().decode(text));
 }
 
 function tryLock(database: DatabaseSync): boolean {

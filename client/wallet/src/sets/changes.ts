@@ -11,6 +11,7 @@ import { hashOf } from "../wallets/records.js";
 import type { ListedSet, Terms } from "../wire/wallet_state.js";
 import { addFiles, openBackup, requireStored, syncFiles } from "./backup_files.js";
 import { dealSet } from "./dealing.js";
+import { earlierDevices, noteWallet } from "./notes.js";
 import {
   backupHash,
   counterOf,
@@ -60,6 +61,7 @@ async function change(
   if (kinds.includes("device")) record.sets.push({ ...at(sets, 0), base });
   if (secret) Object.assign(record, { intended: at(stored.backup_files, 0), attemptedAt: base });
   record.files.push(...files);
+  await noteWallet(call, record);
   await call.saveRecord(record);
   if (secret) call.backedUp = record;
   await session.commit(stored);
@@ -126,11 +128,19 @@ export async function addDevice(
   const listed = () => listedSets(record).find(({ hash }) => hash === hashOf(source));
   const room = await openRoom(call, record, "restore", listed()?.id);
   if (usableDevice(record) || !listed()) throw stateChanged();
+  // A damaged value stays in the storage, and may still have the share of this device's earlier set.
+  record.revoking = [...new Set([...record.revoking, ...(await earlierDevices(call, record))])];
   await change(room, ["device"], { source, label });
 }
 
-export const refreshDevice = (call: Call, record: StateRecord) =>
-  asDevice(call, record, "refresh", (room, own) => change(room, ["device"], { source: own.set }));
+export const refreshDevice = (call: Call, record: StateRecord, joinsOpenRoom = false) =>
+  asDevice(
+    call,
+    record,
+    "refresh",
+    (room, own) => change(room, ["device"], { source: own.set }),
+    joinsOpenRoom,
+  );
 
 export const openIfGuarded = async (call: Call, record: StateRecord) =>
   stateOf(record)?.guarded ? openBackup(call, record) : undefined;
@@ -168,7 +178,7 @@ export async function revoke(call: Call, record: StateRecord, target: string, pr
   await retrying(call, async (isRetry) => {
     if (isRetry || hasPendingSet(record)) await fetchStatus(call, record);
     if (isOwn && (!isListed() || record.blocked.includes(target))) return;
-    const { room, own } = await openAsDevice(call, record, "revoke", liveDevice);
+    const { room, own } = await openAsDevice(call, record, "revoke", { select: liveDevice });
     const remains = ({ device_id }: ListedSet) => ![target, ...record.blocked].includes(device_id);
     const isLogout = own.device_id === target;
     const needsBackup = isLogout

@@ -1,6 +1,6 @@
 /** The decision of `openWallet`: return, repair, move, restore or create. No error leads to a creation. */
 import { SecretNeeded, type SecretRequest } from "../backups/secrets.js";
-import { noShare, toWalletError, WalletError } from "../errors.js";
+import { noShare, requireArgument, toWalletError, WalletError } from "../errors.js";
 import { at } from "../mpc/collections.js";
 import type { Chain, WalletInfo } from "../types.js";
 import type { Call } from "../wallets/call.js";
@@ -10,6 +10,7 @@ import { openBackups, restore } from "../wallets/restore.js";
 import type { Terms } from "../wire/wallet_state.js";
 import { currentSecret, openBackup, syncFiles } from "./backup_files.js";
 import { addDevice, changeBackup, establish, refreshDevice, revoke } from "./changes.js";
+import { firstWalletId, noteWallet } from "./notes.js";
 import {
   backupHash,
   counterOf,
@@ -31,39 +32,46 @@ const MAX_KNOWN = 256;
 export const rules1Wallets = (call: Call) =>
   call.wallets.filter(({ id, isDraft }) => !isDraft && !findRecord(call, id)?.state);
 
-export function openWallet(call: Call, chain: Chain, terms: Terms, files?: string[]): Promise<WalletInfo> {
-  const ofChain = <T extends { chain: Chain }>(all: T[]) => all.filter((each) => each.chain === chain);
+type Opening = { chain: Chain; terms: Terms; files?: string[]; walletId?: string };
+
+/** Open the wallet `walletId`, or else the user's first wallet of the chain, whatever this device has. */
+export function openWallet(call: Call, opening: Opening): Promise<WalletInfo> {
+  const { chain, terms, files, walletId } = opening;
+  const first = <T extends { chain?: Chain }>(all: T[]) => all.find((each) => each.chain === chain);
   return retrying(call, async () => {
-    for (const record of ofChain(call.records)) {
-      if (!record.sets.length || rules1Wallets(call).some(({ id }) => id === record.id)) continue;
-      const status = usableDevice(record)
-        ? tolerate(fetchStatus(call, record, impatient(call)))
-        : fetchStatus(call, record);
-      if (await status) await repair(call, record);
-      if (usableDevice(record)) return confirm(call, record);
-    }
-    for (const wallet of ofChain(rules1Wallets(call))) {
-      const opened = await openRules1(call, wallet, terms);
-      if (opened) return opened;
-    }
-    const stored = ofChain([...call.records.filter(({ state }) => state), ...rules1Wallets(call)]);
-    const listed = await call.api.listWallets();
-    const ids = new Set([...stored, ...listed.filter((each) => each.chain === chain)].map(({ id }) => id));
-    if (ids.size)
-      return restoreFirst(
-        call,
-        [...ids].map((id) => recordFor(call, id, chain)),
-        terms,
-        files,
-      );
-    if (files?.length)
+    const chosen = walletId ?? (await firstWalletId(call, chain));
+    const listed = chosen ? [] : await call.api.listWallets();
+    // A restored coordinator can lack the newest wallets.
+    const stored = [...call.records.filter(({ state }) => state), ...rules1Wallets(call)];
+    const id = chosen ?? first([...listed, ...stored])?.id;
+    if (!id && files?.length)
       throw new WalletError("bad_backup", "The coordinator lists no wallet for these files.");
-    // All attempts use one id, so at most one of them commits.
-    const draft = ofChain(call.records)[0] ?? recordFor(call, crypto.randomUUID(), chain);
-    await call.saveRecord(draft);
-    await establish(call, draft, { ...terms, known: listed.map(({ id }) => id).slice(0, MAX_KNOWN) });
-    return confirm(call, draft);
+    // All attempts to create the wallet use one id, so at most one of them commits.
+    const record = recordFor(call, id ?? first(call.records)?.id ?? crypto.randomUUID(), chain);
+    if (!id) {
+      await call.saveRecord(record);
+      await establish(call, record, { ...terms, known: listed.map((each) => each.id).slice(0, MAX_KNOWN) });
+    }
+    const opened = await (id ? openExisting(call, record, opening) : confirm(call, record));
+    await noteWallet(call, recordFor(call, record.id, chain), !walletId);
+    return opened;
   });
+}
+
+async function openExisting(call: Call, record: StateRecord, { terms, files }: Opening): Promise<WalletInfo> {
+  const unmoved = rules1Wallets(call).find(({ id }) => id === record.id);
+  if (unmoved) {
+    requireArgument(unmoved.chain === record.chain, `Wallet ${record.id} is of another chain.`);
+    const opened = await openRules1(call, unmoved, terms);
+    if (opened) return opened;
+  } else if (record.sets.length) {
+    const status = usableDevice(record)
+      ? tolerate(fetchStatus(call, record, impatient(call)))
+      : fetchStatus(call, record);
+    if (await status) await repair(call, record);
+    if (usableDevice(record)) return confirm(call, record);
+  }
+  return restoreDevice(call, recordFor(call, record.id, record.chain), terms, files);
 }
 
 const impatient = (call: Call) => AbortSignal.any([call.signal, AbortSignal.timeout(STATUS_PATIENCE_MS)]);
@@ -154,29 +162,19 @@ async function openRules1(call: Call, wallet: WalletRecord, terms: Terms): Promi
   }
 }
 
-/** Restore the first wallet whose backup the user's secret opens. */
-export async function restoreFirst(call: Call, records: StateRecord[], terms: Terms, files?: string[]) {
-  const failures = [];
-  for (const record of records) {
-    try {
-      const { held } = await fetchStatus(call, record);
-      if (record.state) {
-        refuseUnusedCode(call, record);
-        await addDevice(call, record, terms.label, files);
-      } else {
-        const unmoved = await restoreRules1(call, record, terms, held, files);
-        if (unmoved) return describe(unmoved, at(unmoved.sets, 0));
-      }
-    } catch (error) {
-      if (!["wrong_password", "bad_backup"].includes(toWalletError(error).code)) throw error;
-      failures.push(error);
-      continue;
-    }
-    call.forgetRoom();
-    await repair(call, record);
-    return confirm(call, record);
+/** Add this device to a wallet from its backup. */
+export async function restoreDevice(call: Call, record: StateRecord, terms: Terms, files?: string[]) {
+  const { held } = await fetchStatus(call, record);
+  if (record.state) {
+    refuseUnusedCode(call, record);
+    await addDevice(call, record, terms.label, files);
+  } else {
+    const unmoved = await restoreRules1(call, record, terms, held, files);
+    if (unmoved) return describe(unmoved, at(unmoved.sets, 0));
   }
-  throw failures[0];
+  call.forgetRoom();
+  await repair(call, record);
+  return confirm(call, record);
 }
 
 /** A synced passkey would open the existing backup, and leave the user with a code that opens nothing. */

@@ -54,41 +54,43 @@ export type Order = Terms & { source?: ShareSet; backup?: ShareSet; newParties?:
 export const stateChanged = () =>
   new WalletError("refused", "The wallet has changed during the call. Repeat the call.", "state_changed");
 
-/** Get the signer's hello, and apply its state. The nonce shows that the hello is fresh. */
+/**
+ * Get the signer's hello, and apply its state. The nonce shows that the hello is fresh. With `joinsOpenRoom`,
+ * the room can be one that Dynamic's call has opened.
+ */
 export async function openRoom(
   call: Call,
   record: StateRecord,
   operation: Operation,
   shareSetId = "",
-  signal = call.signal,
+  { signal = call.signal, joinsOpenRoom = false } = {},
 ) {
   call.report({ step: "connecting" });
   const { name: chain, addressType } = CHAINS[record.chain];
   const { roomId, nonce, text } = await call.api.openRoom(
     record.id,
-    { operation, chain, addressType, shareSetId },
+    { operation, chain, addressType, shareSetId, joinsOpenRoom: joinsOpenRoom || undefined },
     signal,
   );
   const hello = verifyHello(text, call.options.walletSigner);
   const ids = { environment_id: call.options.environmentId, wallet_id: record.id, room_id: roomId };
-  const opening = {
-    v: 2,
-    operation,
-    ...ids,
-    chain,
-    address_type: addressType,
-    share_set_id: shareSetId,
-    nonce,
-  };
-  if (hello.opening !== canonicalJson(opening)) {
+  const opening = { v: 2, operation, ...ids, chain, address_type: addressType };
+  const isFor = (setId: string, challenge: string) =>
+    hello.opening === canonicalJson({ ...opening, share_set_id: setId, nonce: challenge });
+  if (isFor(shareSetId, nonce)) {
+    await applyState(call, record, hello);
+  } else if (joinsOpenRoom && (isFor(shareSetId, "") || isFor("", ""))) {
+    // This hello may be old, so the device learns nothing from it.
+    if (hello.state !== record.state) await fetchStatus(call, record);
+    if (hello.state !== record.state) throw stateChanged();
+  } else {
     throw ceremonyFailed("bad_invitation", "The room is not for the operation that this device requested.");
   }
-  await applyState(call, record, hello);
   return { call, record, roomId, hello, text };
 }
 
 export async function fetchStatus(call: Call, record: StateRecord, signal = call.signal) {
-  return (await openRoom(call, record, "status", "", signal)).hello;
+  return (await openRoom(call, record, "status", "", { signal })).hello;
 }
 
 /** Run `work`, leave its room if it fails, and start again if the failure allows that. */
@@ -113,11 +115,11 @@ export async function openAsDevice(
   call: Call,
   record: StateRecord,
   operation: Operation,
-  select = usableDevice,
+  { select = usableDevice, joinsOpenRoom = false } = {},
 ) {
   const own = select(record);
   if (!own) throw noShare(record.id);
-  const room = await openRoom(call, record, operation, own.id);
+  const room = await openRoom(call, record, operation, own.id, { joinsOpenRoom });
   const current = select(record);
   if (current?.id !== own.id) throw current ? stateChanged() : noShare(record.id);
   return { room, own };
@@ -129,10 +131,13 @@ export function asDevice<T>(
   record: StateRecord,
   operation: Operation,
   work: (room: Room, own: OwnDevice) => Promise<T>,
+  joinsOpenRoom = false,
 ): Promise<T> {
   return retrying(call, async (isRetry) => {
     if (isRetry || hasPendingSet(record) || !usableDevice(record)) await fetchStatus(call, record);
-    const { room, own } = await openAsDevice(call, record, operation);
+    const { room, own } = await openAsDevice(call, record, operation, {
+      joinsOpenRoom: joinsOpenRoom && !isRetry,
+    });
     return work(room, own);
   });
 }

@@ -7,9 +7,10 @@ import { roomParty } from "../rooms/party.js";
 import { RoomConnection } from "../rooms/relay_client.js";
 import { PeerLeft, RoomChannel } from "../rooms/room_channel.js";
 import type { RoomParams } from "../rooms/session_params.js";
+import type { Note } from "../sets/notes.js";
 import type { StateRecord } from "../sets/records.js";
 import type { ClientOptions, Progress } from "../types.js";
-import { isValid } from "./damage.js";
+import { isNote, isRules1Record, isRules2Record, isValid } from "./damage.js";
 import type { WalletRecord } from "./records.js";
 import { StoredValue, type WalletStorage } from "./stored_value.js";
 import type { WalletApi } from "./wallet_api.js";
@@ -25,6 +26,7 @@ export class Call {
   wallets: WalletRecord[] = [];
   /** The wallets under rules 2. */
   records: StateRecord[] = [];
+  readonly notes: StoredValue<Note>;
   secrets: Secrets = { current: {} };
   /** The backups that this call has decrypted, by file. A slow device's room can end during scrypt. */
   readonly opened = new Map<string, WalletRecord>();
@@ -43,8 +45,9 @@ export class Call {
     readonly report: (progress: Progress) => void,
   ) {
     const user = taggedHash("quorate/wallet-user/v1", options.environmentId, api.issuer, api.subject);
-    this.rules1 = new StoredValue(storage, api.user, 1);
-    this.rules2 = new StoredValue(storage, `v2/${toHex(user)}`, 2);
+    this.rules1 = new StoredValue(storage, api.user, 1, isRules1Record);
+    this.rules2 = new StoredValue(storage, `v2/${toHex(user)}`, 2, isRules2Record);
+    this.notes = new StoredValue(storage, `notes/${toHex(user)}`, 1, isNote);
   }
 
   /** Read the user's wallets. A damaged wallet is left out, as if it were lost. */

@@ -13,19 +13,26 @@ export class DamagedValue extends Error {}
 
 const LISTS = ["files", "revoking", "blocked", "stale", "lost"];
 
-/** Return whether a record has the fields that every call reads. */
-export function isWellFormed(record: unknown, version: number): boolean {
+const isSet = (set: unknown) =>
+  ["certificate", "secretShare"].every((name) => field(set, name) instanceof Uint8Array);
+
+function hasCommonFields(record: unknown, isItem: (item: unknown) => boolean): boolean {
   const [id, sets] = [field(record, "id"), field(record, "sets")];
-  const isSet = (set: unknown) =>
-    ["certificate", "secretShare"].every((name) => field(set, name) instanceof Uint8Array);
-  const hasOwnFields =
-    version === 1
-      ? field(record, "party") instanceof Uint8Array && (field(record, "isDraft") || field(sets, 0))
-      : typeof field(record, "state") === "string" &&
-        LISTS.every((name) => Array.isArray(field(record, name)));
-  const hasSets = Array.isArray(sets) && sets.every(isSet);
-  return Boolean(hasOwnFields) && hasSets && (id === "" || isUuid(id)) && isChain(field(record, "chain"));
+  return (
+    Array.isArray(sets) && sets.every(isItem) && (id === "" || isUuid(id)) && isChain(field(record, "chain"))
+  );
 }
+
+/** These return whether a record has the fields that every call reads. */
+export const isRules1Record = (record: unknown) =>
+  hasCommonFields(record, isSet) &&
+  field(record, "party") instanceof Uint8Array &&
+  Boolean(field(record, "isDraft") || field(record, "sets", 0));
+export const isRules2Record = (record: unknown) =>
+  hasCommonFields(record, isSet) &&
+  typeof field(record, "state") === "string" &&
+  LISTS.every((name) => Array.isArray(field(record, name)));
+export const isNote = (record: unknown) => hasCommonFields(record, (hash) => typeof hash === "string");
 
 /** Return whether a record's shares and state are valid. This takes milliseconds, so a signature skips it. */
 export function isValid(record: WalletRecord | StateRecord): boolean {

@@ -8,7 +8,7 @@ import { at } from "../mpc/collections.js";
 import { type Bytes, utf8 } from "../mpc/encoding.js";
 import { currentFiles, currentSecret, openBackup } from "../sets/backup_files.js";
 import { changeBackup, logOut, refreshDevice, revoke, setGuard } from "../sets/changes.js";
-import { confirm, openWallet, restoreFirst, rules1Wallets, upgrade } from "../sets/open.js";
+import { confirm, openWallet, restoreDevice, rules1Wallets, upgrade } from "../sets/open.js";
 import {
   backupHash,
   findRecord,
@@ -69,6 +69,10 @@ function requireChain(chain: unknown): void {
   requireArgument(isChain(chain), `The chain must be one of: ${Object.keys(CHAINS).join(", ")}.`);
 }
 
+function requireWalletId(walletId: unknown): void {
+  requireArgument(isUuid(walletId), "walletId must be a UUID in lower case.");
+}
+
 function requireFlag(name: string, value: unknown): boolean {
   requireArgument(typeof value === "boolean", `${name} must be true or false.`);
   return value;
@@ -113,7 +117,7 @@ async function requireRules2(call: Call, id: string): Promise<StateRecord> {
 /** Return a record for a wallet of which the coordinator has a signed state. Only its chain is used. */
 async function discoverRules2(call: Call, id: string): Promise<StateRecord | undefined> {
   const copy = await call.api.fetchState(id).catch((error) => {
-    // An older coordinator lacks the route.
+    // A restored coordinator can lack the wallet.
     if (toWalletError(error).code !== "refused") throw error;
   });
   const chain = copy?.state && findChain(verifyState(copy.state, call.options.walletSigner));
@@ -208,10 +212,12 @@ export const OPERATIONS = {
   ...QUERIES,
 
   openWallet: asking((call, options: OpenOptions) => {
-    requireChain(options.chain);
-    requireFiles(options.files);
+    const { chain, files, walletId } = options;
+    requireChain(chain);
+    requireFiles(files);
+    if (walletId !== undefined) requireWalletId(walletId);
     call.dropInvalid();
-    return openWallet(call, options.chain, deviceTerms(options), options.files);
+    return openWallet(call, { chain, terms: deviceTerms(options), files, walletId });
   }),
 
   async createWallet(call: Call, { chain, ...options }: CreateOptions) {
@@ -220,12 +226,12 @@ export const OPERATIONS = {
   },
 
   restoreWallet: asking(async (call, { walletId, files, ...options }: AddDeviceOptions) => {
-    requireArgument(isUuid(walletId), "walletId must be a UUID in lower case.");
+    requireWalletId(walletId);
     requireFiles(files);
     const terms = deviceTerms(options);
     call.dropInvalid();
     const record = (await findRules2(call, walletId)) ?? (await discoverRules2(call, walletId));
-    if (record) return retrying(call, () => restoreFirst(call, [record], terms, files));
+    if (record) return retrying(call, () => restoreDevice(call, record, terms, files));
     return describeRules1(
       await restore(call, await openBackups(call, walletId, currentSecret(call, walletId), files)),
     );
@@ -246,7 +252,7 @@ export const OPERATIONS = {
       await openBackup(call, record);
     }
     if (options.newPassword !== undefined) await changeBackup(call, record);
-    await refreshDevice(call, record);
+    await refreshDevice(call, record, true);
   }),
 
   async listDevices(call: Call, id: string): Promise<DeviceInfo[]> {

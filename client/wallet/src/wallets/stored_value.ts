@@ -1,7 +1,7 @@
-/** One value of the device's storage, which has a user's wallets under one version of the rules. */
+/** One value of the device's storage, which has one kind of record for each of a user's wallets. */
 import { WalletError } from "../errors.js";
 import type { Bytes } from "../mpc/encoding.js";
-import { DamagedValue, isWellFormed } from "./damage.js";
+import { DamagedValue } from "./damage.js";
 import { encodeRecords, parseRecords } from "./records.js";
 
 export interface WalletStorage {
@@ -29,6 +29,7 @@ export class StoredValue<T> {
     private readonly storage: WalletStorage,
     private readonly name: string,
     private readonly version: number,
+    private readonly isWellFormed: (record: unknown) => boolean,
   ) {}
 
   /** Return the well-formed records. Blocked storage and a newer version are errors, and not damage. */
@@ -41,7 +42,7 @@ export class StoredValue<T> {
     }
     const records = this.bytes ? parseRecords<T>(this.bytes, this.version) : [];
     this.isDamaged ||= !records;
-    return this.keep(records ?? [], (record) => isWellFormed(record, this.version));
+    return this.keep(records ?? [], this.isWellFormed);
   }
 
   keep(records: T[], isIntact: (record: T) => boolean): T[] {

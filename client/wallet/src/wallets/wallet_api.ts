@@ -68,7 +68,7 @@ export class WalletApi {
   }
 
   /** Request a room under rules 2, and return the signer's unverified hello. */
-  openRoom(walletId: string, body: Record<string, string>, signal: AbortSignal) {
+  openRoom(walletId: string, body: Record<string, string | true | undefined>, signal: AbortSignal) {
     return this.withRoomToken(async () => {
       const nonce = toHex(randomBytes(32));
       const response = await this.post(
@@ -122,9 +122,10 @@ export class WalletApi {
     return { location: "dynamic", externalKeyShareId: requireId(id), passwordEncrypted: true };
   }
 
-  /** Attach backups to a share set. This also activates a pending set. */
+  /** Attach backups to a share set. This also activates a pending set. Only an opt-out gives no location. */
   async register(walletId: string, shareSetId: string, locations: object[]): Promise<void> {
-    await this.post(`${walletId}/keyShares/backup/locations`, { shareSetId, locations });
+    const body = { shareSetId, locations, dangerouslySkipBackup: !locations.length };
+    await this.post(`${walletId}/keyShares/backup/locations`, body);
   }
 
   async listBackups(walletId: string): Promise<string[]> {

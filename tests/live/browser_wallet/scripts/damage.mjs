@@ -69,16 +69,53 @@ test("damage to one wallet leaves the other wallet of the same value in place", 
   assert.equal(aside().length, damages.length);
 });
 
-test("a folder of 0.6.0, which has no check of its key, tells a wrong key from damage too", async () => {
+test("a folder of 0.6.0 gets the check of its key when it is first read", async () => {
   const { laptop, folder, flip, aside } = inFolder();
   await laptop.openWallet({ chain, password });
   new DatabaseSync(`${folder}/wallets.sqlite3`).exec("DROP TABLE key_checks");
   const misconfigured = device({ user: laptop.user, storage: folderStorage(folder, randomBytes(32)) });
   await assert.rejects(misconfigured.listWallets(), { code: "storage_failed", reason: "wrong_key" });
+  await laptop.listWallets();
   const damaged = flip("v2/%");
   await laptop.openWallet({ chain, password });
   assert.deepEqual(aside(), [damaged]);
 });
+
+test("a user with several wallets always gets the first, after damage, a revocation or on a new device", async () => {
+  const { laptop, flip } = inFolder();
+  const first = await laptop.openWallet({ chain, password });
+  const [second, third] = [await laptop.createWallet({ chain, password }), await laptop.createWallet({ chain, password })];
+  await third.upgrade({ password });
+  const opened = async (client, options) => (await client.openWallet({ chain, password, ...options })).id;
+  const phone = device({ user: laptop.user });
+  await phone.restoreWallet({ walletId: third.id, password });
+  assert.equal(await opened(phone), first.id);
+  for (const patterns of [["v2/%"], ["notes/%"], ["v2/%", "notes/%"]]) {
+    patterns.forEach(flip);
+    assert.deepEqual([await opened(laptop), await opened(laptop)], [first.id, first.id]);
+  }
+  const { id } = (await first.listDevices()).find(({ isCurrent }) => isCurrent);
+  await (await phone.openWallet({ chain })).revokeDevice(id);
+  assert.equal(await opened(laptop), first.id);
+  assert.deepEqual([await opened(laptop, { walletId: second.id }), await opened(laptop)], [second.id, first.id]);
+  // The first wallet's password counts, even if another wallet's backup would open.
+  await first.changeBackup({ password: `${password}!` });
+  await assert.rejects(opened(device({ user: laptop.user })), { code: "wrong_password" });
+  await assert.rejects(opened(laptop, { walletId: randomUUID() }), { code: "bad_backup" });
+  assert.equal((await listedWallets(laptop.user)).length, 3);
+});
+
+for (const requireBackupSecret of [false, true]) {
+  test(`a recovery from damage revokes the device's earlier set (guarded: ${requireBackupSecret})`, async () => {
+    const { laptop, flip } = inFolder();
+    const wallet = await laptop.openWallet({ chain, password, requireBackupSecret, deviceLabel: "old" });
+    await device({ user: laptop.user }).openWallet({ chain, password, deviceLabel: "phone" });
+    await wallet.refresh();
+    flip("v2/%");
+    await laptop.openWallet({ chain, password, deviceLabel: "new" });
+    assert.deepEqual((await wallet.listDevices()).map(({ label }) => label).sort(), ["new", "phone"]);
+  });
+}
 
 test("blocked or full storage, a newer version and a wrong key are not damage", async () => {
   const { laptop, folder, flip, aside } = inFolder();

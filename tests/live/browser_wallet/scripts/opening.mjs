@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changing, device, intercepting, noBackup, withholdingCommit } from "./devices.mjs";
 import { internal } from "./internals.mjs";
-import { listedWallets, password, token } from "./settings.mjs";
+import { listedWallets, password, settings, token } from "./settings.mjs";
 
 const { writeBackup } = await internal("backups/contents");
 const [phone, chain] = [device(), "solana"];
@@ -134,4 +134,27 @@ test("a user is told if the code that was just shown belongs to no backup", asyn
   const openOnPhone = () => openOn(device({ user: laptop.user }), () => {});
   await assert.rejects(openOn(laptop, openOnPhone), { reason: "code_unused" });
   await (await openOn(laptop, assert.fail)).signMessage("hello");
+});
+
+test("a refresh joins the room of Dynamic's call, and survives an outdated room", async () => {
+  const laptop = device();
+  const own = await laptop.openWallet({ chain, password });
+  const { url, environmentId } = settings.client;
+  async function callRefresh() {
+    const request = { method: "POST", headers: { Authorization: `Bearer ${token(laptop.user)}` } };
+    return (await fetch(`${url}/api/v0/sdk/${environmentId}/waas/${own.id}/refresh`, request)).json();
+  }
+  const currentSet = async () => (await own.listDevices()).find(({ isCurrent }) => isCurrent).shareSetId;
+  // The laptop has not seen the state with the second device, so the room names no set and has a newer state.
+  await device({ user: laptop.user }).openWallet({ chain, password });
+  const room = await callRefresh();
+  await own.refresh();
+  assert.equal(await currentSet(), room.shareSetId);
+  let replays = 0;
+  await intercepting(
+    ({ body, forward }) => (body.joinsOpenRoom && ++replays ? Response.json(room) : forward()),
+    own.refresh,
+  );
+  assert.deepEqual([replays, (await currentSet()) === room.shareSetId], [1, false]);
+  await own.signMessage("hello");
 });
