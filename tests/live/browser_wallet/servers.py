@@ -84,6 +84,9 @@ class Servers:
         if not self._store.exists():
             self._node.run_command("wallet-store", "init", str(self._store), *self._password)
 
+    def sweep(self):
+        assert urllib3.request("POST", f"{self.signer_url}/sweep", json=[], retries=False).status == 200
+
     def _fail_signer(self, kind, copy):
         node = self._node
         if kind == "rollback":

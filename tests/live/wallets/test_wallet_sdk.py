@@ -14,42 +14,12 @@ import pytest
 from mpc.base58 import b58encode
 from mpc.curves import ED25519
 from signers.wallets.device import DeviceParams
-from tests.live.sdk_runner import javascript, sdk_environment
+from tests.live.wallets.dynamic_client import call_sdk, call_sdk_for_error, start_nodejs
 from tests.live.wallets.wallet_stack import Phone, WalletStack
 
 pytestmark = pytest.mark.timeout(600)
 
 NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
-
-
-def start_nodejs(coordinator: WalletStack, mode: str, **fields: Any) -> "subprocess.Popen[str]":
-    process = subprocess.Popen(
-        javascript("wallets.js", mode),
-        env=sdk_environment(),
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    assert process.stdin is not None
-    json.dump({"basePath": f"{coordinator.url}/api/v0", "token": coordinator.token} | fields, process.stdin)
-    process.stdin.close()
-    return process
-
-
-def call_sdk(coordinator: WalletStack, method: str, **parameters: Any) -> Any:
-    """Call the generated client and return its parsed result."""
-    status, body = call_sdk_for_error(coordinator, method, **parameters)
-    assert status == 0, (status, body)
-    return body
-
-
-def call_sdk_for_error(coordinator: WalletStack, method: str, **parameters: Any) -> tuple[int, Any]:
-    """Call the generated client and return the status and body of its error. The status is 0 on success."""
-    given = {"environmentId": coordinator.environment_id, **parameters}
-    with start_nodejs(coordinator, "call", method=method, parameters=given) as process:
-        assert process.stdout is not None
-        answer = json.loads(process.stdout.read())
-    return answer["status"], answer["body"]
 
 
 def events(process: "subprocess.Popen[str]") -> Iterator[tuple[Any, Any]]:
