@@ -53,6 +53,13 @@ requesters = ["{key}"]
 per_day = {{ ETH = "1" }}
 action = "auto"
 """
+_ASKING_RULES = """version = 1
+[[rule]]
+types = ["Sign"]
+vaults = ["*"]
+organisations = ["*"]
+action = "ask"
+"""
 _PAYMENT = {
     "chainId": 1,
     "to": "0x52908400098527886E0F7030069857D2E4169EE7",
@@ -144,7 +151,7 @@ class Upgrade:
         vault_id, _ = at.key_gen("to be frozen", HOLDERS, 2)
         # Only a signature stays open in a vault that is unproved.
         for name in HOLDERS:
-            at.write_policy(name, "Sign")
+            write_atomically(at.folder / "nodes" / name / "policy.toml", _ASKING_RULES)
         self._start(before, *HOLDERS)
         batch = {"scheme": "ed25519", "hash": hash_of("ed25519"), "items": [{"message": "00", "path": "m/0"}]}
         request_id = at.ask(vault_id, "Sign", sign=batch)
