@@ -18,6 +18,7 @@ from quorate.waas.selectors import (
 from quorate.waas.services import backups
 from quorate.waas.services.backups import BackupLocation
 from vaults.api.body import RequestBody
+from wire.wallets.room import MAX_PARTY_ID
 
 LOCATIONS = ("googleDrive", "iCloud", "dynamic", "external", "delegated", "offlineRecovery")
 _MAX_SHARES = 100
@@ -61,9 +62,14 @@ def _parse_location(item: RequestBody) -> BackupLocation:
     external_id = item.optional_text("externalKeyShareId")
     if name == STORED_HERE and not external_id:
         raise malformed("locations.externalKeyShareId", "is required for this location")
-    return BackupLocation(
-        name, external_id[:200], item.optional_text("keygenId")[:100], item.boolean("passwordEncrypted")
-    )
+    party_id = item.optional_text("keygenId")
+    for field, text, limit in (
+        ("externalKeyShareId", external_id, 200),
+        ("keygenId", party_id, MAX_PARTY_ID),
+    ):
+        if len(text) > limit:
+            raise malformed(f"locations.{field}", f"must have at most {limit} characters")
+    return BackupLocation(name, external_id, party_id, item.boolean("passwordEncrypted"))
 
 
 def store_key_shares(request: WalletApiRequest) -> dict[str, Any]:

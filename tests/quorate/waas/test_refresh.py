@@ -125,6 +125,13 @@ def test_only_an_explicit_request_retires_the_only_backup(wallet_env, backup):
     assert (share_set_states(wallet_id), without_backup()) == (["superseded", "active"], [wallet_id])
 
 
+def test_the_name_of_a_backup_is_stored_whole_or_refused(wallet_env):
+    wallet_id = wallet_env.wallet()
+    for field, limit in (("externalKeyShareId", 200), ("keygenId", 100)):
+        assert register(wallet_env, wallet_id, DRAWER | {field: "x" * (limit + 1)}).status == 400
+        assert register(wallet_env, wallet_id, DRAWER | {field: "x" * limit}).status == 200
+
+
 def test_the_command_lists_the_wallets_without_any_backup(wallet_env):
     bare, stored, elsewhere, lost = (wallet_env.wallet(chain="SVM") for _ in range(4))
     for wallet_id in (stored, lost):
