@@ -239,16 +239,7 @@ class SignerNode:
     def unpinned_peers(self) -> list[ListedPeer]:
         """Fetch the coordinator's nodes that are neither pinned nor replaced. Raises TransportError."""
         url = self.coordinator_url()
-        try:
-            peers = HttpTransport(url, self.identity.node_id, self.identity.sign).peers()
-        except TransportError as error:
-            if error.status != 404:
-                raise
-            raise NodeError(
-                "no_cards",
-                "this coordinator does not list the cards of other nodes: ask the other holders for their"
-                " cards",
-            ) from None
+        peers = HttpTransport(url, self.identity.node_id, self.identity.sign).peers()
         known = {self.identity.node_id, *(pin.node_id for pin in self.store.pins.all())}
         known |= self.store.pins.replaced()
         return [peer for peer in peers if peer.card.node_id not in known]

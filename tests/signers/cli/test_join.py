@@ -282,14 +282,3 @@ def test_r4_a_card_that_the_coordinator_changed_is_refused(home: Path) -> None:
         run_ok("join", url, CODE)
         assert "bad_answer" in run_command("pin", input="y\nx\n").output
     assert run_ok("pins") == ""
-
-
-@pytest.mark.core
-def test_pin_suggests_exchanging_cards_if_the_coordinator_is_too_old(home: Path) -> None:
-    def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
-        older = request.path.endswith("/peers")
-        reply(b"<h1>Not Found</h1>" if older else ENROLLED, 404 if older else 200)(request, body)
-
-    with server(handle) as (url, _):
-        run_ok("join", url, CODE)
-        assert "ask the other holders for their cards" in run_command("pin").output
