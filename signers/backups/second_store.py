@@ -1,4 +1,4 @@
-"""A node's second store: a folder on another disk, with one encrypted file for each wallet.
+"""A node's second store: a folder on another disk, with one encrypted file for each wallet or key.
 
 The files are encrypted under a key that follows from the node's identity, which the folder has in a backup.
 So the folder and the backup password are enough to restore the signer.
@@ -18,6 +18,7 @@ from mpc.encoding import tagged_hash
 from signers.backups import file_format
 from signers.checks.rules.local_policy import POLICY_FILE, load_policy
 from signers.errors import NodeError, RefusalError
+from signers.input_files import read_file
 from signers.platforms import files
 from signers.store.engine.encryption import AssociatedData, DataKey, write_new_private_file
 from signers.store.engine.opening import DATABASE_FILE
@@ -27,8 +28,10 @@ from wire.wallets.wallet_order import DOMAIN
 
 T = TypeVar("T")
 NODE_FILE = "node.quorate"
-# wallets.toml is stored like a wallet, under this name.
-RULES = "rules"
+# The names of the records of wallets.toml, of api.toml, and of the API's users and policies.
+RULES, API_SETTINGS, API_ACCESS = "rules", "api_settings", "api_access"
+# The record of a key of the node's API has this prefix before the key's ID.
+API_KEY = "key_"
 _COPY = "copy_"
 _WAIT_S = 2.0
 _FILE_NAME = re.compile(r"(\w+)\.([1-9][0-9]{0,14})")
@@ -39,8 +42,7 @@ class StoreDown(RefusalError):
 
     def __init__(self, cause: str = "") -> None:
         super().__init__(
-            "second_store_down",
-            "the wallet signer's second store is unavailable or not set up: try again later",
+            "second_store_down", "the signer's second store is unavailable or not set up: try again later"
         )
         self.cause = cause
 
@@ -125,14 +127,24 @@ class SecondStore:
 
         self._access(write)
 
+    def delete(self, name: str) -> None:
+        """Delete all revisions of a record."""
+        self._access(lambda root: _delete_below(_folder_of(root, name), name, 10**15))
+
+    def copy_file(self, name: str, path: Path) -> None:
+        """Write a settings file as the record `name` if it has changed."""
+        (revision, stored), contents = self.read(name), read_file(path)
+        if stored != contents:
+            self.write(name, revision + 1, contents)
+
     def probe(self) -> None:
         """Check that the store accepts writes."""
         self._access(_write_probe)
 
-    def revisions(self) -> dict[str, int]:
-        """Return the highest revision of each wallet's record, by name."""
+    def revisions(self, area: str = "wallets") -> dict[str, int]:
+        """Return the highest revision of each record in the folder `wallets` or `api`, by name."""
         revisions: dict[str, int] = {}
-        for folder in self._access(lambda root: [x for x in _entries(root / "wallets") if len(x.name) == 3]):
+        for folder in self._access(lambda root: [x for x in _entries(root / area) if len(x.name) == 3]):
             revisions |= self._access(partial(lambda each, _: _revisions_in(each), folder))
         return revisions
 
@@ -168,7 +180,9 @@ def _folder_of(root: Path, name: str) -> Path:
     # A signer of 0.6.0 would take any other file in `wallets` for a damaged record.
     if name.startswith(_COPY):
         return root / "backups" / name.removeprefix(_COPY)[:3]
-    return root if name == RULES else root / "wallets" / name[:3]
+    if name.startswith(API_KEY):
+        return root / "api" / name.removeprefix(API_KEY)[:3]
+    return root if name in (RULES, API_SETTINGS, API_ACCESS) else root / "wallets" / name[:3]
 
 
 def _entries(folder: Path) -> list[Path]:

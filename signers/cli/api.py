@@ -11,9 +11,10 @@ from signers.coordinator.transport import check_url
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_file
 from signers.store.engine.opening import open_database
+from signers.vertex_api.access_copy import AccessCopy
 from signers.vertex_api.server import serve
 from signers.vertex_api.service import VertexService
-from signers.vertex_api.settings import API_FILE, load_settings
+from signers.vertex_api.settings import API_FILE, VertexSettings, load_settings, open_second_store
 from signers.vertex_api.users import VertexUserStore
 
 
@@ -64,8 +65,13 @@ def admin_key(context: CliContext) -> None:
 
     The new key is shown only once, and the previous key stops working.
     """
+    is_enabled = (context.state / API_FILE).exists()
+    settings = load_settings(context.state) if is_enabled else VertexSettings(relay="")
     with context.unlock_node() as node:
-        click.echo(f"admin key: {VertexUserStore(node.store.database, node.data_key).rotate_admin_key()}")
+        second = open_second_store(node.identity, context.state, settings)
+        with AccessCopy(node.store, node.data_key, second).changing(is_revocation=True):
+            key = VertexUserStore(node.store.database, node.data_key).rotate_admin_key()
+    click.echo(f"admin key: {key}")
 
 
 @api.command("serve")
@@ -93,11 +99,7 @@ def serve_command(
     context: CliContext, host: str, port: int, tls_certificate: Path | None, tls_key: Path | None
 ) -> None:
     """Serve the API until stopped."""
-    if (tls_certificate is None) != (tls_key is None):
-        raise click.UsageError("Give both --tls-certificate and --tls-key, or neither.")
-    tls = (tls_certificate, tls_key) if tls_certificate and tls_key else None
-    if tls:
-        _check_tls_files(*tls)
+    tls = check_tls_options(tls_certificate, tls_key)
     settings = load_settings(context.state)
     with context.open_node_store() as store:
         store.card()
@@ -110,11 +112,15 @@ def serve_command(
         serve(service, store.database, host, port, tls)
 
 
-def _check_tls_files(certificate: Path, key: Path) -> None:
-    """Check that the files are a PEM certificate and its private key.
+def check_tls_options(certificate: Path | None, key: Path | None) -> tuple[Path, Path] | None:
+    """Return the files if they are a PEM certificate and its private key, or None if neither is given.
 
     Raises NodeError `bad_certificate` or `bad_encoding`.
     """
+    if certificate is None and key is None:
+        return None
+    if certificate is None or key is None:
+        raise click.UsageError("Give both --tls-certificate and --tls-key, or neither.")
     for path in (certificate, key):
         decode_text(read_file(path), path.name)
     try:
@@ -122,3 +128,4 @@ def _check_tls_files(certificate: Path, key: Path) -> None:
     except OSError:
         message = f"{certificate.name} and {key.name} are not a PEM certificate and its private key"
         raise NodeError("bad_certificate", message) from None
+    return certificate, key

@@ -26,9 +26,8 @@ _LINGER_FOLDER = Path("/var/lib/systemd/linger")
 @click.option("--start", is_flag=True, help="Start the units now, and enable them to start at boot.")
 @click.option(
     "--name",
-    default="quorate-node",
-    show_default=True,
-    help="The name of the units. Use another name for a second node on this machine.",
+    help="The name of the units. Use another name for a second node on this machine. Default: quorate-node,"
+    " or quorate-api with --api.",
 )
 @click.option(
     "--backups",
@@ -49,21 +48,25 @@ _LINGER_FOLDER = Path("/var/lib/systemd/linger")
 )
 @click.option("--page", is_flag=True, help="Also run the node's web page, where you can approve requests.")
 @click.option("--wallet-signer", is_flag=True, help="Run `wallet-signer` instead of `run`.")
+@click.option("--api", is_flag=True, help="Run `api serve` instead of `run`.")
 @click.option(
     "--to",
     type=click.Path(path_type=Path),
     help="The folder for the unit files. Default: systemd's folder for this user.",
 )
+@click.argument("serve_options", nargs=-1, help="With --api, the options of `api serve`, after `--`.")
 @pass_context
 def unit(
     context: CliContext,
     start: bool,
-    name: str,
+    name: str | None,
     backups: Path | None,
     backup_password_file: Path | None,
     environment_file: Path | None,
     page: bool,
     wallet_signer: bool,
+    api: bool,
+    serve_options: tuple[str, ...],
     to: Path | None,
 ) -> None:
     """Write systemd units that run and back up this node.
@@ -74,8 +77,17 @@ def unit(
     if sys.platform == "win32":
         raise click.UsageError("Windows has no systemd. Use `app`, which can start the node at login.")
     _check_can_run_unattended(context, environment_file)
-    command = "wallet-signer" if wallet_signer else "run"
-    second_store = [_require_second_store(context)] if wallet_signer else []
+    if api and wallet_signer:
+        raise click.UsageError("Give only one of --api and --wallet-signer.")
+    if serve_options and not api:
+        raise click.UsageError(f"Unexpected argument: {serve_options[0]}. Only --api takes further options.")
+    # The API has its own name, because a node with vaults needs `run` as well.
+    name = name or ("quorate-api" if api else "quorate-node")
+    if api:
+        command, second_store = _describe_api(context, serve_options)
+    else:
+        command = ["wallet-signer" if wallet_signer else "run"]
+        second_store = [_require_second_store(context)] if wallet_signer else []
     backups = (backups or context.sibling_path(".backups")).absolute()
     password_file = (backup_password_file or context.sibling_path(".backup-password")).absolute()
     as_root = os.geteuid() == 0
@@ -83,7 +95,7 @@ def unit(
     node_command = (*product.command_line("signer"), *context.with_explicit_state().to_arguments())
     units = NodeUnits(
         name=name,
-        run=(*node_command, command),
+        run=(*node_command, *command),
         back_up=(*node_command, "backup", "keep", str(backups), "--backup-password-file", str(password_file)),
         user=context.state.owner() if as_root else "",
         writable=(context.state.absolute(), backups, *second_store),
@@ -115,10 +127,32 @@ def unit(
         )
     commands = _start_commands(name, context.state.owner(), as_root, page)
     if start:
-        _run_commands(commands, context.format_command(command))
+        _run_commands(commands, context.format_command(*command))
         click.echo(f"Started {name}.")
     else:
         click.echo("\nNext:" + "".join(f"\n  {' '.join(command)}" for command in commands))
+
+
+def _describe_api(context: CliContext, options: tuple[str, ...]) -> tuple[list[str], list[Path]]:
+    """Return the command that serves the API, with absolute paths, and the API's second store, if any."""
+    # The imports are here, because they need the extra `api`.
+    try:
+        from signers.cli.api import check_tls_options, serve_command
+    except ImportError:
+        raise NodeError("api_missing", f"install the API first: {product.install_line('api')}") from None
+    from signers.vertex_api.settings import load_settings
+
+    values = serve_command.make_context("api serve", list(options)).params
+    check_tls_options(values["tls_certificate"], values["tls_key"])
+    command = ["api", "serve"]
+    for option, value in values.items():
+        if value is not None:
+            command += [
+                f"--{option.replace('_', '-')}",
+                str(value.absolute() if isinstance(value, Path) else value),
+            ]
+    folder = load_settings(context.state).second_store
+    return command, [Path(folder)] if folder else []
 
 
 def _require_second_store(context: CliContext) -> Path:

@@ -1,7 +1,7 @@
 """Storage for the keys that are used in rooms, with their owners and states, per authority domain (R2)."""
 
 import secrets
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from mpc.certificate import Certificate
@@ -125,6 +125,9 @@ class RoomKeyStore:
     def owned_by(self, owner: str) -> list[RoomKey]:
         return self._select("owner = ?", owner)
 
+    def of_parties(self, party_ids: Sequence[str]) -> list[RoomKey]:
+        return self._select(f"party_id IN ({', '.join('?' * len(party_ids))})", *party_ids)
+
     def all(self) -> list[RoomKey]:
         return self._select("1 = ?", 1)
 
@@ -229,6 +232,6 @@ class RoomKeyStore:
     def _associated_data(self, key: RoomKey, kind: str) -> AssociatedData:
         return AssociatedData(kind, self._holder, domain=self.domain, group_id=key.key_id)
 
-    def _select(self, condition: str, parameter: str | int) -> list[RoomKey]:
+    def _select(self, condition: str, *parameters: str | int) -> list[RoomKey]:
         source = f"local_keys WHERE domain = ? AND {condition} ORDER BY created_at"
-        return select(self.database, RoomKey, source, self.domain, parameter)
+        return select(self.database, RoomKey, source, self.domain, *parameters)

@@ -165,6 +165,10 @@ class VertexApp:
                 raise VertexError("executor_result", message)
             self._running_by_user[user_id] += 1
         try:
+            if endpoint.access is AccessLevel.ADMIN and endpoint.methods != ("GET",):
+                is_revocation = endpoint.handler is user_endpoints.revoke_api_key
+                with self._service.access.changing(is_revocation=is_revocation):
+                    return endpoint.handler(request, params)
             return endpoint.handler(request, params)
         finally:
             with self._lock:

@@ -1,8 +1,10 @@
 """The endpoints that generate, refresh, reshare, import, export, back up and delete a user's keys."""
 
+import logging
 from base64 import b64decode, b64encode
 from typing import Annotated
 
+from signers.backups.second_store import StoreDown
 from signers.rooms.key_store import READY, RoomKey
 from signers.vertex_api.endpoint import ResponseBody, VertexEndpoint, VertexRequest, endpoint_factory
 from signers.vertex_api.errors import VertexError, bad_params
@@ -22,6 +24,8 @@ from signers.vertex_api.params import (
 from signers.vertex_api.schemes import BIP340, ECDSA, VertexScheme, parse_private_key, taproot_tweaks
 from signers.vertex_api.settings import ENCRYPTED, EXPORT, IMPORT, OFF, PLAINTEXT, REFRESH, RESHARE
 from signers.vertex_api.share_backups import create_share_backup, restore_share_backup
+
+log = logging.getLogger("quorate.api")
 
 _COUNT = integer(1, 2**16 - 1)
 _Threshold = Annotated[int, _COUNT]
@@ -90,6 +94,7 @@ def keygen(request: VertexRequest, params: LocalKeygenParams) -> ResponseBody:
     key = request.get_key(params.key_id)
     parties = _validate_parties(request, key, params.others_keygen_ids, params.num_parties, params.threshold)
     room = request.service.room(params.relay_address, params.room_uuid)
+    _require_second_store(request, parties, params.threshold)
     request.service.ceremonies.key_gen(key, room, parties, params.threshold, (request.scheme.curve,))
     return {}
 
@@ -106,8 +111,15 @@ def reshare_existing_party(request: VertexRequest, params: ReshareExistingPartyP
     """Reshare a key to the listed parties with a new threshold, as a party that has a share."""
     key = request.get_key(params.key_id)
     parties = _validate_parties(request, key, params.keygen_ids, params.num_parties, params.new_threshold)
+    request.caller.require_right(RESHARE)
+    current = request.service.keys.load_share(key).statement.context
+    added = set(parties) - {member.node_id for member in current.participants}
+    # A policy binds the key only while every quorum includes a quorum of the current parties.
+    if params.new_threshold - len(added) < current.threshold:
+        request.service.authorize(request.caller, EXPORT, key)
     request.service.authorize(request.caller, RESHARE, key)
     room = request.service.room(params.relay_address, params.room_uuid)
+    _require_second_store(request, parties, params.new_threshold)
     return {"key_id": request.service.ceremonies.reshare(key, room, parties, params.new_threshold).key_id}
 
 
@@ -116,6 +128,7 @@ def reshare_new_party(request: VertexRequest, params: ReshareNewPartyParams) -> 
     key = request.get_key(params.key_id)
     parties = _validate_parties(request, key, params.keygen_ids, params.num_parties, params.new_threshold)
     room = request.service.room(params.relay_address, params.room_uuid)
+    _require_second_store(request, parties, params.new_threshold)
     request.service.ceremonies.join_key(key, room, parties, params.old_threshold, params.new_threshold)
     return {}
 
@@ -181,9 +194,9 @@ def delete_key_share(request: VertexRequest, params: KeyIdParams) -> ResponseBod
     """Permanently erase this party's share."""
     key = request.get_key(params.key_id)
     # An API key that may only sign must not be able to destroy the share that it signs with.
-    request.caller.require_right(REFRESH)
-    request.service.log_event("delete", f"key {key.key_id}")
+    request.service.authorize(request.caller, REFRESH, key)
     request.service.keys.delete(key)
+    request.service.log_event("delete", f"key {key.key_id}")
     return {}
 
 
@@ -280,6 +293,21 @@ def _validate_parties(
     return parties
 
 
+def _require_second_store(request: VertexRequest, parties: tuple[str, ...], threshold: int) -> None:
+    """Raise VertexError executor_result if the loss of this node's disk would lose the new key."""
+    if threshold < len(parties):
+        return
+    try:
+        request.service.second.require_independent()
+    except StoreDown as error:
+        log.error("event=second_store status=refused detail=%s", error.cause)
+        raise VertexError(
+            "executor_result",
+            f"{error.code}: A key that needs all its parties requires a second store on another disk"
+            " (second_store in api.toml). The node's log has the cause.",
+        ) from None
+
+
 def _run_import(
     request: VertexRequest, params: ImportRecipientParams, secrets: tuple[bytes, ...]
 ) -> ResponseBody:
@@ -289,6 +317,7 @@ def _run_import(
     service.authorize(request.caller, IMPORT, key)
     service.log_event("import", f"key {key.key_id}")
     curves, room = (request.scheme.curve,), service.room(params.relay_address, params.room_uuid)
+    _require_second_store(request, parties, params.threshold)
     imported = service.ceremonies.import_key(key, room, parties, params.threshold, curves, secrets)
     root_key = service.keys.load_share(imported).statement.curves[0].root_key
     # Only the caller's own keys are reported, so that nobody learns about the keys of other users.

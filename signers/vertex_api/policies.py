@@ -9,6 +9,7 @@ import secrets
 from collections.abc import Mapping
 from typing import Any
 
+from signers.rooms.key_store import RoomKey
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.rows import Table
 from signers.vertex_api.errors import VertexError
@@ -129,6 +130,20 @@ class VertexPolicyStore(Table):
             if policy_id:
                 self._require_policy(policy_id)
                 self._execute("INSERT INTO api_key_policies VALUES (?, ?)", party_id, policy_id)
+
+    def inherit(self, key: RoomKey, owners: Mapping[str, str]) -> None:
+        """Put `key` under the policies of the parties in `owners`, which has the user of each party."""
+        own, attached_to = self.effective_policy(key.owner, key.party_id)
+        policy_ids = {self.effective_policy(owner, party_id)[0] for party_id, owner in owners.items()} - {""}
+        if policy_ids <= {own}:
+            return
+        # The inherited policy must not replace one that the admin chose for this key or for another user.
+        if own and (attached_to == "key" or key.owner not in owners.values()):
+            policy_ids.add(own)
+        if len(policy_ids) > 1:
+            rule_ids = tuple(rule_id for each in policy_ids for rule_id in self.policy_rules(each))
+            policy_ids = {self.create_policy(f"inherited {secrets.token_hex(8)}", rule_ids)}
+        self.attach_to_key(key.party_id, policy_ids.pop())
 
     def effective_policy(self, user_id: str, party_id: str) -> tuple[str, str]:
         """Return the id of the policy for a key ("" for none), and its source: "key" or "user_default"."""

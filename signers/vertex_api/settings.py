@@ -10,17 +10,22 @@
 - `single_holder`: true allows a threshold of 1. Default: false.
 - `max_batch`: the most messages in one request, up to 64.
 - `patience`: the timeout of a ceremony in seconds. Default: 60.
+- `second_store`: the absolute path of the folder that `wallet-store init` has prepared.
+- `second_store_is_replicated`: true lets a store on the node's own file system count for new keys.
 """
 
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 from urllib.parse import urlsplit
 
 from mpc.signing import MAX_ITEMS
+from signers.backups.second_store import SecondStore, is_independent
 from signers.checks.rules.toml_file import MAX_FILE_BYTES, TomlTable, read_toml, text_list
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
+from signers.store.identity import NodeIdentity
 from wire.codec.record import Codec, integer, text
 
 API_FILE = "api.toml"
@@ -46,6 +51,8 @@ class VertexSettings(TomlTable):
     single_holder: bool = False
     max_batch: Annotated[int, integer(low=1, high=MAX_ITEMS)] = MAX_ITEMS
     patience: Annotated[int, integer(low=1, high=600)] = 60
+    second_store: Annotated[str, text()] = ""
+    second_store_is_replicated: bool = False
 
     def resolve_relay(self, address: str) -> str | None:
         """Return the URL of the allowed relay at `host:port` or at `host` with the default port, or None."""
@@ -75,4 +82,14 @@ def load_settings(state_dir: Path) -> VertexSettings:
     settings = read_toml(state_dir / API_FILE, VertexSettings)
     if settings is None:
         raise NodeError("api_disabled", f"the node's API is disabled: run `api enable` to create {API_FILE}")
+    if settings.second_store and not Path(settings.second_store).is_absolute():
+        raise NodeError("bad_policy", f"second_store: {settings.second_store} must be an absolute path")
     return settings
+
+
+def open_second_store(identity: NodeIdentity, state_dir: Path, settings: VertexSettings) -> SecondStore:
+    folder = Path(settings.second_store) if settings.second_store else None
+    counts = partial(
+        is_independent, state=state_dir, url=settings.relay, is_replicated=settings.second_store_is_replicated
+    )
+    return SecondStore(identity, lambda: folder, counts)

@@ -5,16 +5,17 @@ a restored share signs with ECDSA only after a refresh.
 """
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES, Certificate
-from mpc.encoding import Reader, Writer, parse_record
+from mpc.encoding import Reader, Writer, parse_record, tagged_hash
 from mpc.errors import EncodingError, MPCError
 from mpc.keyshare import MAX_KEY_SHARE_BYTES, KeyShare
 from signers.errors import NodeError
-from signers.rooms.key_store import RoomKey
+from signers.rooms.key_store import READY, RoomKey
 from signers.rooms.party import SECRET_SIZE, RoomParty
-from signers.store.engine.encryption import AssociatedData
+from signers.store.engine.encryption import AssociatedData, DataKey
+from signers.vertex_api.access_copy import DOMAIN
 from signers.vertex_api.errors import bad_params
 from signers.vertex_api.schemes import VertexScheme
-from signers.vertex_api.service import DOMAIN, VertexService
+from signers.vertex_api.service import VertexService
 
 _MAX_BACKUP_BYTES = MAX_KEY_SHARE_BYTES + MAX_CERTIFICATE_BYTES + SECRET_SIZE + 64
 
@@ -22,7 +23,7 @@ _MAX_BACKUP_BYTES = MAX_KEY_SHARE_BYTES + MAX_CERTIFICATE_BYTES + SECRET_SIZE + 
 def create_share_backup(service: VertexService, key: RoomKey, *, encrypted: bool) -> bytes:
     """Serialize a key share. The result is a secret. Raises NodeError no_share.
 
-    An encrypted backup is sealed with the node's data key, and only its owner can restore it, on this node.
+    Only its owner can restore an encrypted backup, and only on this node.
     """
     share = service.keys.load_share(key)
     writer = (
@@ -30,7 +31,7 @@ def create_share_backup(service: VertexService, key: RoomKey, *, encrypted: bool
     )
     writer.variable(share.encode(), MAX_KEY_SHARE_BYTES)
     backup = writer.variable(key.certificate, MAX_CERTIFICATE_BYTES).done()
-    return service.data_key.seal(_associated_data(service, key.owner), backup) if encrypted else backup
+    return _backup_key(service).seal(_associated_data(service, key.owner), backup) if encrypted else backup
 
 
 def restore_share_backup(
@@ -50,7 +51,7 @@ def restore_share_backup(
         return exported, party, share, Certificate.parse(encoded)
 
     try:
-        plaintext = service.data_key.open(_associated_data(service, owner), backup) if encrypted else backup
+        plaintext = _decrypt(service, owner, backup) if encrypted else backup
         exported, party, share, certificate = parse_record(plaintext, _MAX_BACKUP_BYTES, parse)
         certificate.verify()
     except (MPCError, NodeError):
@@ -63,10 +64,28 @@ def restore_share_backup(
     ):
         raise bad_params("key_share", f"is not a share of a key for {scheme.name}")
     keys = service.keys
-    with service.database.transaction():
-        key = keys.create(scheme.name, owner, service.store.now(), party=party)
-        key = keys.update(key, exported=exported, share=keys.seal(key, "share", share.encode()))
-        return keys.activate(key, certificate)
+    key = keys.create(scheme.name, owner, service.store.now(), party=party)
+    sealed = keys.seal(key, "share", share.encode())
+    try:
+        return keys.update(
+            key, state=READY, exported=exported, share=sealed, certificate=certificate.encode()
+        )
+    except NodeError:
+        keys.delete(key)
+        raise
+
+
+def _backup_key(service: VertexService) -> DataKey:
+    # A restored node has the same identity, but a new data key.
+    return DataKey(tagged_hash("quorate/share-backup/v1", service.identity.secret()))
+
+
+def _decrypt(service: VertexService, owner: str, backup: bytes) -> bytes:
+    try:
+        return _backup_key(service).open(_associated_data(service, owner), backup)
+    except NodeError:
+        # Releases before 0.8.0 used the data key.
+        return service.data_key.open(_associated_data(service, owner), backup)
 
 
 def _associated_data(service: VertexService, owner: str) -> AssociatedData:

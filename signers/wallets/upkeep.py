@@ -7,10 +7,9 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from signers.backups.second_store import RULES, SecondStore, StoreDown
+from signers.backups.second_store import RULES, StoreDown
 from signers.coordinator.transport import HttpTransport, TransportError, parse_response
 from signers.errors import NodeError, RefusalError
-from signers.input_files import read_file
 from signers.rooms.party import RoomParty
 from signers.wallets.backup_copies import BackupCopies
 from signers.wallets.state_store import StateStore
@@ -105,7 +104,7 @@ class Upkeep:
             if not self._store.needs_copies:
                 return NO_STORE, "a lost disk would lose wallets: run `wallet-store init`"
             self._store.second.probe()
-            copy_rules(self._store.second, self._rules_path)
+            self._store.second.copy_file(RULES, self._rules_path)
         except StoreDown as error:
             return STORE_DOWN, error.cause
         if read_all:
@@ -161,13 +160,6 @@ class Upkeep:
                 if wallet.keys and not wallet.state and not wallet.listing:
                     self._store.commit(wallet, replace(wallet, listing_text=listing.encode().decode()))
         return total
-
-
-def copy_rules(second: SecondStore, path: Path) -> None:
-    """Copy wallets.toml to the second store if it has changed."""
-    (revision, stored), rules = second.read(RULES), read_file(path)
-    if stored != rules:
-        second.write(RULES, revision + 1, rules)
 
 
 def _describe(wallet: StoredWallet) -> WalletReport:

@@ -3,11 +3,13 @@ clients do.
 """
 
 import json
+import shutil
+import sqlite3
 import time
 import tomllib
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from copy import copy
 from pathlib import Path
 from typing import Any, TypeVar
@@ -17,8 +19,8 @@ import urllib3
 from quickstart.nodes import DemoNode
 from quickstart.processes import ProcessSupervisor
 from signers.rooms.relay_client import HttpRelay
-from signers.store.engine.encryption import UnlockSecret
-from signers.store.engine.opening import open_database
+from signers.store.engine.encryption import UnlockSecret, write_private_text
+from signers.store.engine.opening import DATABASE_FILE, open_database
 from signers.store.store import NodeStore
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import VertexSettings
@@ -41,8 +43,8 @@ class ApiRefusal(Exception):
 class Client:
     """An HTTP client for one node, with one API key."""
 
-    def __init__(self, url: str, api_key: str = "") -> None:
-        self.url, self.api_key = url, api_key
+    def __init__(self, url: str, api_key: str = "", user_id: str = "") -> None:
+        self.url, self.api_key, self.user_id = url, api_key, user_id
         self._http = urllib3.PoolManager(retries=False, maxsize=16)
 
     def call(self, method: str, path: str, body: Any = None, **headers: str) -> Any:
@@ -70,7 +72,7 @@ class Client:
 
 class ApiNode:
     """A node with its API. `admin` is the admin's client, and `user` is the client of a user with default
-    permissions.
+    permissions. `second` is the folder of its second store. Each fault restarts the API.
     """
 
     def __init__(self, folder: Path, relay: HttpRelay, processes: ProcessSupervisor, **settings: Any) -> None:
@@ -81,6 +83,13 @@ class ApiNode:
         token = folder / "relay_token"
         token.write_text(TOKEN)
         printed = self.node.run_command("api", "enable", relay.url, "--relay-token-file", str(token))
+        self.second, self._images = folder.with_suffix(".second"), folder.with_suffix(".images")
+        write_private_text(folder.with_suffix(".password"), "correct horse battery staple")
+        self.password = ("--backup-password-file", str(folder.with_suffix(".password")))
+        self.node.run_command("wallet-store", "init", str(self.second), *self.password)
+        self.users: list[Client] = []
+        self._options: dict[Client, dict[str, Any]] = {}
+        settings = {"second_store": str(self.second), "second_store_is_replicated": True, **settings}
         with (folder / "api.toml").open("a") as file:
             file.writelines(f"{name} = {json.dumps(value)}\n" for name, value in settings.items())
         self.admin = self.user = Client(f"http://127.0.0.1:{self._port}", printed.split()[-1])
@@ -111,7 +120,56 @@ class ApiNode:
         return tomllib.loads((self.node.folder / "api.toml").read_text())[name]
 
     def new_user(self, **options: Any) -> Client:
-        return Client(self.admin.url, self.admin.post("/admin/create-user", **options)["api_key"])
+        made = self.admin.post("/admin/create-user", **options)
+        self.users.append(client := type(self.admin)(self.admin.url, made["api_key"], made["user_id"]))
+        self._options[client] = options
+        return client
+
+    def renew_api_keys(self) -> None:
+        """Give each user a new API key, as the admin does after a restore."""
+        for client in self.users:
+            options = {"user_id": client.user_id, "rights": self._options.get(client, {}).get("rights")}
+            client.api_key = self.admin.post("/admin/generate-api-key", **options)["api_key"]
+
+    def take_images(self) -> None:
+        """Copy the disk and the second store, so that they can be put back."""
+        shutil.rmtree(self._images, ignore_errors=True)
+        shutil.copytree(self.second, self._images / "second", ignore=shutil.ignore_patterns(".*"))
+        disk = self._images / "disk"
+        shutil.copytree(self.node.folder, disk, ignore=shutil.ignore_patterns(f"{DATABASE_FILE}*"))
+        (disk / DATABASE_FILE).touch(0o600)
+        with (
+            closing(sqlite3.connect(self.node.folder / DATABASE_FILE)) as source,
+            closing(sqlite3.connect(disk / DATABASE_FILE)) as target,
+        ):
+            source.backup(target)
+
+    def put_back_disk(self) -> None:
+        with self._without(self.node.folder):
+            shutil.copytree(self._images / "disk", self.node.folder)
+
+    def put_back_store(self) -> None:
+        with self._without(self.second):
+            shutil.copytree(self._images / "second", self.second)
+
+    def lose_disk(self) -> None:
+        with self._without(self.node.folder):
+            self.node.key_file.unlink()
+            self.node.run_command("wallet-store", "restore", str(self.second), *self.password)
+            self.admin.api_key = self.node.run_command("api", "admin-key").split()[-1]
+        self.renew_api_keys()
+
+    def lose_store(self) -> None:
+        with self._without(self.second):
+            self.node.run_command("wallet-store", "init", str(self.second), *self.password)
+
+    @contextmanager
+    def _without(self, folder: Path) -> Iterator[None]:
+        self.kill()
+        shutil.rmtree(folder, ignore_errors=True)
+        yield
+        self.start()
+        self.wait()
 
 
 @contextmanager
@@ -179,6 +237,43 @@ def key_gen(clients: Sequence[Client], scheme: str, threshold: int = 2) -> list[
 
     run_concurrently(parties, make)
     return parties
+
+
+def sign(parties: Sequence[Party], message: bytes = b"message", **more: Any) -> Any:
+    """Return the one signature that all these parties are given."""
+    place = room(parties[0], len(parties))
+    if parties[0].scheme == "ecdsa":
+        more.setdefault("hash_algo", "keccak256")
+    signatures = run_concurrently(
+        parties, lambda party: party.post("sign", room_uuid=place, msg=message.hex(), **more)
+    )
+    assert all(each == signatures[0] for each in signatures)
+    return signatures[0]
+
+
+def refresh(parties: Sequence[Party]) -> list[Party]:
+    """Return the parties with their new keys."""
+    place = room(parties[0], len(parties))
+    return run_concurrently(
+        parties, lambda party: party.with_key(party.post("refresh", room_uuid=place)["key_id"])
+    )
+
+
+def reshare(
+    parties: Sequence[Party], joining: Sequence[Party], old_threshold: int, threshold: int
+) -> list[Party]:
+    """Return the current parties with their new keys, followed by the joining parties."""
+    everybody = [*parties, *joining]
+    place, ids = room(parties[0], len(everybody)), [party.keygen_id for party in everybody]
+
+    def take_part(party: Party) -> Party:
+        body = {"keygen_ids": ids, "new_threshold": threshold, "room_uuid": place}
+        if party in joining:
+            assert party.post("reshare/new-party", old_threshold=old_threshold, **body) == {}
+            return party
+        return party.with_key(party.post("reshare/existing-party", **body)["key_id"])
+
+    return run_concurrently(everybody, take_part)
 
 
 def make_service(folder: Path) -> VertexService:

@@ -14,9 +14,11 @@ from tests.signers.vertex_api.nodes import (
     ApiRefusal,
     Party,
     key_gen,
+    reshare,
     room,
     run_concurrently,
     running_nodes,
+    sign,
 )
 from wire.codec.signed_record import verify_signature
 
@@ -30,24 +32,6 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ApiNode]]:
     settings = {"patience": 12, "share_backup": "encrypted"}
     with running_nodes(tmp_path_factory.mktemp("vertex"), 3, **settings) as found:
         yield found
-
-
-def sign(parties: Sequence[Party], message: bytes, **more: Any) -> Any:
-    """The one signature that all these parties are given."""
-    place = room(parties[0], len(parties))
-    signatures = run_concurrently(
-        parties, lambda party: party.post("sign", room_uuid=place, msg=message.hex(), **more)
-    )
-    assert all(each == signatures[0] for each in signatures)
-    return signatures[0]
-
-
-def refresh(parties: Sequence[Party]) -> list[Party]:
-    """The parties with their new keys."""
-    place = room(parties[0], len(parties))
-    return run_concurrently(
-        parties, lambda party: party.with_key(party.post("refresh", room_uuid=place)["key_id"])
-    )
 
 
 def verifies(party: Party, message: bytes, signature: Any, path: Sequence[int] = ()) -> bool:
@@ -127,19 +111,11 @@ def test_a_batch_returns_a_signature_or_an_error_for_each_request(nodes: list[Ap
 
 def test_a_reshare_to_three_of_five_keeps_the_key_and_needs_three_signers(nodes: list[ApiNode]) -> None:
     """Two nodes have two users each, so five parties are on three nodes."""
-    parties, keccak256 = key_gen([node.user for node in nodes], "ecdsa"), {"hash_algo": "keccak256"}
+    clients = [node.new_user(rights=["sign", "reshare", "export"]) for node in nodes]
+    parties, keccak256 = key_gen(clients, "ecdsa"), {"hash_algo": "keccak256"}
     key = parties[0].post("derive-pubkey")
     joining = [Party(node.new_user(), "ecdsa") for node in nodes[:2]]
-    place, ids = room(parties[0], 5), [party.keygen_id for party in (*parties, *joining)]
-
-    def reshare(party: Party) -> Party:
-        body = {"keygen_ids": ids, "new_threshold": 3, "room_uuid": place}
-        if party in joining:
-            assert party.post("reshare/new-party", old_threshold=2, **body) == {}
-            return party
-        return party.with_key(party.post("reshare/existing-party", **body)["key_id"])
-
-    members = run_concurrently([*parties, *joining], reshare)
+    members = reshare(parties, joining, 2, 3)
     assert {tuple(party.post("derive-pubkey").items()) for party in members} == {tuple(key.items())}
     assert verifies(parties[0], bytes(32), sign(members[2:], bytes(32), **keccak256))
     with pytest.raises(ApiRefusal, match="3 holders of the key must be in the room"):
