@@ -19,7 +19,7 @@ from foundation.db import (
 )
 from foundation.runtime import db_clock
 from mpc.dealing_messages import ROUND_ACTIVATED
-from mpc.signing import SCHEMES, RoundDelivery
+from mpc.signing import SCHEMES, SIGN_ECDSA, RoundDelivery
 from tss.models import Ceremony, CeremonyState, Message, Participant
 from tss.sync import notify_nodes, push_events
 from wire.ceremonies.ceremony_context import DEALING_PROTOCOLS
@@ -31,6 +31,8 @@ from wire.node_api.node_api_limits import MAX_PUSHED_ROUND_BYTES
 DELIVERIES = {
     **dict.fromkeys(DEALING_PROTOCOLS, (RoundDelivery.BROADCAST,) * (ROUND_ACTIVATED + 1)),
     **{protocol: scheme.rounds for protocol, scheme in SCHEMES.items()},
+    # No node runs this protocol of release 0.1.0, but its ceremonies are still stored and shown.
+    "sign-ecdsa/1": SCHEMES[SIGN_ECDSA].rounds,
 }
 # A ceremony accepts messages while it runs, and while it is stalled and can still be completed (R26).
 ACCEPTING_STATES = (CeremonyState.OPEN, CeremonyState.STALLED)

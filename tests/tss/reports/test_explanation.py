@@ -11,6 +11,7 @@ from mpc.certificate import Certificate
 from tests.tss.request_helpers import active_set_hash, explanation_of, replace_holder
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
+from tests.wire.builders import BATCH
 from tss import services
 from tss.ceremonies import supervisor
 from tss.models import Evidence, EvidenceKind, TssRequest
@@ -188,6 +189,15 @@ def test_damaged_documents_are_explained(coordinator: SimulatedCoordinator) -> N
     request = coordinator.request()
     TssRequest.objects.update(intent="{}")
     assert "corrupt" in explanation_of(request)["summary"]
+
+
+@pytest.mark.released
+def test_the_timeline_of_a_signature_of_the_first_release_opens(keyed: SimulatedCoordinator) -> None:
+    request = keyed.approved(type="Sign", batch=BATCH)
+    ceremony = keyed.start(request)
+    keyed.sign(ceremony)
+    request.ceremonies.update(protocol="sign-ecdsa/1")
+    assert "round_complete" in [entry["kind"] for entry in build_timeline(reload_request(request))["entries"]]
 
 
 def test_timeline_lists_approvals_transitions_and_rounds_in_time_order(keyed: SimulatedCoordinator) -> None:
