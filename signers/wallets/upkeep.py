@@ -109,7 +109,13 @@ class Upkeep:
             return STORE_DOWN, error.cause
         if read_all:
             self._read_all_at = time.monotonic() + _READ_ALL_S
-        return (STORE_DOWN, f"unusable records: {faults}") if faults else (STORE_OK, "")
+        if faults:
+            return STORE_DOWN, f"unusable records: {faults}"
+        try:
+            self._store.second.require_independent()
+        except StoreDown as error:
+            return NO_STORE, error.cause
+        return STORE_OK, ""
 
     def _refill(self) -> None:
         difference = self._compare()
