@@ -80,11 +80,11 @@ class StateRoom:
         self._check_owner(wallet)
         named = (each.hash for each in wallet.live_sets.values() if each.id == opening.share_set_id)
         self._check_right(wallet, next(named, ""))
+        if self._operation is Operation.CREATE:
+            store.second.require_independent()
         is_down = wallet.is_frozen or not store.needs_copies
         if is_down and (self._operation.deals or self._operation is Operation.GUARD):
             raise StoreDown
-        if self._operation is Operation.CREATE:
-            store.second.require_independent()
         self._party = RoomParty.generate()
         self._new_parties = [RoomParty.generate() for _ in self._operation.deals]
         held = wallet.pruned().hashes

@@ -117,7 +117,7 @@ def register_backups(
         _request_copy_check(wallet)
         _require_stored_files(wallet, locations)
         if share_set.state == ShareSetState.PENDING:
-            if not (locations or skips_backup):
+            if not (skips_backup or _names_new_backup(share_set, locations)):
                 _require_no_backup(wallet, share_set)
             _activate(caller, share_set)
         elif ShareSet.objects.filter(
@@ -146,6 +146,14 @@ def _require_stored_files(wallet: Wallet, locations: Sequence[BackupLocation]) -
             raise WalletError(422, "backup_missing", message)
 
 
+def _names_new_backup(share_set: ShareSet, locations: Sequence[BackupLocation]) -> bool:
+    """Return whether a location can have shares of the set. A file that is older than the set cannot."""
+    files = StoredShare.objects.filter(wallet=share_set.wallet_id)
+    old_contents = files.filter(created_at__lt=share_set.created_at).values("content")
+    new = {*map(str, files.exclude(content__in=old_contents).values_list("pk", flat=True))}
+    return any(each.name != STORED_HERE or each.external_id in new for each in locations)
+
+
 def _require_no_backup(wallet: Wallet, successor: ShareSet) -> None:
     """Raise `WalletError` 422 if the active set may have a backup, which `successor` would make useless."""
     # A restore has lost a refilled set's rows, so its backups are unknown.
@@ -154,7 +162,7 @@ def _require_no_backup(wallet: Wallet, successor: ShareSet) -> None:
     )
     if active.filter(Q(is_refilled=True) | Q(pk__in=backed_up_sets().filter(wallet=wallet))).exists():
         message = (
-            "locations: the new share set makes the wallet's backup useless, so it needs its own backup. "
+            "locations: the new share set makes the wallet's backup useless, so it needs a newer backup. "
             "To leave the wallet without a backup, send dangerouslySkipBackup: true."
         )
         raise WalletError(422, "backup_required", message)

@@ -23,6 +23,7 @@ from quorate.waas.selectors import caller_wallets, get_active_share_set, get_wal
 from quorate.waas.services.outcomes import RUNNING_STATES, expire, has_empty_room, parse_order
 from quorate.waas.services.states import announce
 from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
+from quorate.waas.wallet_ids import new_wallet_id
 from vaults.errors import RateLimitError
 from wire.wallets.wallet_order import WalletOperation, WalletOrder
 from wire.wallets.wallet_state import Hello, Opening, Operation
@@ -53,6 +54,7 @@ def create_wallet(
                 environment=caller.environment, subject=caller.token.subject
             )
             wallet = Wallet.objects.create(
+                id=new_wallet_id(),
                 user=user,
                 issuer=caller.token.issuer,
                 chain=chain,

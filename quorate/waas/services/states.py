@@ -1,7 +1,6 @@
 """The coordinator's copy of the wallet signer's records, which the signer also refills after a restore."""
 
 from collections.abc import Collection
-from datetime import UTC, datetime
 from hashlib import sha256
 from uuid import UUID, uuid4
 
@@ -13,6 +12,7 @@ from mpc.certificate import Certificate
 from mpc.xpub import ExtendedPublicKey
 from quorate.waas.models import Environment, ShareSet, ShareSetState, ShareSetType, Wallet, WalletUser
 from quorate.waas.selectors import signed_state
+from quorate.waas.wallet_ids import earliest_time
 from vaults.actors import Actor
 from vaults.selectors import parse_id
 from wire.codec.fields import WireError
@@ -31,9 +31,7 @@ def store_state(*, signer_id: str, text: str) -> None:
         return
     previous, environment = signed_state(wallet), user.environment
     if not wallet.root_key:
-        # A restore can lose the row, and `openWallet` returns the user's oldest wallet.
-        dealt_at = datetime.fromtimestamp(min(each.created_at for each in state.sets) / 1000, UTC)
-        wallet.created_at = min(wallet.created_at, dealt_at)
+        wallet.created_at = earliest_time(wallet.created_at, wallet.pk, *(x.created_at for x in state.sets))
     wallet.user, wallet.issuer, wallet.state, wallet.counter = user, state.issuer, text, state.counter
     _set_key(wallet, Listing(state.chain, state.address_type, imported=False), state.root_key)
     if state.exported and not wallet.exported_at:
@@ -149,6 +147,7 @@ def _refill(wallet: Wallet, user: WalletUser, report: WalletReport, listing: Lis
         return
     certificate.verify()
     wallet.user, wallet.issuer = user, report.issuer
+    wallet.created_at = earliest_time(wallet.created_at, wallet.pk)
     _set_key(wallet, listing, root_key)
     sets.filter(state=ShareSetState.ACTIVE).update(state=ShareSetState.SUPERSEDED, activation_token="")
     sets.filter(state=ShareSetState.PENDING).update(state=ShareSetState.ABANDONED, until=None)
@@ -164,7 +163,6 @@ def _refill(wallet: Wallet, user: WalletUser, report: WalletReport, listing: Lis
         "server_ids": list(report.server_ids),
         "certificate": report.certificate,
         "certificate_hash": digest,
-        "activated_at": timezone.now(),
         "is_refilled": True,
     }
     ShareSet.objects.update_or_create(pk=set_id, wallet=wallet, defaults=fields)

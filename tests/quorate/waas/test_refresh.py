@@ -2,13 +2,14 @@
 
 import json
 import re
+from dataclasses import replace
 from io import StringIO
 from uuid import uuid4
 
 import pytest
 from django.core.management import call_command
 
-from quorate.waas.models import Ceremony, ShareSet, StoredShare
+from quorate.waas.models import Ceremony, ShareSet, StoredShare, Wallet
 from quorate.waas.services import backups, start_ceremony
 from tests.quorate.waas.signed_states import LAPTOP, PHONE, ROOM, open_room, push, state_report
 from tests.quorate.waas.wallet_environment import (
@@ -18,6 +19,7 @@ from tests.quorate.waas.wallet_environment import (
     share_set_states,
     status_and_code,
 )
+from wire.wallets.wallet_report import Listing
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
@@ -74,8 +76,8 @@ def test_a_refresh_is_refused_if_its_share_set_is_superseded_during_the_request(
 DRAWER = {"location": "external", "passwordEncrypted": True}
 
 
-def stored_file(env, wallet_id):
-    body = {"encryptedAccountCredentials": ["sealed"], "passwordEncrypted": True}
+def stored_file(env, wallet_id, content="sealed"):
+    body = {"encryptedAccountCredentials": [content], "passwordEncrypted": True}
     (share_id,) = env.call(f"{wallet_id}/keyShares/backup", body).json["keyShareIds"]
     return {"location": "dynamic", "externalKeyShareId": share_id, "passwordEncrypted": True}
 
@@ -87,6 +89,14 @@ def register(env, wallet_id, *locations, **fields):
 def run_refresh(env, wallet_id):
     env.opened(f"{wallet_id}/refresh")
     env.finish()
+
+
+def refill_report(env, wallet_id):
+    active = ShareSet.objects.get(wallet=wallet_id, state="active")
+    fields = {"certificate": bytes(active.certificate), "server_ids": active.server_ids}
+    return replace(
+        state_report(env), wallet_id=wallet_id, state="", listing=Listing("SVM", "", False), **fields
+    )
 
 
 def without_backup():
@@ -123,6 +133,16 @@ def test_only_an_explicit_request_retires_the_only_backup(wallet_env, backup):
     assert share_set_states(wallet_id) == ["active", "pending"]
     assert register(wallet_env, wallet_id, dangerouslySkipBackup=True).status == 200
     assert (share_set_states(wallet_id), without_backup()) == (["superseded", "active"], [wallet_id])
+
+
+@pytest.mark.security
+def test_the_old_sets_file_is_no_backup_of_the_new_set(wallet_env):
+    wallet_id = wallet_env.wallet()
+    register(wallet_env, wallet_id, old := stored_file(wallet_env, wallet_id))
+    run_refresh(wallet_env, wallet_id)
+    for location in (old, stored_file(wallet_env, wallet_id)):
+        assert status_and_code(register(wallet_env, wallet_id, location)) == (422, "backup_required")
+    assert register(wallet_env, wallet_id, stored_file(wallet_env, wallet_id, "new shares")).status == 200
 
 
 def test_the_name_of_a_backup_is_stored_whole_or_refused(wallet_env):
@@ -182,6 +202,14 @@ def test_the_order_of_a_users_wallets_survives_a_late_creation_and_a_restore(wal
     first = wallet_env.wallet(chain="SVM")
     register(wallet_env, late["walletId"])
     assert listed() == [first, late["walletId"]]
-    # The signer refills a wallet whose sets are older than both.
+    # After a restore, the signer refills the wallets in any order.
+    wallets = [wallet_env.wallet(chain="SVM") for _ in range(2)]
+    reports = [refill_report(wallet_env, each) for each in reversed(wallets)]
+    for model in (Ceremony, ShareSet):
+        model.objects.filter(wallet__in=wallets).delete()
+    Wallet.objects.filter(pk__in=wallets).delete()
+    push(wallet_env, *reports)
+    assert listed() == [first, late["walletId"], *wallets]
+    # The signer refills a wallet whose sets are older than all of these.
     push(wallet_env, state_report(wallet_env))
-    assert listed() == [NOBODY, first, late["walletId"]]
+    assert listed() == [NOBODY, first, late["walletId"], *wallets]

@@ -34,7 +34,7 @@ const ROUND_COMMITTED = 10;
 const MAX_RETRIES = 3;
 /** After these refusals, a new room or the current state lets the device decide better. */
 const RETRIED = [
-  ...["given_up", "unknown_room", "room_full", "token_expired"],
+  ...["given_up", "unknown_room", "room_full", "token_expired", "token_used"],
   ...[
     "state_changed",
     "set_not_live",
