@@ -179,6 +179,10 @@ class Upgrade:
 
     def everything_is_upgraded(self) -> None:
         """today's nodes: the switch if it is needed, a new key, PolicyChange, Refresh, signatures"""
+        for name in HOLDERS:
+            # The earlier steps have used up the automatic Refreshes of a day.
+            file = self._at.folder / "nodes" / name / "policy.toml"
+            write_atomically(file, file.read_text().replace('"auto"', '"auto"\nrefreshes_per_day = 10'))
         self._start(TODAY, *HOLDERS)
         self._read_every_request()
         if not self._before.proves_histories:
