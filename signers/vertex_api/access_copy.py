@@ -1,4 +1,4 @@
-"""The copy of the API's users, API keys, rules and policies in the second store.
+"""The copy of the API's users, API keys, rules and policies, and of the node's bans, in the second store.
 
 The disk remembers the revision that it last wrote or read. A higher revision in the store means that the disk
 was put back, so the store's copy wins. Otherwise the disk wins.
@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from mpc.errors import EncodingError
 from signers.backups.second_store import API_ACCESS, API_KEY, SecondStore, StoreDown
 from signers.backups.tables import TABLES
 from signers.store.engine.encryption import DataKey
@@ -17,9 +18,11 @@ from signers.store.store import NodeStore
 
 DOMAIN = "local"
 _TABLES = {name: columns for name, columns in TABLES.items() if name.startswith("api_")} | {
-    "api_keys": ("lookup", "user_id", "rights", "expires_at", "mac")
+    "api_keys": ("lookup", "user_id", "rights", "expires_at", "mac"),
+    # A disk that is put back still has its OT state, which it must not use with a banned peer (R31).
+    "bans": ("certificate_hash", "peer", "code", "time"),
 }
-_BINARY = ("lookup", "mac")
+_BINARY = ("lookup", "mac", "certificate_hash")
 # The second setting is "1" while the store lacks the revocation of an API key.
 _REVISION, _HAS_REVOKED = "api_access_revision", "api_access_revoked"
 
@@ -68,7 +71,10 @@ class AccessCopy(Table):
             contents = json.dumps({"data_key": self._data_key_id, **self._read_tables()}).encode()
             if contents != stored or revision < known:
                 revision = max(revision, known) + 1
-                self.second.write(API_ACCESS, revision, contents)
+                try:
+                    self.second.write(API_ACCESS, revision, contents)
+                except EncodingError:
+                    raise StoreDown("the users, API keys and policies exceed 16 MiB") from None
             self._store.set_setting(_REVISION, str(revision))
             self._store.set_setting(_HAS_REVOKED, "")
 
@@ -84,9 +90,15 @@ class AccessCopy(Table):
         has_diverged = {API_KEY + key_id for key_id in key_ids} - self.second.revisions("api").keys()
         for table, columns in _TABLES.items():
             self._execute(f"DELETE FROM {table}")  # noqa: S608 - the table is a constant
-            for row in copy[table] + (local[table] if has_diverged and table != "api_keys" else []):
+            is_merged = table == "bans" or (has_diverged and table != "api_keys")
+            names = set()
+            for row in copy[table] + (local[table] if is_merged else []):
                 pairs = zip(columns, row, strict=True)
                 values = {name: bytes.fromhex(value) if name in _BINARY else value for name, value in pairs}
+                # Names are unique, and a user, rule or policy that was left out would lift a key's rules.
+                if values.get("name") and values["name"] in names:
+                    values["name"] = f"{row[1]} {row[0]}"
+                names.add(values.get("name"))
                 insert(self._database, table, values, once=True)
 
     def _read_tables(self) -> dict[str, list[list[Any]]]:

@@ -7,16 +7,19 @@ stage wins. A change goes to the second store first, so no party learns of a sha
 import json
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from mpc.errors import BannedParticipant
+from mpc.signing import SigningContext, SigningMachine, SigningStep
 from signers.backups.second_store import API_KEY, StoreDown
 from signers.errors import NodeError
 from signers.rooms.key_store import BOUND, READY, RUNNING, RoomKey, RoomKeyStore
 from signers.store.engine.encryption import DataKey
 from signers.store.engine.rows import insert
 from signers.store.store import NodeStore
+from signers.store.tables.bans import Bans
 from signers.vertex_api.access_copy import DOMAIN, AccessCopy
 
 log = logging.getLogger("quorate.api")
@@ -26,6 +29,24 @@ _SEALED = ("party", "session", "share")
 # Each store must know of a deletion in case the other is put back. The second store keeps a file with this
 # text. The disk keeps a setting for each copied key, which also reveals a deletion by an earlier release.
 _TOMBSTONE, _COPIED = b"deleted", "api_copied:"
+
+
+class _CopiedBans(Bans):
+    """Bans that reach the second store before the peer learns of them, or else with a later sweep (R31)."""
+
+    def __init__(self, store: NodeStore, access: AccessCopy) -> None:
+        super().__init__(store.database)
+        self._access = access
+
+    def receive(
+        self, context: SigningContext, machine: SigningMachine, bodies: Mapping[int, bytes]
+    ) -> SigningStep:
+        try:
+            return super().receive(context, machine, bodies)
+        except BannedParticipant:
+            with suppress(NodeError):
+                self._access.sync()
+            raise
 
 
 class CopiedKeyStore(RoomKeyStore):
@@ -44,6 +65,7 @@ class CopiedKeyStore(RoomKeyStore):
         super().__init__(store.database, data_key, domain=DOMAIN, holder=store.card().node_id)
         self._access, self._second, self._before_binding = access, access.second, before_binding
         self._lock = threading.RLock()
+        self.bans = _CopiedBans(store, access)
 
     def update(self, key: RoomKey, **changes: object) -> RoomKey:
         with self._lock:

@@ -75,8 +75,15 @@ class ApiNode:
     permissions. `second` is the folder of its second store. Each fault restarts the API.
     """
 
-    def __init__(self, folder: Path, relay: HttpRelay, processes: ProcessSupervisor, **settings: Any) -> None:
-        self.node = DemoNode(folder.name, folder)
+    def __init__(
+        self,
+        folder: Path,
+        relay: HttpRelay,
+        processes: ProcessSupervisor,
+        database: str = "",
+        **settings: Any,
+    ) -> None:
+        self.node = DemoNode(folder.name, folder, database)
         self._processes, self._port = processes, free_port()
         folder.parent.mkdir(parents=True, exist_ok=True)
         self.node.run_command("init")

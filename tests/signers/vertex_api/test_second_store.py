@@ -8,11 +8,13 @@ from uuid import uuid4
 import pytest
 
 from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED
+from mpc.errors import BannedParticipant
 from signers.backups import second_store
 from signers.backups.second_store import API_KEY, StoreDown
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.rooms.key_store import BOUND, READY, RoomKeyStore
+from signers.store.engine import encryption
 from signers.store.engine.encryption import read_key_file
 from signers.store.engine.opening import open_database
 from signers.vertex_api import server
@@ -20,6 +22,7 @@ from signers.vertex_api.app import VertexApp
 from signers.vertex_api.errors import VertexError
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import RIGHTS, load_settings
+from tests.services.databases import temporary_database
 from tests.signers.rooms.relays import LyingRelay, running_relay
 from tests.signers.vertex_api.nodes import (
     ApiNode,
@@ -56,8 +59,8 @@ class DirectClient(Client):
 class DirectNode(ApiNode):
     """A node without a server process, so that it restarts quickly and its writes can be interrupted."""
 
-    def __init__(self, folder, relay):
-        super().__init__(folder, relay, None, share_backup="encrypted", patience=30)
+    def __init__(self, folder, relay, database=""):
+        super().__init__(folder, relay, None, database, share_backup="encrypted", patience=30)
         self.admin = DirectClient(self, self.admin.api_key)
         self.start()
         self.user = self.new_user()
@@ -66,7 +69,7 @@ class DirectNode(ApiNode):
         folder = self.node.folder
         settings = replace(load_settings(folder), **changes)
         self.service = VertexService(
-            lambda: open_database(folder), read_key_file(self.node.key_file), settings
+            lambda: open_database(folder, self.node.database), read_key_file(self.node.key_file), settings
         )
         self.api = VertexApp(self.service)
         self.sweep()
@@ -361,6 +364,81 @@ def test_a_node_from_an_ordinary_backup_keeps_what_it_made_before_it_got_its_sto
     restored = node.user.post("/ed25519/backup/import-key-share", **share_backup)["key_id"]
     node.lose_disk()
     assert sign([parties[0].with_key(restored), parties[1]])
+
+
+def test_a_restored_node_keeps_users_rules_and_policies_whose_names_the_store_has_too(nodes, node):
+    def limited_user(path):
+        user, rule = node.new_user(name="payments"), {"type": "Path", "paths": [path]}
+        rule_id = node.admin.post("/admin/policies/add-built-in-rule", name="paths", rule=rule)["rule_id"]
+        policy = node.admin.post("/admin/policies/create-policy", name="paths", rules=[rule_id])
+        node.admin.post("/admin/policies/attach-policy-to-user", user_id=user.user_id, **policy)
+        return key_gen([user, nodes[1].user, nodes[1].user], "ed25519")[0], {rule_id}
+
+    backup, folder = str(node.second.with_name("node.backup")), node.node.folder
+    node.node.run_command("backup", "make", backup, *node.password)
+    earlier, settings = limited_user("m/7"), (folder / "api.toml").read_text()
+    node.kill()
+    shutil.rmtree(folder)
+    node.node.run_command("restore", backup, *node.password)
+    node.admin.api_key = node.node.run_command("api", "admin-key").split()[-1]
+    (folder / "api.toml").write_text(settings)
+    node.start(second_store="")
+    later = limited_user("m/8")
+    node.start()
+    for party, rules in (earlier, later):
+        assert node.rules_of(party) == rules
+
+
+@pytest.mark.parametrize("fault", ["put_back_disk", "put_back_store"])
+def test_r31_a_store_that_is_put_back_lifts_no_ban(nodes, node, fault, monkeypatch):
+    parties = key_gen([each.user for each in nodes], "ecdsa")
+    node.take_images()
+    receive = node.service.keys.bans.receive
+
+    class CheatedMachine:
+        def __init__(self, peer):
+            self.peer = peer
+
+        def receive(self, bodies):
+            raise BannedParticipant(self.peer, "bad_product", "failed a check")
+
+    monkeypatch.setattr(
+        node.service.keys.bans,
+        "receive",
+        lambda context, _, bodies: receive(context, CheatedMachine(next(iter(bodies))), bodies),
+    )
+    assert "bad_product" in refusal(sign, parties)
+    getattr(node, fault)()
+    assert "banned_peer" in refusal(sign, parties)
+    assert sign(refresh(parties))
+
+
+def test_users_and_policies_that_outgrow_their_record_stop_neither_the_api_nor_signing(
+    node, parties, monkeypatch, caplog
+):
+    monkeypatch.setattr(encryption, "_MAX_SEALED", 100_000)
+    node.service.users.create("x" * 100_000, 0)
+    node.start()
+    assert "exceed 16 MiB" in caplog.text
+    assert refusal(node.new_user).startswith("executor_result second_store_down")
+    assert sign(parties)
+
+
+def test_a_node_on_postgres_is_restored_from_its_store(nodes, tmp_path, relay):
+    with temporary_database() as lost, temporary_database() as empty:
+        node = DirectNode(tmp_path / "postgres", relay, lost)
+        parties = key_gen([node.user, nodes[1].user], "ed25519")
+        renewed, rules = refresh(parties), {node.limit(parties[0])}
+        delete(parties[0])
+        node.service.keys.bans.add(bytes(32), 2, "bad_product")
+        node.lose_store()
+        node.node.database = empty
+        node.lose_disk()
+        assert [key["key_id"] for key in node.user.get("/ed25519/keys")["keys"]] == [renewed[0].key_id]
+        assert node.rules_of(renewed[0]) == rules
+        assert sign(renewed, derivation_path=[7])
+        assert node.service.keys.bans.all() == {(bytes(32), 2)}
+        node.kill()
 
 
 def test_an_exported_key_stays_marked_and_a_restored_ecdsa_key_signs_after_a_refresh(nodes, node):
