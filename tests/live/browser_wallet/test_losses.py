@@ -81,6 +81,8 @@ def test_the_same_after_every_fault_in_a_random_order(project, stack):
 def test_no_entrance_loses_a_wallet_if_one_store_fails_during_dynamics_refresh(project, stack, seed):
     draw, application = random.Random(seed), add_application(stack)
     servers, wallets = Servers(stack, makes_backups=False), []
+    # The sweep copies wallets.toml with the application's issuer.
+    servers.sweep()
     entrances = cycle(draw.sample(sorted(ENTRANCES), len(ENTRANCES)))
     for number, (store, kind) in enumerate(draw.sample(ONE_STORE, len(ONE_STORE))):
         servers.copy_stores()

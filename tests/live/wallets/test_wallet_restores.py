@@ -8,7 +8,7 @@ import pytest
 
 from quickstart.errors import DemoFailed
 from quickstart.nodes import DemoNode
-from tests.live.wallets.wallet_stack import Phone, RoomsApi, assert_signs
+from tests.live.wallets.wallet_stack import ELSEWHERE, Phone, RoomsApi, assert_signs
 from tests.signers.wallets.state_device import UserWallet
 
 pytestmark = [pytest.mark.story, pytest.mark.timeout(600), pytest.mark.security]
@@ -37,5 +37,11 @@ def test_the_second_store_alone_restores_the_signer_and_the_coordinators_copy(co
             ]
 
     assert coordinator.wait_for(refilled, "the refill") == (old, state)
-    assert_signs(phone, phone.refresh(old_id))
+    room = phone.user.request(f"{old_id}/refresh")
+    # The coordinator no longer knows whether the refilled set has a backup.
+    with pytest.raises(DemoFailed, match="backup_required"):
+        phone.finish(room)
+    backup = {"shareSetId": room["shareSetId"], "locations": [ELSEWHERE]}
+    phone.user.request(f"{old_id}/keyShares/backup/locations", backup)
+    assert_signs(phone, old_id)
     assert new.signs(new.device)
