@@ -62,6 +62,8 @@ def listed(*options):
     output = StringIO()
     call_command("wallets", "backups", *options, stdout=output)
     statuses = [each["status"] for each in json.loads(output.getvalue())["wallets"]]
+    # A wallet without any backup has nothing to copy.
+    statuses = [each for each in statuses if options or each != "no_backup"]
     assert options or list(metrics.collect())[1].samples[0].value == len(statuses)
     return statuses
 
