@@ -30,6 +30,11 @@ from signers.workflow.rule_file import RuleFile
 from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
 
+_BACKLOG_OF_A_SERVICE = (
+    "A service signer then also signs the open requests that it has refused during the pause. First cancel"
+    " those that were paid in another way."
+)
+
 
 @click.command()
 @kind_option
@@ -105,6 +110,7 @@ def policy(context: CliContext, upgrade: bool) -> None:
     """
     with context.open_node_store() as store:
         file = RuleFile(context.state / POLICY_FILE, store.setting("coordinator"))
+        is_service = store.card().kind == "service"
     if not upgrade or file.policy.version == LocalPolicy.LATEST:
         _print_policy(context, file.policy)
         if upgrade:
@@ -115,11 +121,16 @@ def policy(context: CliContext, upgrade: bool) -> None:
     _print_policy(context, upgraded)
     for form in describe_upgrade(file.policy):
         click.echo(f"NEW: Within their limits, your Sign rules also cover {form}.")
+    click.echo(
+        _BACKLOG_OF_A_SERVICE
+        if is_service
+        else "Requests that already wait for you still need your decision."
+    )
     click.confirm(f"Write version = {upgraded.version}, so that these rules apply?", abort=True)
     with context.open_node_store() as store:
         file.save(text)
         store.log("rules_upgraded", f"policy.toml now has version {upgraded.version}")
-    click.echo("Updated policy.toml. Requests that already wait for you still need your decision.")
+    click.echo("Updated policy.toml.")
 
 
 def _print_policy(context: CliContext, local_policy: LocalPolicy) -> None:

@@ -118,7 +118,10 @@ class SwitchChecks:
         """Refuse a switch from another policy or Main group than this node knows, unless that is waived."""
         differences = []
         if switch.policy_hash != anchor.policy_hash:
-            differences.append("replaces this node's policy by another one, which may be older and weaker")
+            differences.append(
+                f"replaces this node's policy by {switch.policy_hash.hex()[:16]}, which may be older and"
+                " weaker: compare it with the other holders' `changes list`"
+            )
         known = self._store.anchors.newest_certificate(anchor.main_group_id)
         if main.group_id != anchor.main_group_id:
             differences.append(f"makes group {main.group_id} Main, in place of group {anchor.main_group_id}")

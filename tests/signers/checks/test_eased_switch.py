@@ -115,7 +115,8 @@ def test_a_switch_to_an_older_policy_shows_what_it_weakens(unproved):
     world.ask.policy = older
     switching = plain_switch(world)
     assert code_after_sync(world, switching) == "bad_decree"
-    assert "may be older and weaker" in stored_record(world, switching).message
+    named = f"{switching.intent.policy_hash.hex()[:16]}, which may be older and weaker"
+    assert named in stored_record(world, switching).message
     world.nodes["a"].accept_change(switching.digest)
     assert code_after_sync(world, switching) == ""
     shown = description_of(world, "a", switching)

@@ -5,8 +5,10 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 
 from signers.checks.rules.local_policy import load_policy
+from signers.cli.commands import main
 from signers.errors import NodeError
 from signers.workflow.rule_file import RuleFile
 from tests.signers.checks.client_requests import ASK, RULE
@@ -190,3 +192,12 @@ def test_another_user_cannot_leave_a_file_that_the_node_could_not_read(tmp_path,
         with pytest.raises(NodeError, match="run this as the user who owns"):
             file.save(file.draft_upgrade()[0])
     assert path.read_text() == OLD
+
+
+def test_the_command_tells_a_service_signers_operator_that_open_payments_will_be_signed(tmp_path):
+    options = ["--state", str(tmp_path / "node"), "--key-file", str(tmp_path / "key")]
+    assert CliRunner().invoke(main, [*options, "init", "--kind", "service"]).exit_code == 0
+    (tmp_path / "node" / "policy.toml").write_text(OLD)
+    declined = CliRunner().invoke(main, [*options, "policy", "--upgrade"], input="n\n")
+    assert "First cancel those that were paid in another way" in declined.output
+    assert "still need your decision" not in declined.output
