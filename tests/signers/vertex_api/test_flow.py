@@ -2,12 +2,11 @@
 
 import time
 from base64 import b64decode, b64encode
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from coincurve import PrivateKey, PublicKey, PublicKeyXOnly
-from Crypto.Hash import keccak
+from coincurve import PrivateKey, PublicKeyXOnly
 
 from tests.signers.vertex_api.nodes import (
     ApiNode,
@@ -20,11 +19,10 @@ from tests.signers.vertex_api.nodes import (
     running_nodes,
     sign,
 )
-from wire.codec.signed_record import verify_signature
+from tests.signers.vertex_api.signatures import SCHEMES, verifies
 
 pytestmark = pytest.mark.story
 PATH = [44, 60, 7]
-SCHEMES = ["ecdsa", "ed25519", "bip340"]
 
 
 @pytest.fixture(scope="module")
@@ -32,22 +30,6 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ApiNode]]:
     settings = {"patience": 12, "share_backup": "encrypted"}
     with running_nodes(tmp_path_factory.mktemp("vertex"), 3, **settings) as found:
         yield found
-
-
-def verifies(party: Party, message: bytes, signature: Any, path: Sequence[int] = ()) -> bool:
-    """By libraries that know nothing of ours, with the key that this party derives."""
-    derived = party.post("derive-pubkey", derivation_path=list(path))
-    if party.scheme == "ecdsa":
-        digest = keccak.new(digest_bits=256, data=message).digest()
-        key = PublicKey(bytes.fromhex(derived["compressed"]))
-        compact = bytes.fromhex(signature["r"] + signature["s"]) + bytes([signature["v"]])
-        recovered = PublicKey.from_signature_and_message(compact, digest, hasher=None)
-        assert key.format(compressed=False).hex() == derived["uncompressed"]
-        return recovered == key and key.verify(bytes.fromhex(signature["der"]), digest, hasher=None)
-    key_bytes, made = bytes.fromhex(derived["pubkey"]), bytes.fromhex(signature["signature"])
-    if party.scheme == "bip340":
-        return PublicKeyXOnly(key_bytes).verify(made, message)
-    return verify_signature(key_bytes, message, made)
 
 
 @pytest.mark.parametrize("scheme", SCHEMES)

@@ -18,7 +18,7 @@ from tests.signers.vertex_api.nodes import (
     running_nodes,
     sign,
 )
-from tests.signers.vertex_api.test_flow import SCHEMES, verifies
+from tests.signers.vertex_api.signatures import SCHEMES, verifies
 
 FAULTS = ("lose_disk", "put_back_disk", "lose_store", "put_back_store")
 MESSAGE = bytes(32)

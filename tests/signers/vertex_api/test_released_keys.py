@@ -8,9 +8,9 @@ import pytest
 from product import ROOT
 from tests.campaigns.releases import unpack
 from tests.signers.rooms.relays import running_relay
+from tests.signers.vertex_api.direct_nodes import DirectClient, DirectNode
 from tests.signers.vertex_api.nodes import Party, refresh, sign
-from tests.signers.vertex_api.test_flow import verifies
-from tests.signers.vertex_api.test_second_store import DirectClient, DirectNode
+from tests.signers.vertex_api.signatures import verifies
 
 pytestmark = pytest.mark.released
 MESSAGE = bytes(32)

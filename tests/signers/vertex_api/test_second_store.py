@@ -2,7 +2,6 @@
 
 import shutil
 from contextlib import suppress
-from dataclasses import replace
 from uuid import uuid4
 
 import pytest
@@ -15,19 +14,12 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.rooms.key_store import BOUND, READY, RoomKeyStore
 from signers.store.engine import encryption
-from signers.store.engine.encryption import read_key_file
-from signers.store.engine.opening import open_database
-from signers.vertex_api import server
-from signers.vertex_api.app import VertexApp
-from signers.vertex_api.errors import VertexError
-from signers.vertex_api.service import VertexService
-from signers.vertex_api.settings import RIGHTS, load_settings
+from signers.vertex_api.settings import RIGHTS
 from tests.services.databases import temporary_database
 from tests.signers.rooms.relays import LyingRelay, running_relay
+from tests.signers.vertex_api.direct_nodes import DirectClient, DirectNode
 from tests.signers.vertex_api.nodes import (
-    ApiNode,
     ApiRefusal,
-    Client,
     Party,
     key_gen,
     refresh,
@@ -39,69 +31,6 @@ from tests.signers.vertex_api.nodes import (
 
 pytestmark = pytest.mark.security
 NO_ROOM = str(uuid4())
-
-
-class DirectClient(Client):
-    """A client that calls the handlers of a `DirectNode`, which is its `url`."""
-
-    def call(self, method, path, body=None):
-        api, body = self.url.api, body or {}
-        if method == "DELETE" and "key-share" in path:
-            path, _, key_id = path.rpartition("/")
-            path, body = path + "/{key_id}", {"key_id": key_id}
-        endpoint = next(each for each in api.endpoints if each.path == path)
-        try:
-            return api._run_guarded(path, lambda: api._dispatch(endpoint, body, self.api_key, wait=True))
-        except VertexError as error:
-            raise ApiRefusal(error.status, error.to_json()) from None
-
-
-class DirectNode(ApiNode):
-    """A node without a server process, so that it restarts quickly and its writes can be interrupted."""
-
-    def __init__(self, folder, relay, database=""):
-        super().__init__(folder, relay, None, database, share_backup="encrypted", patience=30)
-        self.admin = DirectClient(self, self.admin.api_key)
-        self.start()
-        self.user = self.new_user()
-
-    def start(self, **changes):
-        folder = self.node.folder
-        settings = replace(load_settings(folder), **changes)
-        self.service = VertexService(
-            lambda: open_database(folder, self.node.database), read_key_file(self.node.key_file), settings
-        )
-        self.api = VertexApp(self.service)
-        self.sweep()
-
-    def sweep(self):
-        server._sweep(self.service, read_all=True)
-        self.service.database.close()
-
-    def kill(self):
-        self.service.database.close()
-
-    def wait(self):
-        pass
-
-    def files_of(self, party):
-        return list(self.second.glob(f"api/*/{API_KEY}{party.key_id}.*"))
-
-    def limit(self, target, actions=("sign",), rule=None):
-        """Attach a policy to a party's key or to a client's user. By default, it allows only the path m/7."""
-        rule = rule or {"type": "Path", "paths": ["m/7"]}
-        name, path = uuid4().hex, "/admin/policies/"
-        made = self.admin.post(f"{path}add-built-in-rule", name=name, rule=rule, actions=list(actions))
-        policy = self.admin.post(f"{path}create-policy", name=name, rules=[made["rule_id"]])
-        if isinstance(target, Party):
-            self.admin.post(f"{path}attach-policy-to-key", key_id=target.key_id, **policy)
-        else:
-            self.admin.post(f"{path}attach-policy-to-user", user_id=target.user_id, **policy)
-        return made["rule_id"]
-
-    def rules_of(self, party):
-        found = self.admin.call("GET", "/admin/policies/get-effective-key-policy", {"key_id": party.key_id})
-        return {rule["rule_id"] for rule in found["policy"]["rules"]} if found else set()
 
 
 @pytest.fixture(scope="module")
