@@ -11,7 +11,11 @@ after(() => Promise.all([browser.close(), site.close()]));
 async function newTab(abilities, user = randomUUID()) {
   const tab = await openTab(browser, site, user);
   const authenticator = await addAuthenticator(tab, abilities);
+  await tab.exposeFunction("toFront", () => tab.bringToFront());
   await tab.evaluate(() => {
+    // Chromium refuses a passkey in a background tab, and either of two tabs can get the lock first.
+    const create = navigator.credentials.create.bind(navigator.credentials);
+    navigator.credentials.create = (request) => toFront().then(() => create(request));
     window.codes = [];
     window.passkey = { userName: "alice", showCode: (code) => void codes.push(code) };
     window.attempt = async (options) => {
