@@ -214,9 +214,11 @@ class WalletSigner:
             if wallet.is_frozen and order.operation.makes_shares:
                 raise StoreDown
             if not order.share_set:
-                self._store.second.require_independent()
                 # Nothing is stored for a new wallet until the user's parties have proved their keys.
                 raise _Rollback
+        if not order.share_set:
+            # A network mount can take seconds to answer, so this is outside the transaction.
+            self._store.second.require_independent()
         if order.operation.makes_shares and (new_keys := self._wallet_shares.resume(order)):
             return self._confirm_shares(request, new_keys)
         own = (
