@@ -12,10 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from operator import methodcaller
 from pathlib import Path
-from typing import Any, TypeVar
-
-_Subject = TypeVar("_Subject")
-_Result = TypeVar("_Result")
+from typing import Any
 
 # Every program starts with these lines. They must work in all releases since 0.2.0.
 _PREAMBLE = """
@@ -32,7 +29,7 @@ def serve(handle):
 class Checkout:
     """A program that runs inside a checkout and answers questions."""
 
-    def __init__(self, path: Path, process: "subprocess.Popen[str]") -> None:
+    def __init__(self, path: Path, process: subprocess.Popen[str]) -> None:
         self.path = path
         self._process = process
 
@@ -59,11 +56,11 @@ def running(path: Path, program: str) -> Iterator[Checkout]:
         yield Checkout(path, process)
 
 
-def in_turns(
-    subjects: Sequence[_Subject], measure: Callable[[_Subject], _Result], turns: int
-) -> list[list[_Result]]:
+def in_turns[Subject, Result](
+    subjects: Sequence[Subject], measure: Callable[[Subject], Result], turns: int
+) -> list[list[Result]]:
     """Measure each subject `turns` times, in alternating order. Return the results of each subject."""
-    results: list[list[_Result]] = [[] for _ in subjects]
+    results: list[list[Result]] = [[] for _ in subjects]
     for turn in range(turns):
         pairs = list(zip(subjects, results, strict=True))
         for subject, own in pairs if turn % 2 else reversed(pairs):

@@ -127,7 +127,7 @@ class Use:
     times: float = 0
     milliseconds: float = 0
 
-    def per(self, count: float) -> "Use":
+    def per(self, count: float) -> Use:
         """Return the use divided by `count`."""
         return Use(self.times / count, self.milliseconds / count)
 

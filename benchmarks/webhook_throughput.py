@@ -143,7 +143,7 @@ def _receive(port: Any, arrived: Any, done: Event) -> None:
                 arrived.value += 1
                 writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
                 await writer.drain()
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             writer.close()
 
     async def run() -> None:

@@ -20,7 +20,8 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from threading import Lock
 
-from bin import _coincurve, _debian, _file_lock, _node
+from bin import _debian, _file_lock, _node
+from requirements.coincurve import adapter
 
 ROOT = Path(__file__).resolve().parent.parent
 CACHE = ROOT / ".cache"
@@ -30,7 +31,6 @@ JAVASCRIPT = {
     "chains": ROOT / "tests" / "live" / "chains",
     "differential": ROOT / "tests" / "live" / "differential",
 }
-OLDEST, NEWEST = (3, 11), (3, 14)
 # In an activated environment, `sys.executable` is a link that is deleted when that environment is rebuilt.
 _PYTHON = str(Path(sys.executable).resolve())
 
@@ -72,8 +72,8 @@ def main(names: list[str]) -> int:
     try:
         if unknown := set(names) - set(ENVIRONMENTS):
             raise BootstrapError(f"These lock files are unknown: {', '.join(sorted(unknown))}.")
-        if not OLDEST <= sys.version_info[:2] <= NEWEST:
-            raise BootstrapError(f"Python 3.11 to 3.14 is required, but this is {sys.version.split()[0]}.")
+        if sys.version_info[:2] != (3, 14):
+            raise BootstrapError(f"Python 3.14 is required, but this is {sys.version.split()[0]}.")
         if all(_is_ready(name) for name in names):
             return 0
         with file_lock("bootstrap.lock"), ThreadPoolExecutor() as pool:
@@ -82,10 +82,19 @@ def main(names: list[str]) -> int:
                     _make_missing, ([lock for lock in group if lock in names] for group in _INSTALL_GROUPS)
                 )
             )
-    except (BootstrapError, _debian.DebianError, _coincurve.CoincurveError, _node.NpmError) as error:
+    except (BootstrapError, _debian.DebianError, _node.NpmError) as error:
         print(f"Installation failed: {error}", file=sys.stderr)
         return 1
     return 0
+
+
+def provide_coincurve(python: str | Path, folder: Path, platform: str | None = None) -> str:
+    """Make coincurve's wheel in `folder` with the pip of `python`, and return the option that finds it."""
+    try:
+        adapter.make_wheel(folder, platform, pip=[str(python), "-P", "-m", "pip"])
+    except subprocess.CalledProcessError:
+        raise BootstrapError("pip failed. See its error message above.") from None
+    return f"--find-links={folder}"
 
 
 def find_lock(name: str) -> Path:
@@ -97,11 +106,12 @@ def find_lock(name: str) -> Path:
 def _lock_digest(lock: str) -> str:
     """Return a hash of the lock file and of the other lock files that affect its environment."""
     text = hashlib.sha256()
-    for name in (lock, "pip", "coincurve-py314", "embit"):
+    for name in (lock, "pip", "embit"):
         text.update(find_lock(name).read_bytes())
     if lock == "dev":
         text.update(find_lock("cosmic-ray").read_bytes())
     if lock in JAVASCRIPT:
+        text.update(find_lock("bitcoin").read_bytes())
         text.update((JAVASCRIPT[lock] / "package-lock.json").read_bytes())
     return text.hexdigest()
 
@@ -111,7 +121,7 @@ def _is_ready(name: str) -> bool:
     venv = ROOT / ENVIRONMENTS[name]
     try:
         return bool(json.loads((venv / "quorate.json").read_text()) == _stamp(name, venv))
-    except (OSError, ValueError, subprocess.CalledProcessError):
+    except OSError, ValueError, subprocess.CalledProcessError:
         # The environment is missing or incomplete, or its Python has been removed.
         return False
 
@@ -148,13 +158,14 @@ def _make_environment(name: str) -> None:
     _make_venv(venv, interpreter)
     _debian.print_progress(f"Installing {lock.relative_to(REQUIREMENTS.parent)} into {folder} ...")
     python = venv / "bin" / "python"
-    if name in ("run", "dev"):
-        linked = find_lock("run").read_text() if name == "dev" else ""
+    if name == "run":
+        coincurve = provide_coincurve(python, CACHE / "coincurve")
+        _install_in_parts(venv, split_lock(lock.read_text(), _PIP_PROCESSES), coincurve)
+    elif name == "dev":
+        linked = find_lock("run").read_text()
         _install_in_parts(venv, split_lock(lock.read_text(), _PIP_PROCESSES, without=linked))
     else:
         run_pip([str(python), "-m", "pip"], "install", "--requirement", str(lock))
-    if name == "run" and sys.version_info[:2] == (3, 14):
-        _coincurve.install(python, REQUIREMENTS / "coincurve-py314.txt")
     if name == "dev":
         # Build isolation is off, because it would download build tools that are not locked.
         source = ["--no-binary=embit", "--no-build-isolation"]
@@ -163,6 +174,9 @@ def _make_environment(name: str) -> None:
     if name == "node":
         _node.install(venv)
     elif name in JAVASCRIPT:
+        # requirements/tests/bitcoin.in gives the reason for these options.
+        older = ["--python-version=3.13", f"--target={_site_packages(venv)}"]
+        run_pip([str(python), "-m", "pip"], "install", *older, f"--requirement={find_lock('bitcoin')}")
         _make_missing(["node"])
         # The tests use only the contracts in these packages, and not their peer dependencies.
         _node.install_packages(ROOT / ENVIRONMENTS["node"], JAVASCRIPT[name], venv, "--omit=peer")
@@ -173,7 +187,7 @@ def _make_environment(name: str) -> None:
     partial.replace(venv / "quorate.json")
 
 
-def _install_in_parts(venv: Path, parts: list[str]) -> None:
+def _install_in_parts(venv: Path, parts: list[str], *pip_options: str) -> None:
     """Install each part of a lock file with its own pip process, which does one thing at a time."""
 
     def install(part: str) -> None:
@@ -181,7 +195,7 @@ def _install_in_parts(venv: Path, parts: list[str]) -> None:
         with tempfile.TemporaryDirectory(dir=venv) as folder:
             file = Path(folder, "requirements.txt")
             file.write_text(part)
-            options = ("--root", folder, "--ignore-installed", "--no-warn-script-location")
+            options = ("--root", folder, "--ignore-installed", "--no-warn-script-location", *pip_options)
             run_pip(
                 [str(venv / "bin" / "python"), "-m", "pip"], "install", *options, "--requirement", str(file)
             )

@@ -22,7 +22,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from bin._bootstrap import BootstrapError, find_lock, find_pip_wheel, run_pip
+from bin._bootstrap import BootstrapError, find_lock, find_pip_wheel, provide_coincurve, run_pip
 from bin._debian import DebianError, print_progress
 from product import INSTALL_MARKER, ROOT, VERSION
 from signers.platforms.systemd_quoting import parse_exec_start
@@ -244,8 +244,6 @@ def _warn_about_other_installations(command: Path) -> None:
 
 def _build(program: str, folder: Path, extras: set[str]) -> None:
     """Create a virtual environment with the program in `folder`, and check that the program starts."""
-    if sys.version_info[:2] > (3, 13):
-        raise BootstrapError("The packages need Python 3.11 to 3.13. Set QUORATE_PYTHON to such a Python.")
     name, source, lock = _PROGRAMS[program]
     venv.create(folder, symlinks=True)
     with TemporaryDirectory(prefix="tools-", dir=folder) as tools:
@@ -257,8 +255,9 @@ def _build(program: str, folder: Path, extras: set[str]) -> None:
         print_progress("Installing the locked dependencies ...")
         pip = [python, "-P", "-m", "pip", "--python", str(folder / "bin/python")]
         locks = _lock_options("pip", lock, *(f"signer-{extra}" for extra in sorted(extras)))
+        coincurve = provide_coincurve(python, Path(tools, "coincurve"))
         # The services cannot write bytecode, so they would compile every module at each start.
-        run_pip(pip, "install", "--compile", "--no-warn-script-location", *locks)
+        run_pip(pip, "install", "--compile", "--no-warn-script-location", coincurve, *locks)
         print_progress(f"Building and installing {name} {VERSION} ...")
         _run(
             python, "-B", "-P", "-m", "hatchling", "build", "-t", "wheel", "-d", tools, cwd=checkout / source

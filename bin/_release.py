@@ -1,4 +1,4 @@
-"""The reproducible release of the node: wheel, source archive, lock file, SBOM and SHA256SUMS.
+"""The reproducible release of the node: wheel, source archive, coincurve, lock file, SBOM and SHA256SUMS.
 
 The archives are not compressed, because zlib and zlib-ng compress the same data to different bytes.
 """
@@ -49,7 +49,7 @@ def _build(source: Path, folder: Path) -> None:
     # Without SOURCE_DATE_EPOCH, hatchling gives every file the same fixed time.
     environment = {
         name: value for name, value in os.environ.items() if not name.startswith(("SOURCE_DATE_", "HATCH_"))
-    }
+    } | {"QUORATE_DISTRIBUTION": "1"}
     command = [sys.executable, "-m", "hatchling", "build", "--directory", str(source / "dist")]
     subprocess.run(command, cwd=source / "signers", env=environment, stdout=subprocess.DEVNULL, check=True)
     name = f"quorate_signer-{VERSION}"
@@ -58,6 +58,7 @@ def _build(source: Path, folder: Path) -> None:
         for entry in built.infolist():
             stored.writestr(entry, built.read(entry), zipfile.ZIP_STORED)
     sdist.write_bytes(_stored_gzip(gzip.decompress((source / "dist" / sdist.name).read_bytes())))
+    subprocess.run([sys.executable, source / "requirements/coincurve/adapter.py", folder], check=True)
     lock = (source / "requirements" / "signer.txt").read_text()
     (folder / "requirements.txt").write_text(lock)
     (folder / f"{name}.cdx.json").write_text(json.dumps(describe_node(lock, _hash(wheel)), indent=1) + "\n")

@@ -12,15 +12,15 @@ import sys
 import time
 from pathlib import Path
 
-from bin._bootstrap import CACHE, REQUIREMENTS, BootstrapError, file_lock, find_lock
+from bin._bootstrap import CACHE, REQUIREMENTS, BootstrapError, file_lock, find_lock, provide_coincurve
 from bin._debian import print_progress
 
-PYTHON = "3.12"
-# The name of each platform for conda and for uv.
+PYTHON = "3.14"
+# The name of each platform for conda, for uv and for pip.
 PLATFORMS = {
-    "linux": ("linux-64", "x86_64-manylinux_2_28"),
-    "windows": ("win-64", "x86_64-pc-windows-msvc"),
-    "macos": ("osx-arm64", "aarch64-apple-darwin"),
+    "linux": ("linux-64", "x86_64-manylinux_2_28", "manylinux2014_x86_64"),
+    "windows": ("win-64", "x86_64-pc-windows-msvc", "win_amd64"),
+    "macos": ("osx-arm64", "aarch64-apple-darwin", "macosx_11_0_arm64"),
 }
 _LOCK = REQUIREMENTS / "runtimes.json"
 _OLDEST_SYSTEMS = {
@@ -42,15 +42,16 @@ def provide(platform: str, *locks: str) -> Path:
         if not stamp.exists() or stamp.read_text() != digest:
             print_progress(f"Installing Python {PYTHON} for {platform} into {folder} ...")
             shutil.rmtree(folder, ignore_errors=True)
-            _install_python(platform, folder)
+            install_python(platform, folder)
             _install_wheels(platform, folder, files)
             stamp.write_text(digest)
     return folder / ("python.exe" if platform == "windows" else "bin/python")
 
 
-def _install_python(platform: str, folder: Path) -> None:
+def install_python(platform: str, folder: Path, *options: str) -> None:
+    """Install the locked Python into `folder`. `options` are passed to micromamba."""
     locked = json.loads(_LOCK.read_text())[platform]
-    _create(platform, folder, "--no-deps", *locked)
+    _create(platform, folder, "--no-deps", *options, *locked)
     if _hashes([json.loads(file.read_text()) for file in folder.glob("conda-meta/*.json")]) != locked:
         raise BootstrapError(f"The packages in {folder} do not have the hashes in {_LOCK.name}.")
     if platform == "windows":
@@ -64,6 +65,7 @@ def _install_wheels(platform: str, folder: Path, files: list[Path]) -> None:
     command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--no-deps", "--require-hashes"]
     command += ["--only-binary=:all:", "--link-mode=copy", f"--target={target}", f"--python-version={PYTHON}"]
     command += [f"--python-platform={PLATFORMS[platform][1]}", *(f"--requirement={file}" for file in files)]
+    command.append(provide_coincurve(sys.executable, CACHE / "coincurve", PLATFORMS[platform][2]))
     subprocess.run(command, env=os.environ | _OLDEST_SYSTEMS, check=True)
 
 
@@ -81,7 +83,9 @@ def _hashes(packages: list[dict[str, str]]) -> dict[str, str]:
 
 def _resolve(platform: str, days: int) -> dict[str, str]:
     """Return the newest builds, or the locked builds if any is too new. micromamba cannot filter by age."""
-    plan = json.loads(_create(platform, CACHE / "unused", "--dry-run", "--json", f"python={PYTHON}"))
+    plan = json.loads(
+        _create(platform, CACHE / "unused", "--dry-run", "--json", f"python={PYTHON}", "python-gil")
+    )
     packages = [package for package in plan["actions"]["LINK"] if package["name"] not in _UNWANTED]
     if too_new := [each["name"] for each in packages if each["timestamp"] > time.time() - days * 86_400]:
         print_progress(f"Python for {platform} is unchanged. These are too new: {', '.join(too_new)}.")

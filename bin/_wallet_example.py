@@ -60,7 +60,7 @@ def main() -> None:
     options = parser.parse_args()
     try:
         settings = read_settings(options.state.resolve())
-    except (OSError, KeyError):
+    except OSError, KeyError:
         sys.exit(f"{options.state} has no demo with a wallet signer. Start bin/quickstart first.")
     project = options.state.resolve() / "wallet-example"
     shutil.rmtree(project, ignore_errors=True)

@@ -3,12 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import MISSING, fields
 from decimal import Decimal
-from typing import Any, TypeVar
+from typing import Any
 
 from .responses import ResponseBody
 from .steps import Steps, fetch_pages
-
-T = TypeVar("T")
 
 _API_NAMES = {
     "sender": "from",
@@ -36,7 +34,7 @@ def without_none(**values: Any) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value is not None}
 
 
-def from_api_fields(cls: type[T], body: ResponseBody, **values: Any) -> T:
+def from_api_fields[T](cls: type[T], body: ResponseBody, **values: Any) -> T:
     """Build the dataclass `cls` from `values`, and take its other fields from a response."""
     for field in fields(cls):  # type: ignore[arg-type]
         name = _API_NAMES.get(field.name, field.name)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterable
 from datetime import date
 from types import TracebackType
-from typing import Any, Self, TypeVar, Unpack
+from typing import Any, Self, Unpack
 
 import httpx2
 
@@ -60,8 +60,6 @@ from .transfers import (
     TransferSteps,
 )
 
-T = TypeVar("T")
-
 
 class AsyncQuorate:
     """The asyncio version of `Quorate`."""
@@ -96,13 +94,13 @@ class AsyncQuorate:
     async def put(self, path: str, body: Any) -> Any:
         return await self.run(steps.request_json("PUT", path, body=body))
 
-    async def vault(self, name: str, *, xpub: Xpub = None) -> "AsyncVault":
+    async def vault(self, name: str, *, xpub: Xpub = None) -> AsyncVault:
         return AsyncVault(self, await self.run(steps.vault(name)), xpub)
 
-    async def request(self, id: str) -> "AsyncRequest":
+    async def request(self, id: str) -> AsyncRequest:
         return await self.run(self._requests.get(id))
 
-    async def transfer(self, id: str) -> "AsyncTransfer":
+    async def transfer(self, id: str) -> AsyncTransfer:
         return await self.run(self._transfers.get(id))
 
     async def sweep(self, id: str, *, timeout: float = 0) -> Sweep:
@@ -119,7 +117,7 @@ class AsyncQuorate:
     async def deposit(self, id: str) -> Deposit:
         return await self.run(get_deposit(id))
 
-    async def run(self, wanted: Steps[T]) -> T:
+    async def run[T](self, wanted: Steps[T]) -> T:
         response: httpx2.Response | httpx2.TransportError | None = None
         while True:
             try:
@@ -149,21 +147,21 @@ class AsyncVault:
     async def address(self, chain: str, index: int = 0, *, type: str = "") -> Address:
         return await self._client.run(steps.address(self.id, chain, index, type, self._xpub))
 
-    def bitcoin(self, network: str = "btc") -> "AsyncBitcoinAccount":
+    def bitcoin(self, network: str = "btc") -> AsyncBitcoinAccount:
         operations = BitcoinSteps(self.id, network, self._xpub, self._client._transfers, self._groups)
         return AsyncBitcoinAccount(self._client, operations)
 
     async def descriptors(self, chain: str = "btc", type: str = "p2wpkh") -> Descriptors:
         return await self._client.run(steps.descriptors(self.id, chain, type, self._xpub))
 
-    async def transfer(self, **params: Unpack[TransferParams]) -> "AsyncTransfer":
+    async def transfer(self, **params: Unpack[TransferParams]) -> AsyncTransfer:
         return await self._client.run(
             self._client._transfers.create(self.id, params, self._groups, self._xpub)
         )
 
     async def transfers(
         self, *, limit: int | None = None, **filters: Unpack[TransferFilters]
-    ) -> list["AsyncTransfer"]:
+    ) -> list[AsyncTransfer]:
         return await self._client.run(self._client._transfers.find(self.id, filters, limit))
 
     async def balances(
@@ -174,13 +172,13 @@ class AsyncVault:
     async def estimate(self, **params: Unpack[EstimateParams]) -> Estimate:
         return await self._client.run(transfers.estimate(self.id, params, self._xpub))
 
-    async def transfer_batch(self, **params: Unpack[BatchParams]) -> list["AsyncTransfer"]:
+    async def transfer_batch(self, **params: Unpack[BatchParams]) -> list[AsyncTransfer]:
         return await self._client.run(self._client._transfers.create_batch(self.id, params, self._xpub))
 
     async def start_sweep(self, **params: Unpack[NewSweepParams]) -> Sweep:
         return await self._client.run(start_sweep(self.id, params, self._groups))
 
-    async def sweep(self, **params: Unpack[SweepParams]) -> list[SweepResult["AsyncTransfer"]]:
+    async def sweep(self, **params: Unpack[SweepParams]) -> list[SweepResult[AsyncTransfer]]:
         return await self._client.run(self._client._transfers.sweep(self.id, params, self._groups))
 
     async def allocate_address(self, external_id: str, *, label: str | None = None) -> AllocatedAddress:
@@ -221,11 +219,11 @@ class AsyncVault:
     ) -> list[AddressBalance]:
         return await self._client.run(self._deposits.balances(filters, limit))
 
-    async def sign(self, **wanted: Unpack[SignParams]) -> "AsyncRequest":
+    async def sign(self, **wanted: Unpack[SignParams]) -> AsyncRequest:
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
         return await self._client.run(self._client._requests.make(self.id, body, key, groups=self._groups))
 
-    async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> "AsyncRequest":
+    async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> AsyncRequest:
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
         return await self._client.run(
             self._client._requests.make_and_wait(self.id, body, key, timeout, self._groups)
@@ -233,13 +231,11 @@ class AsyncVault:
 
     async def generate_key(
         self, group_id: str, *, history: str = "", description: str = "", idempotency_key: str = ""
-    ) -> "AsyncRequest":
+    ) -> AsyncRequest:
         body = key_gen_request(group_id, history, description)
         return await self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
-    async def erase(
-        self, group_id: str, *, description: str = "", idempotency_key: str = ""
-    ) -> "AsyncRequest":
+    async def erase(self, group_id: str, *, description: str = "", idempotency_key: str = "") -> AsyncRequest:
         body = erase_request(group_id, description)
         return await self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
@@ -247,7 +243,7 @@ class AsyncVault:
 class AsyncBitcoinAccount:
     """The asyncio version of `BitcoinAccount`."""
 
-    def __init__(self, client: AsyncQuorate, operations: "BitcoinSteps[AsyncTransfer]") -> None:
+    def __init__(self, client: AsyncQuorate, operations: BitcoinSteps[AsyncTransfer]) -> None:
         self._run, self._steps = client.run, operations
 
     async def allocate_address(self, external_id: str, *, label: str | None = None) -> AllocatedAddress:
@@ -293,18 +289,18 @@ class AsyncBitcoinAccount:
     async def unfreeze_coin(self, outpoint: str) -> None:
         await self._run(self._steps.change_freeze("unfreeze", outpoint=outpoint))
 
-    async def send_all(self, **params: Unpack[SendAllParams]) -> list["AsyncTransfer"]:
+    async def send_all(self, **params: Unpack[SendAllParams]) -> list[AsyncTransfer]:
         return await self._run(self._steps.send_all(params))
 
-    async def consolidate(self, **params: Unpack[ConsolidationParams]) -> "AsyncTransfer":
+    async def consolidate(self, **params: Unpack[ConsolidationParams]) -> AsyncTransfer:
         return await self._run(self._steps.consolidate(params))
 
-    async def transfer(self, **params: Unpack[BitcoinTransferParams]) -> "AsyncTransfer":
+    async def transfer(self, **params: Unpack[BitcoinTransferParams]) -> AsyncTransfer:
         return await self._run(self._steps.transfer(params))
 
     async def transfers(
         self, *, limit: int | None = None, **filters: Unpack[TransferFilters]
-    ) -> list["AsyncTransfer"]:
+    ) -> list[AsyncTransfer]:
         return await self._run(self._steps.transfers(filters, limit))
 
 
@@ -315,16 +311,16 @@ class AsyncRequest(RequestData):
         super().__init__(answer)
         self._client = client
 
-    async def wait(self, timeout: float = HOUR_S) -> "AsyncRequest":
+    async def wait(self, timeout: float = HOUR_S) -> AsyncRequest:
         return await self._client.run(self._client._requests.wait(self.id, timeout, self.origin))
 
     async def explain(self) -> Explanation:
         return await self._client.run(steps.explain(self.id))
 
-    async def cancel(self) -> "AsyncRequest":
+    async def cancel(self) -> AsyncRequest:
         return await self._client.run(self._client._requests.act(self.id, "cancel", self.origin))
 
-    async def retry(self) -> "AsyncRequest":
+    async def retry(self) -> AsyncRequest:
         return await self._client.run(self._client._requests.act(self.id, "retry", self.origin))
 
     async def replace(
@@ -334,7 +330,7 @@ class AsyncRequest(RequestData):
         rise: int | None = None,
         external_id: str = "",
         replaces_hash: str = "",
-    ) -> "AsyncRequest":
+    ) -> AsyncRequest:
         return await self._client.run(
             self._client._requests.replace(
                 self.id,
@@ -353,19 +349,19 @@ class AsyncTransfer(TransferData):
         super().__init__(answer)
         self._client = client
 
-    async def wait(self, timeout: float = HOUR_S) -> "AsyncTransfer":
+    async def wait(self, timeout: float = HOUR_S) -> AsyncTransfer:
         return await self._client.run(self._client._transfers.wait(self.id, timeout, self.origin.external_id))
 
     async def speed_up(
         self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
-    ) -> "AsyncTransfer":
+    ) -> AsyncTransfer:
         return await self._client.run(
             self._client._transfers.replace(self, "speed_up", rise, note, external_id, **fees)
         )
 
     async def cancel(
         self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
-    ) -> "AsyncTransfer":
+    ) -> AsyncTransfer:
         return await self._client.run(
             self._client._transfers.replace(self, "cancel", rise, note, external_id, **fees)
         )

@@ -3,15 +3,15 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, Generic, NotRequired, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 from .api_fields import fetch_matches, from_api_fields, to_api_fields, without_none
 from .deposits import DepositFilters, DepositSteps
 from .derivation import Xpub, check_address
 from .errors import ApiError, QuorateError
-from .responses import Refusal, ResponseBody
+from .responses import Refusal, ResponseBody, TransferData
 from .steps import ExpectedGroups, Steps, fetch_pages, path_id, request_json
-from .transfers import BitcoinFees, T, TransferFilters, TransferSteps
+from .transfers import BitcoinFees, TransferFilters, TransferSteps
 
 # The coordinator says whether coins are left, and must not get signed orders without end.
 _MAX_PARTS = 20
@@ -158,7 +158,7 @@ class BitcoinDeposit:
     updated_timestamp: int
 
 
-class BitcoinSteps(Generic[T]):
+class BitcoinSteps[T: TransferData]:
     """The operations of one vault on one network."""
 
     def __init__(
@@ -220,7 +220,7 @@ class BitcoinSteps(Generic[T]):
         return from_api_fields(BitcoinEstimate, found, refusal=refusal)
 
     def _build_body(self, params: Mapping[str, Any]) -> dict[str, Any]:
-        body = to_api_fields(params, BitcoinTransferParams) | {"network": self._network}
+        body: dict[str, Any] = to_api_fields(params, BitcoinTransferParams) | {"network": self._network}
         if "outputs" in body:
             body["outputs"] = [to_api_fields(each, BitcoinOutput) for each in body["outputs"]]
         return body

@@ -4,7 +4,7 @@ import time
 from collections.abc import Iterable
 from datetime import date
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Self, Unpack
 
 import httpx2
 
@@ -64,8 +64,6 @@ if TYPE_CHECKING:
     from .ethereum_account import VaultAccount
     from .solana_signer import SolanaSigner
 
-T = TypeVar("T")
-
 
 class Quorate:
     """A client for a coordinator's API that authenticates with one API key.
@@ -111,7 +109,7 @@ class Quorate:
         """Send a PUT request and return the JSON body."""
         return self.run(steps.request_json("PUT", path, body=body))
 
-    def vault(self, name: str, *, xpub: Xpub = None) -> "Vault":
+    def vault(self, name: str, *, xpub: Xpub = None) -> Vault:
         """Look up a vault by its name or id.
 
         `xpub` is the vault's secp256k1 key, as `quorate-signer keys` prints it on a node. With it, the
@@ -120,11 +118,11 @@ class Quorate:
         """
         return Vault(self, self.run(steps.vault(name)), xpub)
 
-    def request(self, id: str) -> "Request":
+    def request(self, id: str) -> Request:
         """Fetch the current state of the request with this id."""
         return self.run(self._requests.get(id))
 
-    def transfer(self, id: str) -> "Transfer":
+    def transfer(self, id: str) -> Transfer:
         """Fetch the current state of the transfer with this id."""
         return self.run(self._transfers.get(id))
 
@@ -144,7 +142,7 @@ class Quorate:
         """Fetch the current state of the deposit with this id."""
         return self.run(get_deposit(id))
 
-    def run(self, wanted: Steps[T]) -> T:
+    def run[T](self, wanted: Steps[T]) -> T:
         """Run the generator `wanted` (see `client/steps.py`) and return its result.
 
         This method sends the generator's HTTP requests and sleeps for its pauses. It is public for code that
@@ -183,7 +181,7 @@ class Vault:
         """
         return self._client.run(steps.address(self.id, chain, index, type, self._xpub))
 
-    def bitcoin(self, network: str = "btc") -> "BitcoinAccount":
+    def bitcoin(self, network: str = "btc") -> BitcoinAccount:
         """Return the vault's addresses, deposits, balance and transfers on a Bitcoin network."""
         operations = BitcoinSteps(self.id, network, self._xpub, self._client._transfers, self._groups)
         return BitcoinAccount(self._client, operations)
@@ -192,14 +190,14 @@ class Vault:
         """Return the output descriptors with which a Bitcoin wallet can watch the vault."""
         return self._client.run(steps.descriptors(self.id, chain, type, self._xpub))
 
-    def transfer(self, **params: Unpack[TransferParams]) -> "Transfer":
+    def transfer(self, **params: Unpack[TransferParams]) -> Transfer:
         """Pay a coin or token on an EVM chain, and return without waiting. `TransferParams` has the details.
 
         The same `external_id` returns the same transfer, so it is safe to call this again after any error.
         """
         return self._client.run(self._client._transfers.create(self.id, params, self._groups, self._xpub))
 
-    def transfers(self, *, limit: int | None = None, **filters: Unpack[TransferFilters]) -> list["Transfer"]:
+    def transfers(self, *, limit: int | None = None, **filters: Unpack[TransferFilters]) -> list[Transfer]:
         """Return the vault's transfers that match the filters, newest first: all, or at most `limit`."""
         return self._client.run(self._client._transfers.find(self.id, filters, limit))
 
@@ -213,7 +211,7 @@ class Vault:
         """Return the fee of a transfer and any refusal, without creating anything."""
         return self._client.run(transfers.estimate(self.id, params, self._xpub))
 
-    def transfer_batch(self, **params: Unpack[BatchParams]) -> list["Transfer"]:
+    def transfer_batch(self, **params: Unpack[BatchParams]) -> list[Transfer]:
         """Create up to 64 transfers with one approval. Rules with `requesters` do not approve a batch."""
         return self._client.run(self._client._transfers.create_batch(self.id, params, self._xpub))
 
@@ -221,7 +219,7 @@ class Vault:
         """Start to fund and empty many addresses. The same `external_id` returns the same sweep."""
         return self._client.run(start_sweep(self.id, params, self._groups))
 
-    def sweep(self, **params: Unpack[SweepParams]) -> list[SweepResult["Transfer"]]:
+    def sweep(self, **params: Unpack[SweepParams]) -> list[SweepResult[Transfer]]:
         """Send each sender's whole balance of one asset to `to`, and return without waiting.
 
         The same `external_id` returns the existing transfers, and tries the refused senders again.
@@ -273,12 +271,12 @@ class Vault:
         """Return the watched addresses that hold something, with one entry for each asset."""
         return self._client.run(self._deposits.balances(filters, limit))
 
-    def sign(self, **wanted: Unpack[SignParams]) -> "Request":
+    def sign(self, **wanted: Unpack[SignParams]) -> Request:
         """Create a Sign request and return it without waiting. `wait()` on the result gets the signatures."""
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
         return self._client.run(self._client._requests.make(self.id, body, key, groups=self._groups))
 
-    def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> "Request":
+    def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> Request:
         """Create a Sign request and wait until it has succeeded, like `sign(...).wait(timeout)`.
 
         This takes a single HTTP request if rules approve automatically.
@@ -290,23 +288,23 @@ class Vault:
 
     def generate_key(
         self, group_id: str, *, history: str = "", description: str = "", idempotency_key: str = ""
-    ) -> "Request":
+    ) -> Request:
         """Request the vault's first key from a new Main group. `history` may only be "proved"."""
         body = key_gen_request(group_id, history, description)
         return self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
-    def erase(self, group_id: str, *, description: str = "", idempotency_key: str = "") -> "Request":
+    def erase(self, group_id: str, *, description: str = "", idempotency_key: str = "") -> Request:
         """Request that a group's nodes erase their shares. The Main group approves this on its nodes."""
         body = erase_request(group_id, description)
         return self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
-    def eth_account(self, index: int = 0, *, timeout: float = HOUR_S) -> "VaultAccount":
+    def eth_account(self, index: int = 0, *, timeout: float = HOUR_S) -> VaultAccount:
         """Return an eth-account account for web3.py that waits up to `timeout` seconds for each signature."""
         from .ethereum_account import VaultAccount
 
         return VaultAccount(self, self.address("eth", index), timeout)
 
-    def solana_signer(self, index: int = 0, *, timeout: float = HOUR_S) -> "SolanaSigner":
+    def solana_signer(self, index: int = 0, *, timeout: float = HOUR_S) -> SolanaSigner:
         """Return a signer for solders transactions that waits up to `timeout` seconds for each signature."""
         from .solana_signer import SolanaSigner
 
@@ -316,7 +314,7 @@ class Vault:
 class BitcoinAccount:
     """A vault on one Bitcoin network. The methods work like those of `Vault` with the same names."""
 
-    def __init__(self, client: Quorate, operations: "BitcoinSteps[Transfer]") -> None:
+    def __init__(self, client: Quorate, operations: BitcoinSteps[Transfer]) -> None:
         self._run, self._steps = client.run, operations
 
     def allocate_address(self, external_id: str, *, label: str | None = None) -> AllocatedAddress:
@@ -364,18 +362,18 @@ class BitcoinAccount:
     def unfreeze_coin(self, outpoint: str) -> None:
         self._run(self._steps.change_freeze("unfreeze", outpoint=outpoint))
 
-    def send_all(self, **params: Unpack[SendAllParams]) -> list["Transfer"]:
+    def send_all(self, **params: Unpack[SendAllParams]) -> list[Transfer]:
         """Pay all spendable coins to one recipient, in up to 20 transfers. It is safe to repeat the call."""
         return self._run(self._steps.send_all(params))
 
-    def consolidate(self, **params: Unpack[ConsolidationParams]) -> "Transfer":
+    def consolidate(self, **params: Unpack[ConsolidationParams]) -> Transfer:
         """Merge the smallest coins into one coin, unless the fee rate is above `max_fee_rate`."""
         return self._run(self._steps.consolidate(params))
 
-    def transfer(self, **params: Unpack[BitcoinTransferParams]) -> "Transfer":
+    def transfer(self, **params: Unpack[BitcoinTransferParams]) -> Transfer:
         return self._run(self._steps.transfer(params))
 
-    def transfers(self, *, limit: int | None = None, **filters: Unpack[TransferFilters]) -> list["Transfer"]:
+    def transfers(self, *, limit: int | None = None, **filters: Unpack[TransferFilters]) -> list[Transfer]:
         return self._run(self._steps.transfers(filters, limit))
 
 
@@ -386,7 +384,7 @@ class Request(RequestData):
         super().__init__(answer)
         self._client = client
 
-    def wait(self, timeout: float = HOUR_S) -> "Request":
+    def wait(self, timeout: float = HOUR_S) -> Request:
         """Wait until the request has succeeded and return its new snapshot.
 
         Raises `StillWaiting` after `timeout` seconds, or a subclass of `Ended` such as `Rejected`, `Expired`
@@ -398,10 +396,10 @@ class Request(RequestData):
         """Return why the request is in its current state and what to do next."""
         return self._client.run(steps.explain(self.id))
 
-    def cancel(self) -> "Request":
+    def cancel(self) -> Request:
         return self._client.run(self._client._requests.act(self.id, "cancel", self.origin))
 
-    def retry(self) -> "Request":
+    def retry(self) -> Request:
         """Run a failed request again."""
         return self._client.run(self._client._requests.act(self.id, "retry", self.origin))
 
@@ -412,7 +410,7 @@ class Request(RequestData):
         rise: int | None = None,
         external_id: str = "",
         replaces_hash: str = "",
-    ) -> "Request":
+    ) -> Request:
         """Create a replacement for a stuck payment.
 
         The replacement raises the fees by `rise` percent. With `call_off`, it pays nothing and so cancels the
@@ -437,7 +435,7 @@ class Transfer(TransferData):
         super().__init__(answer)
         self._client = client
 
-    def wait(self, timeout: float = HOUR_S) -> "Transfer":
+    def wait(self, timeout: float = HOUR_S) -> Transfer:
         """Wait until the transfer is paid in a final block, and return its new snapshot.
 
         Raises `TransferPending` after `timeout` seconds, or `TransferNotPaid`.
@@ -446,7 +444,7 @@ class Transfer(TransferData):
 
     def speed_up(
         self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
-    ) -> "Transfer":
+    ) -> Transfer:
         """Request the signed transaction again, with fees that are at least `rise` percent higher.
 
         For a transfer that was fetched by its id, rules with `requesters` need its `external_id`.
@@ -457,7 +455,7 @@ class Transfer(TransferData):
 
     def cancel(
         self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
-    ) -> "Transfer":
+    ) -> Transfer:
         """Request the transfer's cancellation. Once signing has begun, the transfer may still be paid.
 
         `wait()` tells the outcome: it raises `TransferNotPaid` if the cancellation has worked. `external_id`

@@ -29,7 +29,7 @@ class SignedCalls(httpx2.Auth):
         self._key = SigningKey(bytes.fromhex(key))
         self._response_key = VerifyKey(bytes.fromhex(response_key))
 
-    def auth_flow(self, request: httpx2.Request) -> Generator[httpx2.Request, httpx2.Response, None]:
+    def auth_flow(self, request: httpx2.Request) -> Generator[httpx2.Request, httpx2.Response]:
         """Sign the request and verify the response. Raises `NotVerified` if the signature is invalid.
 
         An unsigned 5xx response passes unverified, because it comes from a proxy in front of the coordinator.
@@ -47,7 +47,7 @@ class SignedCalls(httpx2.Auth):
         try:
             signed_response = response.content + b"|" + response.headers.get("BIZ-TIMESTAMP", "").encode()
             self._response_key.verify(_double_sha256(signed_response), bytes.fromhex(signature))
-        except (ValueError, BadSignatureError):
+        except ValueError, BadSignatureError:
             raise NotVerified(
                 f"The response from {request.url.host} (HTTP {response.status_code}) has no valid signature"
                 " of the coordinator.",

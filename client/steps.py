@@ -11,16 +11,13 @@ import uuid
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, replace
 from hashlib import sha256
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import httpx2
 
 from .derivation import Xpub, check_address, check_descriptors
 from .errors import ENDS, ApiError, NotVerified, QuorateError, StillWaiting, Unreachable
 from .responses import Address, Descriptors, Explanation, Origin, RequestData, ResponseBody
-
-T = TypeVar("T")
-R = TypeVar("R", bound=RequestData)
 
 HOUR_S = 3600.0
 _TRIES = 5
@@ -59,7 +56,7 @@ class Pause:
     seconds: float
 
 
-Steps = Generator[HttpStep | Pause, httpx2.Response | httpx2.TransportError | None, T]
+type Steps[T] = Generator[HttpStep | Pause, httpx2.Response | httpx2.TransportError | None, T]
 
 
 def request_json(
@@ -132,7 +129,7 @@ def fetch_pages(path: str, query: Mapping[str, Any], limit: int | None = None) -
         query = {**query, "after": page["pagination"]["after"]}
 
 
-def poll(fetch: Callable[[int], Steps[T]], is_final: Callable[[T], bool], timeout: float) -> Steps[T]:
+def poll[T](fetch: Callable[[int], Steps[T]], is_final: Callable[[T], bool], timeout: float) -> Steps[T]:
     """Fetch an object until it is final or `timeout` has passed, and return its last snapshot.
 
     `fetch` gets the duration of the long poll. Polling continues while the coordinator is unreachable.
@@ -229,7 +226,7 @@ def descriptors(vault_id: str, chain: str, type: str, xpub: Xpub) -> Steps[Descr
 
 
 @dataclass(frozen=True)
-class RequestSteps(Generic[R]):
+class RequestSteps[R: RequestData]:
     """The operations on vault requests. `made` wraps a response body in the client's request class."""
 
     made: Callable[[ResponseBody], R]

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from decimal import Decimal
 from http import HTTPStatus
-from typing import Any, Generic, NotRequired, TypedDict, TypeVar, Unpack
+from typing import Any, NotRequired, TypedDict, Unpack
 
 from . import steps
 from .api_fields import fetch_matches, from_api_fields, to_api_fields, without_none
@@ -12,8 +12,6 @@ from .derivation import Xpub
 from .errors import ApiError, TransferNotPaid, TransferPending
 from .responses import AccountBalances, Balance, Estimate, Origin, Refusal, ResponseBody, TransferData
 from .steps import ExpectedGroups, Steps, path_id, request_json
-
-T = TypeVar("T", bound=TransferData)
 
 
 class _Payment(TypedDict):
@@ -119,7 +117,7 @@ class TransferFilters(TypedDict, total=False):
 
 
 @dataclass(frozen=True)
-class SweepResult(Generic[T]):
+class SweepResult[T: TransferData]:
     """The transfer that empties `sender`, or its refusal. `missing_gas` is in the chain's coin."""
 
     sender: str
@@ -134,7 +132,7 @@ _ESTIMATED = ("amount", "gas", "max_fee_per_gas", "max_priority_fee_per_gas")
 
 
 @dataclass(frozen=True)
-class TransferSteps(Generic[T]):
+class TransferSteps[T: TransferData]:
     """The operations on transfers. `wrap` turns a response body into the client's transfer class."""
 
     wrap: Callable[[ResponseBody], T]

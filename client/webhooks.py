@@ -47,5 +47,5 @@ def _is_valid(entry: str, message: bytes, kind: str, key: bytes) -> bool:
         if kind == "whsec":
             return version == "v1" and hmac.compare_digest(signature, hmac.digest(key, message, "sha256"))
         return version == "v1a" and VerifyKey(key).verify(message, signature) == message
-    except (ValueError, BadSignatureError):
+    except ValueError, BadSignatureError:
         return False

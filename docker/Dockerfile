@@ -1,7 +1,7 @@
 # One image for the coordinator, the service signer and the demo's nodes. Only the command differs (compose.yaml).
 # Build it from the checkout: docker build --file docker/Dockerfile --tag quorate:0.8.0 .
 # docs/operators/containers.md explains how to pin the base image by its digest, and how to configure pip.
-ARG PYTHON_IMAGE=python:3.13.7-slim-bookworm
+ARG PYTHON_IMAGE=python:3.14.8-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS packages
 WORKDIR /opt/quorate
@@ -13,7 +13,7 @@ RUN --mount=type=secret,id=pip.conf,target=/etc/pip.conf --mount=type=secret,id=
 COPY . .
 # This is the same package that users install. pyproject.toml lists its contents. The dependencies are compiled now,
 # because on a read-only file system every process would compile them again.
-RUN .venv-package/bin/python -m hatchling build -t wheel -d /tmp/wheel \
+RUN QUORATE_DISTRIBUTION=1 .venv-package/bin/python -m hatchling build -t wheel -d /tmp/wheel \
     && .venv/bin/python -m pip install --quiet --no-index --no-deps /tmp/wheel/*.whl \
     && .venv/bin/python -m compileall -q .venv/lib
 

@@ -80,7 +80,7 @@ services:
       context: ..
       dockerfile: docker/Dockerfile
       args:
-        PYTHON_IMAGE: ${PYTHON_IMAGE:-python:3.13.7-slim-bookworm}
+        PYTHON_IMAGE: ${PYTHON_IMAGE:-python:3.14.8-slim-bookworm}
     command: ["quorate", "manage", "migrate", "--no-input"]
     restart: "no"
     depends_on:

@@ -4,12 +4,12 @@ Each byte packs eight bits, the first one in the highest position.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     import numpy as np
 
-    Bits: TypeAlias = np.typing.NDArray[np.uint8]
+    type Bits = np.typing.NDArray[np.uint8]
 else:
 
     class _LazyNumpy:

@@ -62,7 +62,7 @@ class Statement:
         return writer.fixed(self.pair_setup_hash, HASH_SIZE, "pair_setup_hash").done()
 
     @classmethod
-    def parse(cls, data: bytes) -> "Statement":
+    def parse(cls, data: bytes) -> Statement:
         """Parse an encoded statement. Raises `EncodingError`. The points are validated only by `check`."""
         return parse_record(data, MAX_STATEMENT_BYTES, _read_statement)
 
@@ -138,7 +138,7 @@ class Certificate:
         return writer.vector(self.activated, size, SIGNATURE_SIZE, "activated").done()
 
     @classmethod
-    def parse(cls, data: bytes) -> "Certificate":
+    def parse(cls, data: bytes) -> Certificate:
         """Parse an encoded certificate. Raises `EncodingError`. Call `verify` before trusting the result."""
         return parse_record(data, MAX_CERTIFICATE_BYTES, _read_certificate)
 

@@ -157,7 +157,7 @@ class Dealing:
         imported: tuple[bytes, ...] = (),
         random: Callable[[int], bytes] = secrets.token_bytes,
         notes: bytes | Callable[[tuple[bytes, ...]], bytes] = b"",
-    ) -> "tuple[Dealing, Step]":
+    ) -> tuple[Dealing, Step]:
         """Start a dealing as participant `index`, and return the machine and the step with its hello.
 
         `sign` makes Ed25519 signatures with the key that the roster lists for `index`. `source` is described
@@ -282,7 +282,7 @@ class Dealing:
     @classmethod
     def from_bytes(
         cls, context: SessionContext, data: bytes, sign: Sign, *, source: Source = None
-    ) -> "Dealing":
+    ) -> Dealing:
         """Restore a machine from the result of `to_bytes`. `source` is the same as for `start`.
 
         Raises `WrongState` if the state belongs to another session, `EncodingError` or `InvalidParameters`.
@@ -382,7 +382,7 @@ class Dealing:
                 key = session_key(self._secrets.receiving_seed, dealer)
                 try:
                     received[dealer] = open_shares(context, ssid, dealer, self.index, deal, key)
-                except (DecryptionFailed, EncodingError):
+                except DecryptionFailed, EncodingError:
                     return self._complain(bodies, transcript, dealer)
             share = self._combine_shares(statement, received)
             if share is None:
@@ -448,7 +448,7 @@ class Dealing:
             )
             share = KeyShare(self.index, statement, combined)
             share.verify()
-        except (InvalidScalar, InvalidCertificate):
+        except InvalidScalar, InvalidCertificate:
             return None
         return share
 

@@ -218,7 +218,7 @@ def adjudicate(
     deal = parse_deal(context, accused, round1[accused])
     try:
         shares = open_shares(context, ssid, accused, accuser, deal, revealed_key)
-    except (DecryptionFailed, EncodingError):
+    except DecryptionFailed, EncodingError:
         return accused
     return accuser if shares_fit(context, deal, accuser, shares) else accused
 

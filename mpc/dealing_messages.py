@@ -9,7 +9,6 @@ length has its own error code, because it is the known attack that raises the th
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
 
 from mpc import share_proof
 from mpc.base_ot import OFFER_SIZE, POINT_SIZE
@@ -29,8 +28,6 @@ MAX_BODY = (MAX_PAIRED - 1) * OFFER_SIZE + MAX_NOTES + 64 * 1024
 NONCE_SIZE = ENTROPY_SIZE = SALT_SIZE = 32
 
 _PREPARED, _COMPLAINT, _PROVED = 1, 2, 3
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -249,7 +246,7 @@ def sealed_share_for(context: SessionContext, deal: Deal, dealer: int, receiver:
     return deal.sealed_shares[context.other_receivers(dealer).index(receiver)]
 
 
-def _parse(sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
+def _parse[T](sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
     try:
         return parse_record(body, MAX_BODY, read)
     except EncodingError as error:

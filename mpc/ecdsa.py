@@ -139,7 +139,7 @@ class EcdsaSigning:
         pairs: Pairs | None,
         *,
         random: Random = secrets.token_bytes,
-    ) -> "tuple[EcdsaSigning, SigningStep]":
+    ) -> tuple[EcdsaSigning, SigningStep]:
         """Start signing as signer `index`, and return the machine and the step with its round 0 messages.
 
         `share` and `pairs` belong to the share set that signs. `sign` signs with the signer's identity key.
@@ -310,7 +310,7 @@ class EcdsaSigning:
         ):
             try:
                 product = SECP256K1.add(gamma, SECP256K1.base_multiply(share))
-            except (InvalidScalar, PointAtInfinity):
+            except InvalidScalar, PointAtInfinity:
                 product = None
             if product is None or not hmac.compare_digest(
                 hash_point(product), diffie_hellman(bob_secrets.factors[item], point)

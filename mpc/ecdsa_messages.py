@@ -5,7 +5,7 @@ Parsing checks layout and sizes. It raises `MalformedMessage`, which does not ba
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from mpc.certificate import SIGNATURE_SIZE, is_signed
 from mpc.curves import SCALAR_SIZE, SECP256K1, Point
@@ -19,8 +19,6 @@ ROUND_REQUEST, ROUND_MULTIPLY, ROUND_FINISH = range(3)
 NONCE_SIZE = SALT_SIZE = 32
 ANNOUNCEMENT_SIZE = NONCE_SIZE + SECP256K1.point_size + HASH_SIZE
 SIGNED_SIZE = ANNOUNCEMENT_SIZE + SIGNATURE_SIZE
-
-T = TypeVar("T")
 
 
 class Announcement(NamedTuple):
@@ -184,7 +182,7 @@ def _read_scalar(reader: Reader, field: str) -> bytes:
     return SECP256K1.parse_scalar(reader.fixed(SCALAR_SIZE, field))
 
 
-def _parse(sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
+def _parse[T](sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
     try:
         return parse_record(body, len(body), read)
     except EncodingError as error:

@@ -7,11 +7,8 @@ accepts exactly one encoding of each value. Integers are unsigned and big-endian
 
 import hashlib
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from mpc.errors import EncodingError
-
-T = TypeVar("T")
 
 HASH_SIZE = 32
 
@@ -58,44 +55,44 @@ class Writer:
     def __init__(self) -> None:
         self._parts: list[bytes] = []
 
-    def unsigned(self, value: int, size: int, field: str) -> "Writer":
+    def unsigned(self, value: int, size: int, field: str) -> Writer:
         if isinstance(value, bool) or not 0 <= value < 1 << (8 * size):
             raise EncodingError(field, f"is not an unsigned integer of {size} bytes")
         self._parts.append(value.to_bytes(size, "big"))
         return self
 
-    def u8(self, value: int, field: str = "u8") -> "Writer":
+    def u8(self, value: int, field: str = "u8") -> Writer:
         return self.unsigned(value, 1, field)
 
-    def u16(self, value: int, field: str = "u16") -> "Writer":
+    def u16(self, value: int, field: str = "u16") -> Writer:
         return self.unsigned(value, 2, field)
 
-    def u32(self, value: int, field: str = "u32") -> "Writer":
+    def u32(self, value: int, field: str = "u32") -> Writer:
         return self.unsigned(value, 4, field)
 
-    def u64(self, value: int, field: str = "u64") -> "Writer":
+    def u64(self, value: int, field: str = "u64") -> Writer:
         return self.unsigned(value, 8, field)
 
-    def fixed(self, data: bytes, size: int, field: str = "bytes") -> "Writer":
+    def fixed(self, data: bytes, size: int, field: str = "bytes") -> Writer:
         """Append exactly `size` bytes, without a length prefix."""
         if len(data) != size:
             raise EncodingError(field, f"must be {size} bytes")
         self._parts.append(data)
         return self
 
-    def variable(self, data: bytes, limit: int, field: str = "bytes") -> "Writer":
+    def variable(self, data: bytes, limit: int, field: str = "bytes") -> Writer:
         """Append at most `limit` bytes, preceded by their u32 length."""
         if len(data) > limit:
             raise EncodingError(field, f"is longer than {limit} bytes")
         return self.u32(len(data)).fixed(data, len(data), field)
 
-    def text(self, value: str, limit: int, field: str = "text") -> "Writer":
+    def text(self, value: str, limit: int, field: str = "text") -> Writer:
         """Append at most `limit` printable ASCII characters, preceded by their u32 length."""
         if not (value.isascii() and value.isprintable()):
             raise EncodingError(field, "is not printable ASCII")
         return self.variable(value.encode("ascii"), limit, field)
 
-    def vector(self, items: Iterable[bytes], count: int, size: int, field: str = "vector") -> "Writer":
+    def vector(self, items: Iterable[bytes], count: int, size: int, field: str = "vector") -> Writer:
         """Append exactly `count` items of `size` bytes. The count follows from the context and is not
         written.
         """
@@ -176,7 +173,7 @@ class Reader:
             raise EncodingError("record", "has trailing bytes")
 
 
-def parse_record(data: bytes, limit: int, read: Callable[[Reader], T]) -> T:
+def parse_record[T](data: bytes, limit: int, read: Callable[[Reader], T]) -> T:
     """Parse a record of at most `limit` bytes with `read`, which must consume all of `data`."""
     reader = Reader(data, limit)
     value = read(reader)

@@ -36,7 +36,7 @@ class ExportContext:
     curves: tuple[str, ...]
 
     @classmethod
-    def of(cls, session: SigningContext, curves: tuple[str, ...]) -> "ExportContext":
+    def of(cls, session: SigningContext, curves: tuple[str, ...]) -> ExportContext:
         """Build the export context from a signing context whose only item is the recipient's public key."""
         recipient = session.items[0].message
         return cls(session.domain, session.digest, session.certificate_hash, recipient, curves)
@@ -76,7 +76,7 @@ class Exporting:
     @classmethod
     def start(
         cls, context: SigningContext, index: int, share: KeyShare, random: Callable[[int], bytes]
-    ) -> "tuple[Exporting, SigningStep]":
+    ) -> tuple[Exporting, SigningStep]:
         """Return the machine and a step with all shares encrypted to the recipient. Raises
         `InvalidParameters`.
         """
@@ -147,7 +147,7 @@ def _decrypt_shares(
     try:
         plaintext = unseal(message, private_key, context.sealing_context(index))
         return parse_record(plaintext, count * SCALAR_SIZE, lambda reader: reader.vector(count, SCALAR_SIZE))
-    except (DecryptionFailed, EncodingError):
+    except DecryptionFailed, EncodingError:
         raise FaultyParticipant(
             index, "bad_share", "the share cannot be decrypted with the recipient's key"
         ) from None

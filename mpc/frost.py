@@ -56,7 +56,7 @@ class Frost:
         share: KeyShare,
         *,
         random: Callable[[int], bytes] = secrets.token_bytes,
-    ) -> "tuple[Frost, SigningStep]":
+    ) -> tuple[Frost, SigningStep]:
         """Start signing as signer `index`, and return the machine and the step with its public nonces.
 
         `random(n)` returns n bytes from a CSPRNG. Raises `InvalidParameters`.

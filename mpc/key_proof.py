@@ -117,7 +117,7 @@ class _KeyProofSession(FrostSession):
         try:
             expected = curve.add(self._commitments[index], curve.multiply(share, self._weight(index)))
             return curve.base_multiply(curve.parse_scalar(psig)) == expected
-        except (EncodingError, PointAtInfinity):
+        except EncodingError, PointAtInfinity:
             return False
 
     def _sum(self, psigs: Mapping[int, bytes]) -> bytes:

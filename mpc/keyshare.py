@@ -58,7 +58,7 @@ class KeyShare:
         ).done()
 
     @classmethod
-    def parse(cls, data: bytes) -> "KeyShare":
+    def parse(cls, data: bytes) -> KeyShare:
         """Parse and verify a serialized key share.
 
         Raises `EncodingError`, or `InvalidCertificate` if the share does not match its statement.

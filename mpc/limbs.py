@@ -6,7 +6,7 @@ limb in doubles, which are exact up to 2^53. Only `encode` propagates carries an
 
 from collections.abc import Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from mpc.bits import np
 from mpc.curves import SCALAR_SIZE, SECP256K1
@@ -14,7 +14,7 @@ from mpc.curves import SCALAR_SIZE, SECP256K1
 if TYPE_CHECKING:
     import numpy
 
-    Limbs: TypeAlias = numpy.typing.NDArray[Any]
+    type Limbs = numpy.typing.NDArray[Any]
 else:
     Limbs = Any
 

@@ -75,7 +75,7 @@ class Pairs:
         return writer.done()
 
     @classmethod
-    def parse(cls, data: bytes) -> "Pairs":
+    def parse(cls, data: bytes) -> Pairs:
         """Parse the result of `encode`. Raises `EncodingError`."""
         return parse_record(data, MAX_PAIRS_BYTES, _read_pairs)
 
@@ -139,7 +139,7 @@ class PendingPairs:
         return writer.done()
 
     @classmethod
-    def parse(cls, data: bytes) -> "PendingPairs":
+    def parse(cls, data: bytes) -> PendingPairs:
         """Parse the result of `encode`. Raises `EncodingError`."""
         return parse_record(data, MAX_PENDING_BYTES, _read_pending)
 

@@ -36,7 +36,7 @@ def is_valid(curve: Curve, ssid: bytes, index: int, public: Point, proof: bytes)
         # Comparing the encodings also rejects every non-canonical nonce point, so it needs no separate
         # validation.
         return curve.subtract(response, curve.multiply(public, factor)).encoded == commitment
-    except (EncodingError, PointAtInfinity):
+    except EncodingError, PointAtInfinity:
         return False
 
 

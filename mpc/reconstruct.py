@@ -48,7 +48,7 @@ def reconstruct(statement: Statement, curve: str, secret_shares: Mapping[int, by
             for index, share in secret_shares.items()
         )
         proved = group.base_multiply(root).encoded == result.root_key
-    except (EncodingError, PointAtInfinity):
+    except EncodingError, PointAtInfinity:
         proved = False
     if not proved:
         raise InvalidCertificate(

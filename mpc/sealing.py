@@ -80,7 +80,7 @@ def unseal(sealed: bytes, private_key: bytes, context: bytes) -> bytes:
         shared = bytes(sodium.crypto_scalarmult(private_key, ephemeral_public))
         key = _derive_key(shared, ephemeral_public, public_key(private_key), context)
         return bytes(sodium.crypto_aead_chacha20poly1305_ietf_decrypt(ciphertext, context, _NONCE, key))
-    except (CryptoError, SodiumError):
+    except CryptoError, SodiumError:
         raise DecryptionFailed("the key or context is wrong, or the ciphertext was altered") from None
 
 
@@ -108,7 +108,7 @@ def unseal_for_all(sealed: bytes, position: int, count: int, private_key: bytes,
     try:
         body = sealed[count * size :]
         return bytes(sodium.crypto_aead_chacha20poly1305_ietf_decrypt(body, context, _NONCE, key))
-    except (CryptoError, SodiumError):
+    except CryptoError, SodiumError:
         raise DecryptionFailed("the ciphertext was altered") from None
 
 

@@ -43,7 +43,7 @@ class ExtendedPrivateKey:
         return self.public.serialize(VERSION, _key_prefix(self.public.curve) + self.secret)
 
     @classmethod
-    def parse(cls, text: str, curve: str) -> "ExtendedPrivateKey":
+    def parse(cls, text: str, curve: str) -> ExtendedPrivateKey:
         """Parse the text of a key on the named curve. Raises `EncodingError`, which never quotes the text."""
         if curve == ED25519.name and text.startswith("cprv"):
             position, chain_code, field = parse_layout(text, COBO_VERSION)
@@ -65,17 +65,17 @@ class ExtendedPrivateKey:
             raise InvalidParameters("curve", "the wallet import format (WIF) exists only for secp256k1")
         return b58encode_check(b"\x80" + self.secret + b"\x01")
 
-    def with_rule(self, rule: str) -> "ExtendedPrivateKey":
+    def with_rule(self, rule: str) -> ExtendedPrivateKey:
         """Return the same key with another child key derivation rule. Raises `EncodingError`."""
         return ExtendedPrivateKey(replace(self.public, rule=rule), self.secret)
 
-    def child(self, index: int) -> "ExtendedPrivateKey":
+    def child(self, index: int) -> ExtendedPrivateKey:
         """Derive the non-hardened child `index` (BIP 32, CKDpriv). Raises like the public derivation."""
         tweak, _ = self.public.child_tweak(index)
         curve = curve_named(self.public.curve)
         return ExtendedPrivateKey(self.public.child(index), curve.scalar_add(self.secret, tweak))
 
-    def derive(self, path: Sequence[int]) -> "ExtendedPrivateKey":
+    def derive(self, path: Sequence[int]) -> ExtendedPrivateKey:
         """Derive the descendant at `path`. Raises as `child` does."""
         key = self
         for index in path:

@@ -99,7 +99,7 @@ class ExtendedPublicKey:
         return b58encode_check(writer.fixed(self.chain_code, 32).fixed(key_field, 33).done())
 
     @classmethod
-    def parse(cls, text: str, curve: str) -> "ExtendedPublicKey":
+    def parse(cls, text: str, curve: str) -> ExtendedPublicKey:
         """Parse the text of a key on the named curve. Raises `EncodingError`."""
         rule = COBO if text.startswith("cpub") else ""
         position, chain_code, key = parse_layout(text, _VERSIONS[rule])
@@ -140,7 +140,7 @@ class ExtendedPublicKey:
         chain_code = hmac.digest(self.chain_code, b"\x03" + message, hashlib.sha512)[32:]
         return ED25519.parse_scalar(tweak), chain_code
 
-    def child(self, index: int) -> "ExtendedPublicKey":
+    def child(self, index: int) -> ExtendedPublicKey:
         """Derive the non-hardened child `index`.
 
         Raises as `child_tweak` does, and `PointAtInfinity` if the child key would be the identity.
@@ -151,7 +151,7 @@ class ExtendedPublicKey:
         position = (self.depth + 1, self.fingerprint(), index)
         return ExtendedPublicKey(self.curve, key.encoded, chain_code, *position, self.rule, key)
 
-    def derive(self, path: Sequence[int]) -> "ExtendedPublicKey":
+    def derive(self, path: Sequence[int]) -> ExtendedPublicKey:
         """Derive the descendant at `path`. Raises as `child` does."""
         return _derive(self, tuple(path))
 

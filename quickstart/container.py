@@ -53,7 +53,7 @@ def _has_card(node: DemoNode) -> bool:
     """Return whether the node's card file is complete. Writing it is the last step of creating a node."""
     try:
         return bool(json.loads(node.card_path().read_text()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

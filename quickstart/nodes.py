@@ -94,7 +94,7 @@ class DemoNode:
         # A running node reloads the file, and would refuse one that is half written.
         write_atomically(self.folder / "policy.toml", policy)
 
-    def pin(self, peers: "list[DemoNode]") -> None:
+    def pin(self, peers: list[DemoNode]) -> None:
         """Pin the other nodes, as an operator would after comparing fingerprints in person (R5)."""
         cards = [str(peer.card_path()) for peer in peers if peer is not self]
         self.run_command("pin", *cards, "--checked-how", "the quickstart created all of these nodes")

@@ -36,7 +36,7 @@ class ChildProcess:
     arguments: tuple[str, ...]
     environment: Mapping[str, str]
     log: Path
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
 
     @property
     def pid(self) -> int:

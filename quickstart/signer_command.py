@@ -54,7 +54,7 @@ def run(arguments: tuple[str, ...]) -> CommandResult:
 
 
 @cache
-def _start_fork_server() -> "tuple[socket.socket, subprocess.Popen[bytes]]":
+def _start_fork_server() -> tuple[socket.socket, subprocess.Popen[bytes]]:
     """Start the fork server on first use, and return its command socket and its process.
 
     The server exits when this process does.

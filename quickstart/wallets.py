@@ -103,18 +103,18 @@ class DemoWalletUser:
             raise DemoFailed(result.stderr.strip())
         return json.loads(result.stdout)
 
-    def create_wallet(self, chain: str = "EVM", shares: int = 1, **options: Any) -> "DemoWallet":
+    def create_wallet(self, chain: str = "EVM", shares: int = 1, **options: Any) -> DemoWallet:
         """Create a wallet with `shares` shares on this device, and activate its share set."""
         parties = self.run_party("--new-parties", str(shares))
         room = self.request("create", {"chain": chain, **parties, **options})
         return self.finish_ceremony(room)
 
-    def get_wallet(self, address: str) -> "DemoWallet":
+    def get_wallet(self, address: str) -> DemoWallet:
         """Fetch the current state of the wallet with this address."""
         credential = self.request(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
         return DemoWallet(credential["id"], credential["wallet_properties"]["shareSetId"], address)
 
-    def finish_ceremony(self, room: Any, locations: Sequence[Any] = ()) -> "DemoWallet":
+    def finish_ceremony(self, room: Any, locations: Sequence[Any] = ()) -> DemoWallet:
         """Run the client's party in `room`, then activate the new share set with its backups' `locations`."""
         address = self.run_party("--room", room["roomId"])["address"]
         result = self.request(

@@ -2,6 +2,7 @@
 `quorate-signer` takes from outside this folder.
 """
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -18,8 +19,16 @@ class RequirementsHook(MetadataHookInterface):
 
     def update(self, metadata: dict[str, Any]) -> None:
         # An unpacked sdist already lists its dependencies.
-        if "dependencies" not in metadata:
-            metadata["dependencies"] = _requirements(Path(self.root, self.config["requirements"]))
+        if "dependencies" in metadata:
+            return
+        file = Path(self.root, self.config["requirements"]).resolve()
+        requirements = _requirements(file)
+        # No index has a coincurve for this Python. A distribution comes with the adapted wheel, and an
+        # installation from source builds it.
+        if not os.environ.get("QUORATE_DISTRIBUTION"):
+            adapted = f"coincurve @ {(file.parent / 'coincurve').as_uri()}"
+            requirements = [adapted if each.startswith("coincurve=") else each for each in requirements]
+        metadata["dependencies"] = requirements
 
 
 class SourceTreeHook(BuildHookInterface[Any]):

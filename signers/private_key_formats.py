@@ -96,7 +96,7 @@ def parse_private_key(
         key = _parse_any_format(text.strip().removeprefix(BYTE_ORDER_MARK).strip(), curve, ed25519_hex, path)
     except InvalidScalar:
         raise _bad_key_error("is outside the valid range for a private key") from None
-    except (MPCError, ValueError):
+    except MPCError, ValueError:
         raise _bad_key_error(
             "is not a private key in a supported format: check that it is complete and has no typos"
         ) from None

@@ -4,12 +4,9 @@ import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from threading import Thread
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def start_thread(function: Callable[[], T]) -> "Future[T]":
+def start_thread[T](function: Callable[[], T]) -> Future[T]:
     """Run `function` in a new daemon thread, and return a future for its result."""
     future: Future[T] = Future()
 
@@ -23,7 +20,7 @@ def start_thread(function: Callable[[], T]) -> "Future[T]":
     return future
 
 
-def run_concurrently(functions: Sequence[Callable[[], T]]) -> "list[Future[T]]":
+def run_concurrently[T](functions: Sequence[Callable[[], T]]) -> list[Future[T]]:
     """Run all `functions` concurrently, and return their futures once all have finished."""
     futures = [start_thread(function) for function in functions]
     for future in futures:
@@ -31,6 +28,6 @@ def run_concurrently(functions: Sequence[Callable[[], T]]) -> "list[Future[T]]":
     return futures
 
 
-async def run_in_thread(function: Callable[[], T]) -> T:
+async def run_in_thread[T](function: Callable[[], T]) -> T:
     """Run `function` in a new daemon thread, and await its result."""
     return await asyncio.wrap_future(start_thread(function))

@@ -39,7 +39,7 @@ class Durations:
         self._records = {file: records[file] for file in self.files if file in records}
 
     @classmethod
-    def load(cls) -> "Durations":
+    def load(cls) -> Durations:
         files = (path.relative_to(ROOT).as_posix() for path in (ROOT / "tests").rglob("test_*.py"))
         return cls(files, json.loads(FILE.read_text()))
 

@@ -4,7 +4,7 @@ back.
 
 import copy
 from collections.abc import Callable, Hashable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from django.apps import apps
 from django.contrib.auth.models import Permission
@@ -13,7 +13,6 @@ from django.core.management.color import no_style
 from django.db import connection, transaction
 from django.db.models.sql import InsertQuery
 
-T = TypeVar("T")
 Statement = tuple[str, Any]
 
 _FILLED_BY_MIGRATIONS = (ContentType, Permission)
@@ -24,7 +23,7 @@ PROVED = True
 _cache: dict[Hashable, tuple[Any, list[Statement]]] = {}
 
 
-def cached_setup(make: Callable[..., T], *arguments: Hashable) -> T:
+def cached_setup[T](make: Callable[..., T], *arguments: Hashable) -> T:
     """Return the result of `make(*arguments)` and restore the rows that it wrote. The database must be
     empty.
     """

@@ -55,7 +55,7 @@ class Lane:
         self._now = None if stage is None else (stage, self._start(stage), time.monotonic())
         return self._now is not None
 
-    def _start(self, stage: Stage) -> "subprocess.Popen[bytes]":
+    def _start(self, stage: Stage) -> subprocess.Popen[bytes]:
         print(f"\n=== {stage.name}", flush=True, file=self._kept)
         return subprocess.Popen(
             [sys.executable, *stage.arguments],

@@ -29,7 +29,7 @@ class Selection(NamedTuple):
     sqlite_markers: str = ""
     clients: tuple[str, ...] = ()
 
-    def on_sqlite(self) -> "Selection":
+    def on_sqlite(self) -> Selection:
         files = _with_markers(self.files, "embedded") if self.sqlite_markers else []
         return Selection(files, self.sqlite_markers)
 

@@ -185,8 +185,8 @@ def test_the_settings_page_has_every_environment_variable():
             names.update(
                 re.findall(r'(?:environ(?:\.get\(|\[)\s*|envvar=)"([A-Z][A-Z_]+)"', path.read_text())
             )
-    # Quorate sets PYTHONPATH for the demo's processes. It is not a setting.
-    names.discard("PYTHONPATH")
+    # Quorate sets PYTHONPATH for the demo's processes. It is not a setting, nor is what builds set.
+    names -= {"PYTHONPATH", "QUORATE_DISTRIBUTION"}
     assert len(names) > 70
     page = (DOCS / "reference/settings.md").read_text()
     first_cells = " ".join(re.findall(r"^\| (.+?) \|", page, re.M))

@@ -46,9 +46,7 @@ class Proposal:
     voters: Sequence[Voter] = ()
 
     @classmethod
-    def for_group(
-        cls, type: str, policy: VaultPolicy, group: Group, lost: Collection[str] = ()
-    ) -> "Proposal":
+    def for_group(cls, type: str, policy: VaultPolicy, group: Group, lost: Collection[str] = ()) -> Proposal:
         """Return a request below all spending tiers. Prefetch the group's `vault` and its holders' nodes."""
         holders, roster = group.holders.all(), parse_manifest(group.manifest)
         needed = source_approvals_needed(type, group.threshold, group.participants, policy, ())
@@ -56,7 +54,7 @@ class Proposal:
         nodes = [each.node for each in holders if each.can_approve and each.node_id not in lost]
         return cls(type, policy, needed, group.participants, nodes)
 
-    def limited_to(self, node_ids: Collection[str]) -> "Proposal":
+    def limited_to(self, node_ids: Collection[str]) -> Proposal:
         """Return the request for the case that only these nodes can be asked."""
         return replace(self, absent={node.pk for node in self.nodes if node.pk not in node_ids})
 

@@ -51,7 +51,7 @@ def measure_backlog(now: datetime) -> float:
     return max(0.0, (_cutoff(now) - created_at).total_seconds()) if created_at else 0.0
 
 
-def _select_due(now: datetime, position: str) -> "QuerySet[TssRequest]":
+def _select_due(now: datetime, position: str) -> QuerySet[TssRequest]:
     return TssRequest.objects.filter(pk__gt=position, pk__lt=f"{_cutoff(now):%Y%m%d%H%M%S}").order_by("pk")
 
 

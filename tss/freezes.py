@@ -40,7 +40,7 @@ def is_reported_by_nodes(vault: Vault) -> bool:
     return Refusal.objects.filter(request__vault=vault, code="frozen", request__created_at__gt=since).exists()
 
 
-def select_freezing_nodes(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
+def select_freezing_nodes(vaults: QuerySet[Vault]) -> QuerySet[Node]:
     """Select the nodes that may freeze these vaults: the holders of all groups that are not retired.
 
     In a proved vault, a node that is being replaced may not, because its removal can need a new group.

@@ -47,7 +47,7 @@ class VerifiedHistory:
     changes_until: datetime = datetime(1, 1, 1, tzinfo=UTC)
 
     @classmethod
-    def of(cls, rows: Collection[tuple[str, datetime]]) -> "VerifiedHistory":
+    def of(cls, rows: Collection[tuple[str, datetime]]) -> VerifiedHistory:
         """Return the history that a node's `ProvedSet` rows, each a certificate hash and a time, cover."""
         return cls(frozenset(each for each, _ in rows), max(until for _, until in rows)) if rows else cls()
 
@@ -188,7 +188,7 @@ def from_base64(text: str) -> bytes:
     """Decode strict Base64. Raises ItemRefused."""
     try:
         return msgspec.convert(text, bytes)
-    except (msgspec.ValidationError, UnicodeEncodeError):
+    except msgspec.ValidationError, UnicodeEncodeError:
         raise ItemRefused("malformed", "the value is not valid Base64") from None
 
 

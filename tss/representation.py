@@ -118,5 +118,5 @@ def tallies_or_empty(request: TssRequest, decisions: Mapping[str, str] | None = 
     """
     try:
         return tally_votes(request, decisions)
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return ()

@@ -41,7 +41,7 @@ def count_scope(group_id: uuid.UUID | str) -> str:
     return f"tss_requests:{group_id}"
 
 
-def select_requests(organisation: Organisation) -> "QuerySet[TssRequest]":
+def select_requests(organisation: Organisation) -> QuerySet[TssRequest]:
     """Select the organisation's requests, prefetching what `tss.representation.serialize_request` reads."""
     rows = TssRequest.objects.filter(organisation=organisation)
     return rows.prefetch_related("approvals", "voters")
@@ -83,7 +83,7 @@ def get_compatible_request(*, vault: Vault, request_id: str) -> TssRequest:
     return request
 
 
-def select_compatible_requests(*, vault: Vault, group_id: uuid.UUID) -> "QuerySet[TssRequest]":
+def select_compatible_requests(*, vault: Vault, group_id: uuid.UUID) -> QuerySet[TssRequest]:
     """Select the requests that target the group and whose type exists in Cobo's API."""
     return select_requests(vault.organisation).filter(
         vault=vault, target_group=group_id, type__in=COMPATIBLE_TYPES
@@ -117,7 +117,7 @@ def list_replaced_nodes(organisation_id: uuid.UUID | None) -> set[str]:
     return {*marked.values_list("node", flat=True), *(each.old for one in intents for each in one.replaces)}
 
 
-def filter_by_description(rows: "QuerySet[TssRequest]", text: str) -> "QuerySet[TssRequest]":
+def filter_by_description(rows: QuerySet[TssRequest], text: str) -> QuerySet[TssRequest]:
     """Filter requests by a case-insensitive search for `text` in their description.
 
     SQLite has no trigram index, so it matches only the start of the description. Migration 0002 creates the
@@ -146,7 +146,7 @@ def _extract_digit_runs(text: str) -> list[int]:
     return [int(run) for run in runs if run.isascii() and run.isdecimal()]
 
 
-def open_votes() -> "QuerySet[Voter]":
+def open_votes() -> QuerySet[Voter]:
     """Return the voters whose vote is needed and who have not decided yet.
 
     The requester's own source holders are excluded (R14). If a holder's card requires a passkey's signature

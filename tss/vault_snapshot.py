@@ -72,12 +72,12 @@ def read_vault_snapshot(vault_id: uuid.UUID, requests: Iterable[TssRequest] = ()
     )
 
 
-def select_active_freezes(vault: Any) -> "QuerySet[Freeze]":
+def select_active_freezes(vault: Any) -> QuerySet[Freeze]:
     """Select the vault's active freezes, oldest first."""
     return Freeze.objects.filter(vault=vault, lifted_at=None).order_by("time")
 
 
-def select_governance_changes(vault: Any) -> "QuerySet[TssRequest]":
+def select_governance_changes(vault: Any) -> QuerySet[TssRequest]:
     """Select the successful requests that may have changed the vault's policy or Main group."""
     # SQLite uses the partial index `decree_by_vault` only if these values are literals and not parameters.
     *types, succeeded = (
@@ -109,7 +109,7 @@ def load_live_sets(vault_id: uuid.UUID) -> tuple[NamedSet, ...]:
     return tuple(NamedSet(str(group), epoch, bytes.fromhex(digest)) for group, epoch, digest in rows)
 
 
-def select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
+def select_epochs_ahead(vault: Any) -> QuerySet[ReportedSet, tuple[int, int, str]]:
     """Select the reported epoch, stored epoch and node id of the reports that are ahead, highest first."""
     stored_epoch = Coalesce(Max("group__share_sets__epoch"), 0)
     holds = Holder.objects.filter(Holder.CAN_APPROVE, group=OuterRef("group"), node=OuterRef("node"))

@@ -98,7 +98,7 @@ def _tally_vote(vote: RequiredVote, excluded: Collection[str], decisions: Collec
 def _get_passkey_holders(request: TssRequest) -> Collection[str]:
     try:
         return find_passkey_holders(request.manifest, request.source_manifest)
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return set()  # The documents are corrupt, so no vote on this request counts anyway.
 
 

@@ -21,23 +21,23 @@ class Actor:
     api_key: ApiKey | None = None
 
     @classmethod
-    def of_api_key(cls, api_key: ApiKey) -> "Actor":
+    def of_api_key(cls, api_key: ApiKey) -> Actor:
         return cls(f"api_key:{api_key.id}", api_key.organisation, api_key.member, api_key)
 
     @classmethod
-    def of_read_token(cls, token: ReadToken) -> "Actor":
+    def of_read_token(cls, token: ReadToken) -> Actor:
         return cls(f"read_token:{token.id}", token.member.organisation, token.member)
 
     @classmethod
-    def of_member(cls, member: Member) -> "Actor":
+    def of_member(cls, member: Member) -> Actor:
         return cls(f"member:{member.id}", member.organisation, member)
 
     @classmethod
-    def of_node(cls, node: Node) -> "Actor":
+    def of_node(cls, node: Node) -> Actor:
         return cls(f"node:{node.tss_node_id}", node.organisation)
 
     @classmethod
-    def system(cls, name: str) -> "Actor":
+    def system(cls, name: str) -> Actor:
         return cls(f"system:{name}")
 
     def record_audit_event(

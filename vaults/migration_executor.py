@@ -71,15 +71,14 @@ class FastExecutor(MigrationExecutor):
         # Only Postgres builds an index concurrently, which cannot be done in a transaction.
         atomic = migration.atomic or self.connection.vendor == "sqlite"
         with self.connection.schema_editor(atomic=atomic) as editor:
-            state = wrapped.apply(state, editor)
+            applied: ProjectState = wrapped.apply(state, editor)
             # Django would commit these statements first and record the migration afterwards. After a crash
             # between the two steps, the next `migrate` would fail, because the tables already exist.
             while editor.deferred_sql:
                 editor.execute(editor.deferred_sql.pop(0), None)
-            # The stubs of Django have a wrong signature for this method.
-            self.record_migration(migration)  # type: ignore[arg-type, call-arg]
+            self.record_migration(migration.app_label, migration.name)
         self._report("apply_success", migration)
-        return state
+        return applied
 
     def _report(self, action: str, migration: migrations.Migration) -> None:
         if self.progress_callback:

@@ -5,14 +5,12 @@ The /v2 API and webhook payloads use the same types. mypy checks the code that b
 therefore public: they are the names and descriptions of the components in the OpenAPI document.
 """
 
-from typing import Annotated, Any, Generic, NotRequired, TypedDict, TypeVar
+from typing import Annotated, Any, NotRequired, TypedDict
 
 from msgspec import Meta
 
 from chains.address_types import ADDRESS_TYPES
 from vaults import models
-
-T = TypeVar("T")
 
 
 def doc(text: str) -> Meta:
@@ -54,12 +52,12 @@ class Pagination(Cursors):
     total_count: Count
 
 
-class Page(TypedDict, Generic[T]):
+class Page[T](TypedDict):
     data: list[T]
     pagination: Pagination
 
 
-class PageWithoutTotal(TypedDict, Generic[T]):
+class PageWithoutTotal[T](TypedDict):
     data: list[T]
     pagination: Cursors
 

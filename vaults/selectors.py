@@ -6,7 +6,6 @@ costs the same query as looking up an id that does not exist.
 
 import uuid
 from collections.abc import Collection
-from typing import TypeVar
 
 from django.db.models import Exists, Model, OuterRef, Prefetch, Q, QuerySet, Sum
 
@@ -15,7 +14,6 @@ from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Group, GroupStatus, GroupType, Holder, Node, NodeKind, Organisation, Project, Vault
 
-M = TypeVar("M", bound=Model)
 _VAULT = CompiledQuery(lambda organisation, vault: Vault.objects.filter(organisation=organisation, pk=vault))
 
 
@@ -28,12 +26,12 @@ def parse_id(text: str) -> uuid.UUID | None:
     return value if str(value) == text.lower() else None
 
 
-def _find_by_id(rows: QuerySet[M], text: str) -> M | None:
+def _find_by_id[M: Model](rows: QuerySet[M], text: str) -> M | None:
     key = parse_id(text)
     return None if key is None else rows.filter(pk=key).first()
 
 
-def projects(*, organisation: Organisation) -> "QuerySet[Project]":
+def projects(*, organisation: Organisation) -> QuerySet[Project]:
     """Return the organisation's projects."""
     return Project.objects.filter(organisation=organisation)
 
@@ -48,7 +46,7 @@ def get_project(*, organisation: Organisation, project_id: str) -> Project:
 
 def vaults(
     *, organisation: Organisation, types: Collection[str] = (), project: Project | None = None
-) -> "QuerySet[Vault]":
+) -> QuerySet[Vault]:
     """Return the organisation's vaults, optionally filtered by `types` and `project`."""
     rows = Vault.objects.filter(organisation=organisation).prefetch_related("root_keys")
     if types:
@@ -74,18 +72,18 @@ def get_vault(*, organisation: Organisation, vault_id: str) -> Vault:
     return vault
 
 
-def groups(*, vault: Vault, types: Collection[str] = ()) -> "QuerySet[Group]":
+def groups(*, vault: Vault, types: Collection[str] = ()) -> QuerySet[Group]:
     """Return the vault's groups that are neither deleted nor superseded, optionally filtered by `types`."""
     rows = _groups_with_holders(vault).filter(retired_at=None)
     return rows.filter(type__in=types) if types else rows
 
 
-def groups_in_use() -> "QuerySet[Group]":
+def groups_in_use() -> QuerySet[Group]:
     """Return the groups of all organisations that have shares and are not retired. Callers check access."""
     return Group.objects.filter(status=GroupStatus.VALID, retired_at=None)
 
 
-def deleted_groups() -> "QuerySet[Group]":
+def deleted_groups() -> QuerySet[Group]:
     """Return the groups of all organisations that can be put back. Callers check access.
 
     An Erase, a Recovery and a RoleChange deactivate the share set of the group that they end.
@@ -115,12 +113,12 @@ def get_group(*, vault: Vault, group_id: str) -> Group:
     return group
 
 
-def addressable_groups(vault: Vault) -> "QuerySet[Group]":
+def addressable_groups(vault: Vault) -> QuerySet[Group]:
     """Return the vault's groups that can be fetched by id, which includes superseded Main groups."""
     return _groups_with_holders(vault).filter(Q(retired_at=None) | Q(status=GroupStatus.UNAVAILABLE))
 
 
-def _groups_with_holders(vault: Vault) -> "QuerySet[Group]":
+def _groups_with_holders(vault: Vault) -> QuerySet[Group]:
     return Group.objects.filter(vault=vault).prefetch_related(
         Prefetch("holders", Holder.objects.select_related("node")), "key_share_groups"
     )
@@ -134,7 +132,7 @@ def get_group_holder(*, group: Group, tss_node_id: str) -> Holder:
     return holder
 
 
-def holders(*, vault: Vault, groups: list[Group] | None = None) -> "QuerySet[Holder]":
+def holders(*, vault: Vault, groups: list[Group] | None = None) -> QuerySet[Holder]:
     """Return the holders of the vault's groups that are not retired, optionally only those of `groups`."""
     rows = Holder.objects.filter(group__vault=vault, group__retired_at=None).select_related("node")
     return rows if groups is None else rows.filter(group__in=groups)
@@ -162,13 +160,13 @@ def get_holder(*, vault: Vault, tss_node_id: str) -> Holder:
     return holder
 
 
-def service_nodes(*, organisation: Organisation) -> "QuerySet[Node]":
+def service_nodes(*, organisation: Organisation) -> QuerySet[Node]:
     """Return the service signers that the organisation may add to a group, oldest first."""
     rows = Node.objects.filter(kind=NodeKind.SERVICE).order_by("enrolled_at", "tss_node_id")
     return rows if organisation.service_signer_enabled else rows.none()
 
 
-def retired_nodes() -> "QuerySet[Node]":
+def retired_nodes() -> QuerySet[Node]:
     """Return the retired nodes of all organisations.
 
     A stalled ceremony or a restore can still make such a node a holder, and it is then an ordinary node.
@@ -177,24 +175,24 @@ def retired_nodes() -> "QuerySet[Node]":
     return Node.objects.filter(~Exists(seats), retired_at__isnull=False)
 
 
-def wallet_signers() -> "QuerySet[Node]":
+def wallet_signers() -> QuerySet[Node]:
     """Return the nodes that hold the server shares of embedded wallets (`quorate.waas`)."""
     return Node.objects.filter(environments__isnull=False)
 
 
-def usable_nodes(*, organisation: Organisation) -> "QuerySet[Node]":
+def usable_nodes(*, organisation: Organisation) -> QuerySet[Node]:
     """Return the organisation's nodes and the service signers, if it may add them to a group."""
     return Node.objects.filter(
         Q(organisation=organisation) | Q(pk__in=service_nodes(organisation=organisation))
     ).exclude(pk__in=retired_nodes())
 
 
-def groups_with_nodes(vault: Vault) -> "QuerySet[Group]":
+def groups_with_nodes(vault: Vault) -> QuerySet[Group]:
     """Return all groups of the vault, with their holders and nodes."""
     return Group.objects.filter(vault=vault).prefetch_related("holders__node")
 
 
-def peers(*, node: Node) -> "QuerySet[Node]":
+def peers(*, node: Node) -> QuerySet[Node]:
     """Return the other nodes that may be in a group with `node`, newest first."""
     others = Node.objects.exclude(pk=node.pk).order_by("-enrolled_at", "tss_node_id")
     if node.organisation is None:

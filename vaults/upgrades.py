@@ -50,7 +50,7 @@ _OTHER_SESSIONS = """
 """
 
 
-def _select_unfinished(version: str) -> "QuerySet[ReleaseUpgrade]":
+def _select_unfinished(version: str) -> QuerySet[ReleaseUpgrade]:
     return ReleaseUpgrade.objects.filter(version=version, finished_at=None)
 
 

@@ -1343,7 +1343,8 @@ def decode_user_operation(chain: str, packed: Mapping[str, Any], signer: str) ->
         first = public.ethereum_address(code[:20].ljust(20, b"\0"))
         yield DetailEffect("account factory" if account else "EIP-7702 delegate", first)
     itself, data = bytes.fromhex(sender[2:]), packed["callData"]
-    calls, suffix = [[itself, 0, data]] if data else [], b""
+    calls: list[list[Any]] = [[itself, 0, data]] if data else []
+    suffix = b""
     with suppress(DecodeError):
         calls, suffix = list_account_calls(data)
     effects: list[Any] = []

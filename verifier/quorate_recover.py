@@ -522,7 +522,7 @@ def public_point(name: str, secret: int) -> bytes:
     """Return the encoded point of a scalar below 2^256. The table makes this fast enough for many keys."""
     curve = public.CURVES[name]
     point = curve.neutral
-    for row, byte in zip(base_multiples(name), secret.to_bytes(32, "little")):  # noqa: B905
+    for row, byte in zip(base_multiples(name), secret.to_bytes(32, "little")):
         point = curve.add(point, row[byte])
     return curve.encode(point)
 
@@ -975,7 +975,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         parser.error("this Python has no scrypt (the one in macOS lacks it): install Python from python.org")
     # getpass prints its own notice that the input may be echoed, so the warning is redundant.
     warnings.simplefilter("ignore", GetPassWarning)
-    passwords = {str(path): line for path, line in zip(options.files, lines)}  # noqa: B905 (3.9 has no strict)
+    passwords = {str(path): line for path, line in zip(options.files, lines)}
 
     backups, faults = read_backups(options.files)
     try:

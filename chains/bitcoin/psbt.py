@@ -158,7 +158,7 @@ class Psbt:
     transaction: BitcoinTransaction
 
     @classmethod
-    def parse(cls, data: bytes) -> "Psbt":
+    def parse(cls, data: bytes) -> Psbt:
         """Parse a binary PSBT. Raises `DecodeError` for anything that the BIPs declare invalid."""
         reader = BitcoinReader(data)
         if reader.take(len(MAGIC)) != MAGIC:
@@ -194,7 +194,7 @@ class Psbt:
     @classmethod
     def create(
         cls, transaction: BitcoinTransaction, inputs: Iterable[PsbtMap], outputs: Iterable[PsbtMap]
-    ) -> "Psbt":
+    ) -> Psbt:
         """Return the PSBT of version 0 for an unsigned transaction."""
         return cls(0, {_UNSIGNED: transaction.encode()}, tuple(inputs), tuple(outputs), transaction)
 
@@ -205,7 +205,7 @@ class Psbt:
             for fields in parts
         )
 
-    def with_signed_inputs(self, inputs: Iterable[PsbtMap]) -> "Psbt":
+    def with_signed_inputs(self, inputs: Iterable[PsbtMap]) -> Psbt:
         """Return a copy with the signed `inputs`, to which no inputs or outputs may be added.
 
         The modifiable flags are cleared as BIP 370 requires of the Signer role.
@@ -215,7 +215,7 @@ class Psbt:
             common[_MODIFIABLE] = bytes([common[_MODIFIABLE][0] & ~3])
         return replace(self, common=common, inputs=tuple(inputs))
 
-    def with_outputs(self, outputs: Iterable[tuple[TxOutput, PsbtMap]]) -> "Psbt":
+    def with_outputs(self, outputs: Iterable[tuple[TxOutput, PsbtMap]]) -> Psbt:
         """Return an unsigned copy with the same inputs and new `outputs`.
 
         The copy has version 0, which every wallet can read.
@@ -228,7 +228,7 @@ class Psbt:
             0, common, inputs, tuple(_strip_signatures(fields, _OUTPUT) for fields in maps), transaction
         )
 
-    def minimized(self) -> "Psbt":
+    def minimized(self) -> Psbt:
         """Return a copy without large data that proves nothing.
 
         The witnesses of previous transactions are removed. If all inputs are Taproot inputs, the previous

@@ -43,7 +43,7 @@ class TxOutput:
     script: bytes
 
     @classmethod
-    def read(cls, reader: BitcoinReader) -> "TxOutput":
+    def read(cls, reader: BitcoinReader) -> TxOutput:
         return cls(reader.read_uint(8), reader.read_var_bytes())
 
     def encode(self) -> bytes:
@@ -58,7 +58,7 @@ class BitcoinTransaction:
     lock_time: int
 
     @classmethod
-    def parse(cls, data: bytes, *, signed: bool = True) -> "BitcoinTransaction":
+    def parse(cls, data: bytes, *, signed: bool = True) -> BitcoinTransaction:
         """Parse a transaction. Raises `DecodeError` unless it is in its canonical encoding (R34).
 
         With `signed=False` the transaction has no witnesses and may have no inputs (BIP 174).
@@ -89,7 +89,7 @@ class BitcoinTransaction:
         """Return the transaction id in hash byte order. The id does not cover witnesses."""
         return hash_message("sha256d", self._encode())
 
-    def without_witnesses(self) -> "BitcoinTransaction":
+    def without_witnesses(self) -> BitcoinTransaction:
         """Return a copy without witnesses, which has the same id."""
         return replace(self, inputs=tuple(replace(each, witness=()) for each in self.inputs))
 

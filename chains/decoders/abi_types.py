@@ -34,11 +34,11 @@ class AbiType:
     """
 
     kind: str
-    members: tuple[tuple[str, "AbiType"], ...] = ()
+    members: tuple[tuple[str, AbiType], ...] = ()
     length: int | None = None
 
     @classmethod
-    def tuple_of(cls, members: Iterable[tuple[str, "AbiType"]]) -> Self:
+    def tuple_of(cls, members: Iterable[tuple[str, AbiType]]) -> Self:
         """Return a tuple type. A member without a name is named by its position."""
         named = tuple((name or str(index), type) for index, (name, type) in enumerate(members))
         if len(dict(named)) < len(named):
@@ -46,7 +46,7 @@ class AbiType:
         return cls(TUPLE, named)
 
     @property
-    def element(self) -> "AbiType":
+    def element(self) -> AbiType:
         return self.members[0][1]
 
     @cached_property

@@ -35,7 +35,7 @@ class CosmosTransaction:
     decoded: tuple[Effect, ...]
 
     @classmethod
-    def parse(cls, message: bytes) -> "CosmosTransaction":
+    def parse(cls, message: bytes) -> CosmosTransaction:
         """Parse a SignDoc. Raises `DecodeError` unless its chain, message types and fee can be read."""
         document = parse_message(message, _SIGN_DOC)
         body = parse_message(document[1], {**_BODY, **_BODY_OPTIONS})

@@ -37,7 +37,7 @@ def decode_effects(text: str) -> tuple[Effect, ...]:
     """Return the effects, with the fees last. A document that is not canonical is unknown as a whole."""
     try:
         return _decode_document(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return UnknownEffect("a Cosmos transaction in amino JSON that is malformed"), TextEffect(text)
 
 

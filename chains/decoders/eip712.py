@@ -62,7 +62,7 @@ class TypedData:
     lines: tuple[str, ...]
 
     @classmethod
-    def parse(cls, data: bytes) -> "TypedData":
+    def parse(cls, data: bytes) -> TypedData:
         """Parse typed data from JSON. Raises `DecodeError` if it is invalid."""
         document = _expect_object(
             parse_json(data, "the typed data"), ("types", "domain", "primaryType", "message")
@@ -91,7 +91,7 @@ def parse_json(data: bytes, name: str) -> Value:
         )
     except DecodeError as error:
         raise DecodeError(f"{name} {error}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise DecodeError(f"{name} is not valid JSON") from None
 
 

@@ -52,7 +52,7 @@ class EvmTransaction:
     authorizations: tuple[tuple[bytes, ...], ...] = ()
 
     @classmethod
-    def parse(cls, message: bytes) -> "EvmTransaction":
+    def parse(cls, message: bytes) -> EvmTransaction:
         """Parse an unsigned transaction. Raises `DecodeError` unless it is in its canonical encoding.
 
         If two encodings were accepted, approvers could see one transaction and sign another (R34).
@@ -74,7 +74,7 @@ class EvmTransaction:
         return parsed
 
     @classmethod
-    def parse_signed(cls, raw: bytes) -> tuple["EvmTransaction", bytes]:
+    def parse_signed(cls, raw: bytes) -> tuple[EvmTransaction, bytes]:
         """Return a signed transaction and its signature: r, s and the recovery id. Raises `DecodeError`."""
         prefix = raw[:1] if raw and raw[0] in _TYPES else b""
         items = rlp.decode(raw[len(prefix) :])

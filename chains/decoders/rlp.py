@@ -5,11 +5,10 @@ result again and compares.
 """
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from chains.decoders.effects import DecodeError
 
-RlpItem: TypeAlias = "bytes | Sequence[RlpItem]"
+type RlpItem = bytes | Sequence[RlpItem]
 
 _BYTES, _LIST = 0x80, 0xC0
 _MAX_SHORT = 55

@@ -69,7 +69,7 @@ class SolanaMessageFormat:
         return parsed
 
     @classmethod
-    def _parse_v0(cls, reader: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
+    def _parse_v0(cls, reader: _SolanaReader, version: bytes, signers: int, read_only: bytes) -> Self:
         """Parse the rest of a legacy or version 0 message."""
         accounts = tuple(reader.take(_KEY) for _ in range(reader.read_compact_u16()))
         blockhash = reader.take(_KEY)
@@ -84,7 +84,7 @@ class SolanaMessageFormat:
         return cls(version, signers, read_only, accounts, blockhash, instructions, tuple(lookups))
 
     @classmethod
-    def _parse_v1(cls, reader: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
+    def _parse_v1(cls, reader: _SolanaReader, version: bytes, signers: int, read_only: bytes) -> Self:
         mask, blockhash = int.from_bytes(reader.take(4), "little"), reader.take(_KEY)
         instructions, accounts = reader.take(2)
         keys = tuple(reader.take(_KEY) for _ in range(accounts))

@@ -74,7 +74,7 @@ class TronTransaction:
     expires: int
 
     @classmethod
-    def parse(cls, message: bytes) -> "TronTransaction":
+    def parse(cls, message: bytes) -> TronTransaction:
         """Parse a transaction. Raises `DecodeError` unless it is canonical and names its type (R34)."""
         raw = parse_message(message, _RAW)
         contract = parse_message(raw[11], _CONTRACT)

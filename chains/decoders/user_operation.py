@@ -44,7 +44,7 @@ class UserOperation:
     signed: bytes
 
     @classmethod
-    def parse(cls, data: bytes) -> "UserOperation":
+    def parse(cls, data: bytes) -> UserOperation:
         """Parse a JSON object with `chainId`, `entryPoint` and `userOperation`. Raises `DecodeError`."""
         document = _Fields(parse_json(data, "the user operation"), "the data")
         chain_id, entry_point = document.number("chainId", 63), document.address("entryPoint")
@@ -90,7 +90,7 @@ def _encode_field(name: str, value: Value) -> bytes:
     return value if isinstance(value, bytes) else (int(value, 16) if name == "sender" else value).to_bytes(32)
 
 
-def _pack(fields: "_Fields", version: str) -> dict[str, Value]:
+def _pack(fields: _Fields, version: str) -> dict[str, Value]:
     """Return the fields of a PackedUserOperation in their order."""
 
     def pair(high: str, low: str) -> bytes:
@@ -120,7 +120,7 @@ def _pack(fields: "_Fields", version: str) -> dict[str, Value]:
     return packed
 
 
-def _read_init_code(fields: "_Fields", version: str) -> bytes:
+def _read_init_code(fields: _Fields, version: str) -> bytes:
     """Return the init code as it is hashed. Under EIP-7702, it starts with the account's delegate."""
     if not fields.has("factory"):
         return b""

@@ -8,13 +8,12 @@ import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from chains.decoders.abi_types import AbiFunction
 from chains.decoders.effects import DecodeError
 from chains.decoders.eip712 import TypedData
 
-T = TypeVar("T")
 JsonObject = dict[str, Any]
 
 # The largest descriptor in the public registry has about 480 kB.
@@ -26,7 +25,7 @@ _ADDRESS, _SELECTOR = re.compile(r"0x[0-9a-fA-F]{40}"), re.compile(r"0x[0-9a-fA-
 _JSON_NAMES = {dict: "an object", list: "a list", str: "a string", int: "an integer", bool: "true or false"}
 
 
-def member(parent: JsonObject, name: str, default: T) -> T:
+def member[T](parent: JsonObject, name: str, default: T) -> T:
     """Return a member of a JSON object, or `default`. Raises `DecodeError` if its type is another."""
     value = parent.get(name)
     if value is None:
@@ -62,7 +61,7 @@ def parse_document(text: str) -> JsonObject:
         document = json.loads(text, object_pairs_hook=_reject_duplicate_keys)
     except DecodeError:
         raise
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise DecodeError("the descriptor is not valid JSON") from None
     _check_depth(document, 0)
     abi = document.get("abi") if isinstance(document, dict) else document

@@ -30,7 +30,7 @@ class Field:
 
     label: str
     value: str
-    call: "Description | None" = None
+    call: Description | None = None
 
 
 @dataclass(frozen=True)

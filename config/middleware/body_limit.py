@@ -89,7 +89,7 @@ def _find_header_problem(headers: list[tuple[bytes, bytes]]) -> str:
         return f"The header Accept or Content-Type is larger than {MAX_MEDIA_TYPE_BYTES} bytes."
     try:
         charset = parse_header_parameters(content_type.decode("latin-1"))[1].get("charset", "").lower()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return "The header Content-Type is invalid."
     return "The charset is not supported. Use UTF-8." if any(each in charset for each in _SLOW_CODECS) else ""
 

@@ -104,8 +104,9 @@ MAX_API_BODY_BYTES = 256 * 1024
 DATA_UPLOAD_MAX_MEMORY_SIZE = MAX_BODY_BYTES
 
 # A first run has no mail server, so e-mails to approvers are written to the coordinator's log.
-EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"
-EMAIL_TIMEOUT = 20
+MAILERS: dict[str, dict[str, Any]] = {
+    "default": {"BACKEND": "django.core.mail.backends.console.EmailBackend"}
+}
 DEFAULT_FROM_EMAIL = "quorate@localhost"
 
 SECURE_CONTENT_TYPE_NOSNIFF = True

@@ -139,19 +139,29 @@ for _name, _text in _response_keys.items():
 
 LOGGING["handlers"]["stderr"]["formatter"] = log_format("json")
 
-EMAIL_BACKEND = "django.core.mail.backends.smtp.EmailBackend"
-EMAIL_HOST = read_text("EMAIL_HOST")
-if re.search(r"[:/@\s]", EMAIL_HOST) and not is_ip(EMAIL_HOST):
+_email_host = read_text("EMAIL_HOST")
+if re.search(r"[:/@\s]", _email_host) and not is_ip(_email_host):
     raise InvalidSetting("EMAIL_HOST must be only a host name. Set the port in EMAIL_PORT.")
-EMAIL_PORT = read_port("EMAIL_PORT", 587)
-EMAIL_HOST_USER = read_text("EMAIL_HOST_USER")
-EMAIL_HOST_PASSWORD = read_secret("EMAIL_HOST_PASSWORD")
+_email_port = read_port("EMAIL_PORT", 587)
 # Port 465 uses implicit TLS (RFC 8314).
 _email_security = read_choice(
-    "EMAIL_SECURITY", ("starttls", "tls", "none"), "tls" if EMAIL_PORT == _SMTPS_PORT else "starttls"
+    "EMAIL_SECURITY", ("starttls", "tls", "none"), "tls" if _email_port == _SMTPS_PORT else "starttls"
 )
-EMAIL_USE_TLS, EMAIL_USE_SSL = _email_security == "starttls", _email_security == "tls"
-if EMAIL_HOST:
+MAILERS = {
+    "default": {
+        "BACKEND": "django.core.mail.backends.smtp.EmailBackend",
+        "OPTIONS": {
+            "host": _email_host,
+            "port": _email_port,
+            "username": read_text("EMAIL_HOST_USER"),
+            "password": read_secret("EMAIL_HOST_PASSWORD"),
+            "use_tls": _email_security == "starttls",
+            "use_ssl": _email_security == "tls",
+            "timeout": 20,
+        },
+    }
+}
+if _email_host:
     DEFAULT_FROM_EMAIL = require_text("EMAIL_FROM")
     if not re.fullmatch(r"[^@\n]+@[^@\s]+", DEFAULT_FROM_EMAIL):
         raise InvalidSetting("EMAIL_FROM must be an e-mail address.")
@@ -187,5 +197,5 @@ QUORATE = (QUORATE | _limits | _tokens) | {
     "CHAINS_WITHOUT_BLOOMS": read_chain_ids("CHAINS_WITHOUT_BLOOMS"),
     "SITE_URL": parse_origin("SITE_URL", read_text("SITE_URL", f"https://{_public_host}")),
     "MIN_SOFTWARE": _min_software,
-    "LETTERS": bool(EMAIL_HOST),
+    "LETTERS": bool(_email_host),
 }

@@ -135,7 +135,7 @@ def _derive_schemas(views: Iterable[Any]) -> tuple[dict[Any, Schema], dict[str, 
     types = [Error, *(each for op in operations for each in (op.response, *op.other_responses) if each)]
     schemas, components = msgspec.json.schema_components(types, ref_template=ref("{name}")["$ref"])
     for component in components.values():
-        # A response has no undeclared fields, which a TypedDict cannot express in Python 3.11.
+        # A response has no undeclared fields, which a TypedDict cannot express in Python 3.14.
         component["additionalProperties"] = False
     # msgspec makes components only of classes. A list with a title becomes a component too.
     components |= {schema["title"]: schema for schema in schemas if "title" in schema}

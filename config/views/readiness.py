@@ -64,7 +64,7 @@ class _Run:
     checks: dict[str, str]
     age_s: float | None = None
     started_at: float = field(default_factory=time.monotonic)
-    finished: "futures.Future[None]" = field(default_factory=futures.Future)
+    finished: futures.Future[None] = field(default_factory=futures.Future)
 
 
 class _CheckGroup:

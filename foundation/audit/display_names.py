@@ -21,7 +21,7 @@ def resolve_labels(labels: Iterable[str]) -> dict[str, str]:
     for kind, keys in ids.items():
         try:
             rows = MODELS[kind]._base_manager.in_bulk(list(keys))
-        except (ValidationError, ValueError):
+        except ValidationError, ValueError:
             continue  # An invalid id means that the log was edited, which `audit verify` reports.
         result |= {f"{kind}:{key}": str(row) for key, row in rows.items()}
     return result

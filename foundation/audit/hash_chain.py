@@ -27,7 +27,7 @@ class AuditEntry:
     hash: str
 
     @classmethod
-    def from_json(cls, value: Json, path: str) -> "AuditEntry":
+    def from_json(cls, value: Json, path: str) -> AuditEntry:
         """Parse one line of an export. Raises WireError."""
         fields = FieldReader(value, path)
         texts = {name: fields.text(name, max_length=1 << 20, empty=True) for name in _TEXT_FIELDS}

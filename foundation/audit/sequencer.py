@@ -61,7 +61,9 @@ def append_batch(pending: QuerySet[Any], row_model: Any) -> bool:
     rows = []
     for _, *values in events:
         sequence += 1
-        fields = dict(zip(_CONTENT, values, strict=True), sequence=sequence, previous_hash=previous_hash)
+        fields: dict[str, Any] = dict(
+            zip(_CONTENT, values, strict=True), sequence=sequence, previous_hash=previous_hash
+        )
         try:
             previous_hash = entry_hash(AuditEntry(**fields, hash=""))
         except CanonicalError as error:

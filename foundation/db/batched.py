@@ -2,17 +2,16 @@
 
 from collections.abc import Generator, Sequence
 from itertools import chain, islice
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from foundation.db.compiled_queries import BoundQuery, execute_batch
 from foundation.db.raw_sql import RawSql
 
-T = TypeVar("T")
 # An operation yields the statements of a round trip, is sent the rows of each, and returns its result.
-Batched: TypeAlias = Generator[Sequence[BoundQuery | RawSql], list[list[Any]], T]
+type Batched[T] = Generator[Sequence[BoundQuery | RawSql], list[list[Any]], T]
 
 
-def run_batched(operation: Batched[T]) -> T:
+def run_batched[T](operation: Batched[T]) -> T:
     """Run the operation and return its result."""
     try:
         statements = next(operation)

@@ -11,11 +11,11 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import nullcontext
 from functools import cache
 from operator import itemgetter
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from django.core.exceptions import EmptyResultSet
 from django.db import DEFAULT_DB_ALIAS, connection, transaction
-from django.db.models import QuerySet, Value
+from django.db.models import FETCH_ONE, QuerySet, Value
 from django.db.models.query import (
     FlatValuesListIterable,
     ModelIterable,
@@ -26,10 +26,8 @@ from django.db.models.query import (
 from foundation.db import raw_sql
 from foundation.db.raw_sql import RawSql
 
-Row = TypeVar("Row")
 
-
-class CompiledQuery(Generic[Row]):
+class CompiledQuery[Row]:
     """A queryset with named parameters. Calling it with keyword arguments returns all its rows as a list.
 
     `build` receives the parameters and returns the queryset. Pass each value as its column stores it: a
@@ -37,7 +35,7 @@ class CompiledQuery(Generic[Row]):
     `prefetch_related` and `values()` raise TypeError on both databases.
     """
 
-    def __init__(self, build: Callable[..., "QuerySet[Any, Row]"]) -> None:
+    def __init__(self, build: Callable[..., QuerySet[Any, Row]]) -> None:
         self._build = build
         # There is one plan for each length of the list parameters. None means that no row can match.
         self._plans: dict[frozenset[tuple[str, int]], _Plan | None] = {}
@@ -45,20 +43,20 @@ class CompiledQuery(Generic[Row]):
     def __call__(self, **values: Any) -> list[Row]:
         return execute_batch(self.bind(**values))[0]
 
-    def bind(self, **values: Any) -> "BoundQuery":
+    def bind(self, **values: Any) -> BoundQuery:
         """Return the query with these values without running it, for a batch."""
         if any(value is None for value in values.values()):
             raise TypeError("a parameter cannot be None, because no comparison with NULL is true")
         return BoundQuery(self, values)
 
-    def _plan(self, values: dict[str, Any]) -> "_Plan | None":
+    def _plan(self, values: dict[str, Any]) -> _Plan | None:
         lengths = {name: _padded_length(value) for name, value in values.items() if isinstance(value, list)}
         key = frozenset(lengths.items())
         if key not in self._plans:
             self._plans[key] = self._compile(values.keys() - lengths.keys(), lengths)
         return self._plans[key]
 
-    def _compile(self, scalars: Collection[str], lengths: dict[str, int]) -> "_Plan | None":
+    def _compile(self, scalars: Collection[str], lengths: dict[str, int]) -> _Plan | None:
         placeholders: dict[str, Any] = {name: Value(_Placeholder(name)) for name in scalars}
         for name, length in lengths.items():
             placeholders[name] = [Value(_Placeholder(name, position)) for position in range(length)]
@@ -132,7 +130,7 @@ def _execute_on_sqlite(statement: BoundQuery | RawSql) -> list[Any]:
         return cursor.fetchall() if cursor.description else []
 
 
-def _supported(queryset: "QuerySet[Any, Row]") -> "QuerySet[Any, Row]":
+def _supported[Row](queryset: QuerySet[Any, Row]) -> QuerySet[Any, Row]:
     """Return the queryset. Raise TypeError if a compiled plan would not return the same rows."""
     internals: Any = queryset
     if internals._prefetch_related_lookups:
@@ -162,7 +160,7 @@ def _padded_length(values: list[Any]) -> int:
 class _Plan:
     """The SQL of a queryset with placeholders, and the functions that convert its database rows."""
 
-    def __init__(self, queryset: "QuerySet[Any, Any]") -> None:
+    def __init__(self, queryset: QuerySet[Any, Any]) -> None:
         compiler: Any = queryset.query.get_compiler(connection=connection)
         sql, parameters = compiler.as_sql()
         self._placeholders = [each for each in parameters if isinstance(each, _Placeholder)]
@@ -204,8 +202,7 @@ def _row_factory(queryset: Any, compiler: Any) -> Callable[[Sequence[Any]], Any]
     info, annotations = compiler.klass_info, compiler.annotation_col_map or {}
     columns = slice(info["select_fields"][0], info["select_fields"][-1] + 1)
     names = [each[0].target.attname for each in compiler.select[columns]]
-    # The type stubs describe a later Django, which has one more parameter.
-    related = get_related_populators(info, compiler.select, DEFAULT_DB_ALIAS)  # type: ignore[call-arg]
+    related = get_related_populators(info, compiler.select, DEFAULT_DB_ALIAS, FETCH_ONE)
 
     def make_instance(row: Sequence[Any]) -> Any:
         instance = info["model"].from_db(DEFAULT_DB_ALIAS, names, row[columns])

@@ -6,7 +6,7 @@ the kernel on the other side still acknowledges every packet.
 
 import logging
 import time
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import psycopg
 from psycopg.abc import PQGen
@@ -15,8 +15,6 @@ from psycopg_pool import ConnectionPool
 from foundation.app_settings import app_settings
 
 logger = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 
 class _NoReplyError(psycopg.OperationalError):
@@ -44,7 +42,7 @@ class FailoverConnection(psycopg.Connection[Any]):
         FailoverConnection._last_server = connection.info.host, str(connection.info.port)
         return connection
 
-    def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
+    def wait[T](self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         """Run one exchange with the server. Raises OperationalError if the server is silent.
 
         The query is not cancelled. That would make a commit visible that still waits for a synchronous
@@ -75,7 +73,7 @@ def keep_reconnecting(pool: ConnectionPool[Any]) -> None:
         pool.check()
 
 
-def _limit_silence(exchange: PQGen[T]) -> PQGen[T]:
+def _limit_silence[T](exchange: PQGen[T]) -> PQGen[T]:
     """Run `exchange`, and raise `_NoReplyError` if its socket is not ready for DATABASE_TIMEOUT_S.
 
     psycopg resumes a waiting generator several times a second, with a false value if the socket is not ready.

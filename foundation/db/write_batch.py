@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import cache
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.db.models import BooleanField, CharField, DateTimeField, IntegerField, Model, TextField, UUIDField
@@ -15,13 +15,12 @@ from django.db.models import BooleanField, CharField, DateTimeField, IntegerFiel
 from foundation.db.batched import Batched, gather, run_batched
 from foundation.db.raw_sql import RawSql
 
-T = TypeVar("T")
 # psycopg takes the values of these fields without conversion.
 _NATIVE_FIELDS = (CharField, TextField, IntegerField, BooleanField, DateTimeField, UUIDField)
-_pending: ContextVar[dict["WriteQueue[Any]", list[Any]] | None] = ContextVar("pending writes", default=None)
+_pending: ContextVar[dict[WriteQueue[Any], list[Any]] | None] = ContextVar("pending writes", default=None)
 
 
-class WriteQueue(Generic[T]):
+class WriteQueue[T]:
     """A queue of items of one kind, such as audit rows, that are written when `batched_writes` ends.
 
     `write` receives all pending items. Queues with a lower `order` send their statements first. With

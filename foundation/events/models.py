@@ -13,6 +13,7 @@ from typing import Any, ClassVar, Self
 
 from django.db import models
 from django.db.models import Q
+from django.db.models.fetch_modes import FetchMode
 from django.utils import timezone
 
 from foundation.runtime.models import Leased
@@ -63,9 +64,16 @@ class OutboxEvent(models.Model):
 
     # The type stubs describe a later Django, which has one more parameter.
     @classmethod
-    def from_db(cls, db: str | None, field_names: Collection[str], values: Collection[Any]) -> Self:  # type: ignore[override]
+    def from_db(
+        cls,
+        db: str | None,
+        field_names: Collection[str],
+        values: Collection[Any],
+        *,
+        fetch_mode: FetchMode | None = None,
+    ) -> Self:
         """Build an event from its row, and complete its data from its template."""
-        event = super().from_db(db, field_names, values)
+        event = super().from_db(db, field_names, values, fetch_mode=fetch_mode)
         if "data" in field_names and event.template_key is not None:
             event.data = json.loads(_load_template(event.template_key)) | event.data
         return event

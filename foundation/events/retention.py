@@ -34,7 +34,7 @@ def measure_event_backlog(now: datetime) -> float:
     return pruning.measure_backlog(_select_deletable(), "created_at", _cutoff(now))
 
 
-def _select_deletable() -> "QuerySet[OutboxEvent]":
+def _select_deletable() -> QuerySet[OutboxEvent]:
     return OutboxEvent.objects.exclude(sequence__gte=newest_sequence())
 
 

@@ -2,22 +2,18 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
 from weakref import WeakKeyDictionary
 
 from django.db import OperationalError
 
 from foundation.runtime.thread_pool import run_in_thread
 
-T = TypeVar("T")
-R = TypeVar("R")
-
 # The next batch starts without waiting for a batch that takes this long. That batch is waiting for a lock or
 # a silent connection, which must not delay all other callers.
 _MAX_BLOCKING_S = 2.0
 
 
-class _PendingCalls(Generic[T, R]):
+class _PendingCalls[T, R]:
     """The calls that are waiting on one event loop, and the task that processes them."""
 
     def __init__(self) -> None:
@@ -27,7 +23,7 @@ class _PendingCalls(Generic[T, R]):
         self.batches: set[asyncio.Task[None]] = set()
 
 
-class Coalescer(Generic[T, R]):
+class Coalescer[T, R]:
     """An async callable that collects the calls that arrive during one batch and runs them as the next batch.
 
     `work` takes up to `limit` items and returns one result for each. A result that is an exception is raised

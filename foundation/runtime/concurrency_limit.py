@@ -6,17 +6,14 @@ starve the requests of the nodes. A request that waits here holds neither a thre
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
-from typing import TypeVar
 from weakref import WeakValueDictionary
-
-T = TypeVar("T")
 
 # A few requests run at once, so that one can use the lock while the others wait for an RPC provider.
 MAX_CONCURRENT = 4
-_semaphores: "WeakValueDictionary[Hashable, asyncio.Semaphore]" = WeakValueDictionary()
+_semaphores: WeakValueDictionary[Hashable, asyncio.Semaphore] = WeakValueDictionary()
 
 
-async def run_limited(key: Hashable | None, run: Callable[[], Awaitable[T]]) -> T:
+async def run_limited[T](key: Hashable | None, run: Callable[[], Awaitable[T]]) -> T:
     """Await `run` when it is this request's turn among those with `key`. None means no limit."""
     if key is None:
         return await run()

@@ -6,7 +6,7 @@ from typing import Any
 from django.db.models import QuerySet
 
 
-def distinct_values(rows: "QuerySet[Any]", column: str) -> Iterator[Any]:
+def distinct_values(rows: QuerySet[Any], column: str) -> Iterator[Any]:
     """Yield the values in ascending order, with one index lookup for each. DISTINCT would read every row."""
     values = rows.order_by(column).values_list(column, flat=True)
     value = values.first()

@@ -11,15 +11,15 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, Generic
+from typing import Any
 
-from django.db.models import F, QuerySet
+from django.db.models import F, Model, QuerySet
 from django.utils.module_loading import autodiscover_modules
 
 from foundation.app_settings import app_settings
 from foundation.runtime import db_clock, job_failures, lease_renewer, polling
 from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.leases import DueTimeLease, Lease, LeaseLost, R, unleased
+from foundation.runtime.leases import DueTimeLease, Lease, LeaseLost, unleased
 from foundation.runtime.models import Leased
 from foundation.runtime.task_queue import Queue
 
@@ -28,17 +28,17 @@ logger = logging.getLogger(__name__)
 NOW = timedelta(0)
 FIRST_BACKOFF, _MAX_BACKOFF = timedelta(seconds=5), timedelta(minutes=1)
 _MAX_ROWS_PER_POLL = 500
-_kinds: dict[str, "Job[Any]"] = {}
+_kinds: dict[str, Job[Any]] = {}
 
 
 @dataclass(eq=False)
-class Job(Generic[R]):
+class Job[R: Model]:
     """A kind of job. Creating it registers it, so its app's `tasks.py` must import it."""
 
     name: str
     queue: Queue
     # This selects the rows that have work, now or later. It must have no join (`Lease.claim`).
-    rows: Callable[[], "QuerySet[R]"]
+    rows: Callable[[], QuerySet[R]]
     # The step returns the pause before the row's next step, or its time, or None if no step is needed.
     step: Callable[[Lease[R]], timedelta | datetime | None]
     # This is the column or the annotation with the time at which a row is due.
@@ -57,7 +57,7 @@ class Job(Generic[R]):
         self._pool = KeyedPool(self.name, self.run_next, self.threads)
         _kinds[self.name] = self
 
-    def select_due(self) -> "QuerySet[R]":
+    def select_due(self) -> QuerySet[R]:
         """Select the rows that are due and have no worker, the longest overdue first."""
         rows = self.rows().filter(**{f"{self.due_at}__lte": db_clock.now_for_write()}).order_by(self.due_at)
         return rows.filter(unleased()) if issubclass(rows.model, Leased) else rows

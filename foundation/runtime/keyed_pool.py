@@ -8,13 +8,11 @@ import logging
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Generic, TypeVar
 
 from foundation.runtime.thread_pool import release_connection
 
 logger = logging.getLogger(__name__)
 
-K = TypeVar("K")
 
 # At exit, the executor works off its whole queue while the main thread still counts as alive. Only this
 # private hook runs earlier than that.
@@ -22,7 +20,7 @@ _exiting = threading.Event()
 threading._register_atexit(_exiting.set)  # type: ignore[attr-defined]
 
 
-class KeyedPool(Generic[K]):
+class KeyedPool[K]:
     """A pool that calls `run(key)`, and calls it again while it returns True.
 
     `size` returns the number of threads. It is called on first use, when the settings are loaded. A thread

@@ -6,13 +6,11 @@ has stalled from writing after another worker has taken over.
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from django.db.models import Case, DateTimeField, F, Model, Q, QuerySet, When
 
 from foundation.runtime import db_clock
-
-R = TypeVar("R", bound=Model)
 
 
 class LeaseLost(Exception):
@@ -20,7 +18,7 @@ class LeaseLost(Exception):
 
 
 @dataclass(eq=False)
-class Lease(Generic[R]):
+class Lease[R: Model]:
     """The right to process a `Leased` row until its `leased_until`.
 
     `token` matches the row until the next claim. `seconds` is how long the lease lasts unless it is renewed.
@@ -34,7 +32,7 @@ class Lease(Generic[R]):
     marker: tuple[str, datetime] | None = None
 
     @classmethod
-    def claim(cls, rows: "QuerySet[R]", *, seconds: float, due_at: str = "", **changes: Any) -> Self | None:
+    def claim(cls, rows: QuerySet[R], *, seconds: float, due_at: str = "", **changes: Any) -> Self | None:
         """Lease the first free row in `rows`, if there is one, and write `changes` to it in the same UPDATE.
 
         `rows` must have no join, which would move its conditions to a subquery that is not checked again.
@@ -50,7 +48,7 @@ class Lease(Generic[R]):
                 )
         return None
 
-    def fenced_row(self) -> "QuerySet[R]":
+    def fenced_row(self) -> QuerySet[R]:
         """Return a queryset that matches the row only while no other worker has claimed it."""
         rows: QuerySet[R] = type(self.row)._default_manager.filter(pk=self.row.pk, **self.token)
         return rows
@@ -82,7 +80,7 @@ class Lease(Generic[R]):
         self.fenced_row().update(fence=F("fence") + 1, leased_until=None)
 
 
-class DueTimeLease(Lease[R]):
+class DueTimeLease[R: Model](Lease[R]):
     """A lease on a row without the columns of `Leased`. The row's `look_at` is both its end and its token.
 
     Whatever changes the row's state also resets `look_at`, and ends the lease. Such a lease therefore only
@@ -90,7 +88,7 @@ class DueTimeLease(Lease[R]):
     """
 
     @classmethod
-    def claim(cls, rows: "QuerySet[R]", *, seconds: float, due_at: str = "", **changes: Any) -> Self | None:
+    def claim(cls, rows: QuerySet[R], *, seconds: float, due_at: str = "", **changes: Any) -> Self | None:
         """Lease the first row whose `look_at` is empty or has passed. Its columns are loaded on first use."""
         free = rows.filter(Q(look_at=None) | Q(look_at__lte=db_clock.now_for_write()))
         while (found := free.values_list("pk", db_clock.now_column()).first()) is not None:

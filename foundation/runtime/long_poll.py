@@ -3,13 +3,10 @@
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable
-from typing import TypeVar
 
 from foundation.app_settings import app_settings
 from foundation.runtime import pubsub, shutdown
 from foundation.runtime.thread_pool import run_in_thread
-
-T = TypeVar("T")
 
 # A lost wake-up (Redis is down, or a process died right after its commit) delays a poll by at most this.
 _RECHECK_S = 2.0
@@ -19,7 +16,7 @@ _MAX_POLLS = 4
 _polls: defaultdict[str, list[pubsub.Subscription]] = defaultdict(list)
 
 
-async def poll_until(
+async def poll_until[T](
     done: Callable[[T], bool],
     value: T,
     read: Callable[[], T],
@@ -40,7 +37,7 @@ async def poll_until(
     return value
 
 
-async def run_long_poll(
+async def run_long_poll[T](
     value: T,
     read: Callable[[], T],
     *,

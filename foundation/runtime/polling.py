@@ -2,14 +2,14 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, TypeAlias
+from typing import Any
 
 from django.core.exceptions import EmptyResultSet
 from django.db import connection
 from django.db.models import QuerySet
 from django.dispatch import Signal
 
-Work: TypeAlias = Mapping[Callable[[], object], Sequence["QuerySet[Any]"]]
+type Work = Mapping[Callable[[], object], Sequence["QuerySet[Any]"]]
 # A poll sends this signal before it calls any function.
 work_found = Signal()
 

@@ -29,7 +29,7 @@ def run_in_turns(pruners: Mapping[str, Iterator[int]]) -> dict[str, int]:
     return deleted
 
 
-def delete_in_batches(expired: "QuerySet[Any]", *, order_by: str) -> Iterator[int]:
+def delete_in_batches(expired: QuerySet[Any], *, order_by: str) -> Iterator[int]:
     """Delete the rows and their dependent rows, one transaction for each batch, and yield the counts.
 
     `order_by` names the indexed column that `expired` compares with a cutoff. The order makes the database
@@ -40,7 +40,7 @@ def delete_in_batches(expired: "QuerySet[Any]", *, order_by: str) -> Iterator[in
         yield expired.model._default_manager.filter(pk__in=ids).only("pk").delete()[0]
 
 
-def measure_backlog(rows: "QuerySet[Any]", column: str, cutoff: datetime) -> float:
+def measure_backlog(rows: QuerySet[Any], column: str, cutoff: datetime) -> float:
     """Return by how many seconds the oldest value of an indexed column precedes `cutoff`, or 0."""
     oldest = rows.filter(**{f"{column}__lt": cutoff}).order_by(column).values_list(column, flat=True).first()
     return (cutoff - oldest).total_seconds() if oldest else 0.0

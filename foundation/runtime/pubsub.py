@@ -18,7 +18,6 @@ import threading
 from collections import deque
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from itertools import chain
-from typing import TypeVar
 from weakref import WeakKeyDictionary
 
 from django.db import transaction
@@ -96,9 +95,6 @@ class PayloadSubscription(Subscription):
         return payloads
 
 
-S = TypeVar("S", bound=Subscription)
-
-
 class _SubscriptionRegistry:
     """The subscriptions of this process, by key."""
 
@@ -137,7 +133,7 @@ class _SubscriptionRegistry:
 
 
 _registry = _SubscriptionRegistry()
-_listeners: "WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Task[None]]" = WeakKeyDictionary()
+_listeners: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Task[None]] = WeakKeyDictionary()
 _token = secrets.token_hex(8)
 
 
@@ -152,7 +148,9 @@ def subscribe_with_payloads(key: str) -> contextlib.AbstractAsyncContextManager[
 
 
 @contextlib.asynccontextmanager
-async def _open_subscription(keys: tuple[str, ...], subscription_class: type[S]) -> AsyncIterator[S]:
+async def _open_subscription[S: Subscription](
+    keys: tuple[str, ...], subscription_class: type[S]
+) -> AsyncIterator[S]:
     if app_settings.WAKEUPS == "redis":
         _ensure_listener()
     subscription = subscription_class()

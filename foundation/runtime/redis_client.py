@@ -70,7 +70,7 @@ class FailFastRedis(redis.Redis):
         report = self._breaker.succeeded
         try:
             return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
-        except (redis.TimeoutError, MasterNotFoundError):
+        except redis.TimeoutError, MasterNotFoundError:
             report = self._breaker.failed
             raise
         finally:
@@ -94,7 +94,7 @@ def redis_client(url: str, timeout_s: float) -> redis.Redis:
 async def subscriber_client(url: str, timeout_s: float) -> AsyncIterator[redis.asyncio.Redis]:
     """Open a new asyncio client for a subscription."""
     # With protocol 3, the client would format a log line for every message.
-    options = socket_options(timeout_s) | {"protocol": 2}
+    options: dict[str, Any] = socket_options(timeout_s) | {"protocol": 2}
     async with AsyncExitStack() as clients:
         if (address := SentinelAddress.parse(url)) is None:
             client = redis.asyncio.Redis.from_url(url, **options)

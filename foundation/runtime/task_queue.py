@@ -82,7 +82,7 @@ def _enqueue_below(limit: int, task: str, queue: str | None = None) -> None:
     try:
         if _count_queued_tasks(task, queue) >= limit:
             return
-    except (OperationalError, RedisError, OSError):
+    except OperationalError, RedisError, OSError:
         return
     enqueue(task, queue=queue)
 

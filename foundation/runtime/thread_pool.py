@@ -13,13 +13,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from queue import Empty, SimpleQueue
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
 
-T = TypeVar("T")
 # A job does its work and returns a function that reports the result.
-_Job: TypeAlias = Callable[[], Callable[[], None]]
+type _Job = Callable[[], Callable[[], None]]
 
 # There are as many threads as pooled database connections (config.database).
 _MAX_THREADS = 16
@@ -79,7 +78,7 @@ class LifoThreadPool:
 POOL = LifoThreadPool()
 
 
-async def run_in_thread(work: Callable[[], T]) -> T:
+async def run_in_thread[T](work: Callable[[], T]) -> T:
     """Run `work` in a pool thread. Afterwards the caller holds neither a thread nor a connection.
 
     Raises OperationalError if all threads were busy for too long, which happens while the database is down.

@@ -51,7 +51,7 @@ def get_account(vault: Vault, network: str) -> BitcoinAccount:
     return account
 
 
-def select_accounts(vaults: Iterable[Vault]) -> "QuerySet[BitcoinAccount]":
+def select_accounts(vaults: Iterable[Vault]) -> QuerySet[BitcoinAccount]:
     """Select the vaults' accounts that are being scanned. Without a connected network, no query is made."""
     rows = BitcoinAccount.objects.filter(vault__in=vaults, network__in=configured_networks())
     return rows.exclude(first_block=None).order_by("network")

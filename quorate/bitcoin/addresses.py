@@ -83,11 +83,11 @@ def watch_skipped_addresses(account: BitcoinAccount) -> None:
             account.save(update_fields=["unwatched"])
 
 
-def select_receiving(account: BitcoinAccount) -> "QuerySet[BitcoinAddress]":
+def select_receiving(account: BitcoinAccount) -> QuerySet[BitcoinAddress]:
     return account.addresses.filter(purpose=P2WPKH.purpose, branch=RECEIVING)
 
 
-def select_allocated(account: BitcoinAccount) -> "QuerySet[BitcoinAddress]":
+def select_allocated(account: BitcoinAccount) -> QuerySet[BitcoinAddress]:
     return account.addresses.exclude(external_id="")
 
 

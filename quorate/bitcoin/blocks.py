@@ -70,7 +70,7 @@ class Header:
         """Return the expected number of hashes for the target, like Bitcoin Core's GetBlockProof."""
         return 2**256 // (self.target + 1)
 
-    def check(self, rules: Consensus, number: int, parent: "Header | None") -> None:
+    def check(self, rules: Consensus, number: int, parent: Header | None) -> None:
         """Raise `InvalidBlock` unless the header has its proof of work and follows `parent`."""
         easiest = _expand_target(rules.easiest_bits)
         if parent and self.parent_hash != parent.hash:

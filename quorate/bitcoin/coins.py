@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 from django.db.models import Case, Exists, Model, OuterRef, Q, QuerySet, Subquery, Sum, Value, When
 
@@ -32,7 +32,6 @@ from tss.models import State, TssRequest
 from vaults.errors import wrong_state
 from wire.intents.sign_batch import MAX_PSBT_BYTES
 
-M = TypeVar("M", bound=Model)
 # For a longer list, Postgres may prefer reading the whole table to using its index.
 _LOOKUP_SIZE = 250
 # Transfers spend only this type, because its transaction id is known before signing.
@@ -60,7 +59,7 @@ class Balance:
         return self.available + self.reserved + self.pending + self.other_types
 
 
-def look_up(rows: "QuerySet[M]", column: str, values: Iterable[object]) -> Iterator[M]:
+def look_up[M: Model](rows: QuerySet[M], column: str, values: Iterable[object]) -> Iterator[M]:
     """Yield the rows that have one of any number of values in an indexed column."""
     remaining = iter(values)
     while chunk := list(islice(remaining, _LOOKUP_SIZE)):
@@ -72,7 +71,7 @@ def is_final(cursor: NetworkCursor) -> Q:
     return Q(block_number__lte=cursor.final_number, matures_in_block__lte=cursor.tip_number)
 
 
-def select_unspent(account: BitcoinAccount, pool: str = "", source: str = "") -> "QuerySet[Coin]":
+def select_unspent(account: BitcoinAccount, pool: str = "", source: str = "") -> QuerySet[Coin]:
     """Select the unspent coins of the account, or only those of a pool or of the script `source`."""
     rows = account.coins.filter(spent_by=None, awaits_rescan=False)
     return rows.filter(Q(pool=pool) if pool else Q(), Q(address__script=source) if source else Q())
@@ -84,7 +83,7 @@ def sum_by_address(account: BitcoinAccount) -> Subquery:
     return Subquery(own.annotate(total=Sum("amount")).values("total"))
 
 
-def select_open_attempts(account: BitcoinAccount) -> "QuerySet[BitcoinAttempt]":
+def select_open_attempts(account: BitcoinAccount) -> QuerySet[BitcoinAttempt]:
     """Select the attempts that reserve coins. A held transfer keeps the coins of its withdrawn request."""
     rows = BitcoinAttempt.objects.filter(transfer__account=account, transfer__state__in=OPEN_STATES)
     return rows.exclude(state=AttemptState.VOID, transfer__held=False)
@@ -114,7 +113,7 @@ def list_outpoints(spend: BitcoinSpend) -> list[str]:
     return [format_outpoint(each.txid, each.index) for each in spend.psbt.transaction.inputs]
 
 
-def _select_freezes(account: BitcoinAccount) -> "QuerySet[FrozenCoin]":
+def _select_freezes(account: BitcoinAccount) -> QuerySet[FrozenCoin]:
     return FrozenCoin.objects.filter(vault=account.vault_id, outpoint=OuterRef("outpoint"))
 
 
@@ -129,7 +128,7 @@ def _classify(account: BitcoinAccount, reserved: Collection[str]) -> Case:
     )
 
 
-def select_described(account: BitcoinAccount, reserved: Collection[str]) -> "QuerySet[Any]":
+def select_described(account: BitcoinAccount, reserved: Collection[str]) -> QuerySet[Any]:
     """Select the unspent coins with their `state` and `frozen_reason`. Raises `ProviderUnavailable`."""
     reason = Subquery(_select_freezes(account).values("reason"))
     rows = select_unspent(account).prefetch_related("address__account")
@@ -138,7 +137,7 @@ def select_described(account: BitcoinAccount, reserved: Collection[str]) -> "Que
 
 def select_spendable(
     account: BitcoinAccount, rate: int, reserved: Collection[str], pool: str = "", source: str = ""
-) -> "QuerySet[Coin]":
+) -> QuerySet[Coin]:
     """Select the available coins that are worth more than their fee. Raises `ProviderUnavailable`."""
     rows = select_unspent(account, pool, source).filter(
         is_final(accounts.get_current_cursor(account.network)),
@@ -149,7 +148,7 @@ def select_spendable(
     return rows.exclude(outpoint__in=reserved)
 
 
-def list_pools(rows: "QuerySet[Coin]") -> Iterator[str]:
+def list_pools(rows: QuerySet[Coin]) -> Iterator[str]:
     """Yield the vault's own pool, and then the others of these coins, of which the richest comes first."""
     yield ""
     pools = rows.exclude(pool="").values("pool").annotate(total=Sum("amount"))
@@ -157,7 +156,7 @@ def list_pools(rows: "QuerySet[Coin]") -> Iterator[str]:
 
 
 def list_fitting(
-    rows: "QuerySet[Coin]", payments: int, chosen: Sequence[Coin] = (), count: int = MAX_ITEMS
+    rows: QuerySet[Coin], payments: int, chosen: Sequence[Coin] = (), count: int = MAX_ITEMS
 ) -> list[Coin]:
     """Return up to `count` of the ordered rows that fit into one PSBT beside the chosen coins."""
     free = MAX_PSBT_BYTES - _OUTPUT_BYTES * (payments + MAX_CHANGE_OUTPUTS + 1) - _INPUT_BYTES

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Sequence
 from decimal import Decimal
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from chains.bitcoin.transfers import DECIMALS
 from foundation.app_settings import app_settings
@@ -27,7 +27,6 @@ from quorate.payments.failover import (
 )
 from vaults.errors import wrong_state
 
-T = TypeVar("T")
 REGTEST = "btc-regtest"
 # Rates are in satoshis per 1000 virtual bytes. An estimate above the maximum is not believed.
 MIN_RATE, MAX_ESTIMATE = 1000, 1_000_000
@@ -154,7 +153,7 @@ class BitcoinProvider(FailoverClient):
         """
         return self._ask_optional("getmempoolentry", partial(_read_descendant_fee, hashes))
 
-    def _ask_optional(self, method: str, request: Callable[[str], T]) -> T | None:
+    def _ask_optional[T](self, method: str, request: Callable[[str], T]) -> T | None:
         # Every new transfer asks, so none may wait for a dead URL only because the others cannot tell.
         current = [
             each for each in self._ranked() if not (each.is_behind or self._has_timed_out(each, method))
@@ -162,7 +161,7 @@ class BitcoinProvider(FailoverClient):
         working = [each for each in current if not self._is_demoted(each)]
         try:
             return self._ask(working or current, method, request, is_optional=True)
-        except (ProviderUnavailable, ProviderRefusal):
+        except ProviderUnavailable, ProviderRefusal:
             return None
 
     def broadcast(self, signed: str) -> str:
@@ -291,7 +290,7 @@ def _read_spenders(outpoints: Sequence[str], url: str) -> set[str]:
     return found
 
 
-def _read(url: str, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+def _read[T](url: str, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
     try:
         return parse_result(parse, _post(url, method, *parameters))
     except ProviderRefusal as error:

@@ -139,7 +139,7 @@ class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
             transfer.output_ids if payments else (),
         )
 
-    def select_deposits(self) -> "QuerySet[BitcoinDeposit]":
+    def select_deposits(self) -> QuerySet[BitcoinDeposit]:
         return self.deposits.prefetch_related("address__account")
 
     def locate(self, row: BitcoinDeposit) -> shown.Place:

@@ -23,7 +23,7 @@ from tss.errors import StaleRowError
 _PAUSE, _REGTEST_PAUSE = timedelta(seconds=15), timedelta(seconds=1)
 
 
-def _select_cursors() -> "QuerySet[NetworkCursor]":
+def _select_cursors() -> QuerySet[NetworkCursor]:
     return NetworkCursor.objects.filter(pk__in=configured_networks())
 
 
@@ -59,7 +59,7 @@ def _run_steps(lease: Lease[NetworkCursor]) -> bool:
     for account in rows.filter(pk__in=rows.filter(transfers__state__in=OPEN_STATES)):
         try:
             tracking.track_transfers(lease, account, has_all_blocks=has_all_blocks)
-        except (StaleRowError, VaultRestored):
+        except StaleRowError, VaultRestored:
             has_more = True
         except ProviderUnavailable as outage:
             error = error or outage.message

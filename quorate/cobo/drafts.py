@@ -135,7 +135,7 @@ class Draft:
     payment: tuple[OrderedTransfers | BitcoinOrder, Any] | None
 
     @classmethod
-    def prepare(cls, organisation: Organisation, type: str, signed_call: SignedHttpRequest) -> "Draft":
+    def prepare(cls, organisation: Organisation, type: str, signed_call: SignedHttpRequest) -> Draft:
         """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
         # Composing the accents in typed data would change what is signed, so they are refused there.
         fields = parse_json(signed_call.message.split(b"|", 4)[4], compose=type != "MessageSign")

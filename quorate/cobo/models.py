@@ -28,7 +28,7 @@ class Wallet(models.Model):
         return self.name
 
     @property
-    def bitcoin_addresses(self) -> "models.QuerySet[BitcoinAddress]":
+    def bitcoin_addresses(self) -> models.QuerySet[BitcoinAddress]:
         return BitcoinAddress.objects.filter(pool=str(self.pk)).select_related("account")
 
 

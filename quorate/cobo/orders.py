@@ -81,7 +81,7 @@ def place_once(order: Order, place: Callable[[], UUID]) -> UUID:
     try:
         with transaction.atomic():
             return find_earlier(order) or place()
-    except (IntegrityError, ServiceError):
+    except IntegrityError, ServiceError:
         if earlier := find_earlier(order):
             return earlier
         raise

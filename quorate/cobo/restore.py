@@ -31,7 +31,7 @@ from wire.signing.signed_request import SignedHttpRequest
 HELD = "held"
 
 
-def select_waiting() -> "QuerySet[Order]":
+def select_waiting() -> QuerySet[Order]:
     return Order.objects.filter(entry__status=statuses.AWAITING_CALLBACK.name)
 
 

@@ -9,7 +9,7 @@ from vaults.models import Organisation
 from vaults.selectors import parse_id
 
 
-def select_wallets(organisation: Organisation) -> "QuerySet[Wallet]":
+def select_wallets(organisation: Organisation) -> QuerySet[Wallet]:
     return Wallet.objects.filter(vault__organisation=organisation).select_related("vault")
 
 
@@ -19,7 +19,7 @@ def get_wallet(organisation: Organisation, wallet_id: str) -> Wallet:
     raise not_found("wallet")
 
 
-def select_entries(organisation: Organisation) -> "QuerySet[Entry]":
+def select_entries(organisation: Organisation) -> QuerySet[Entry]:
     rows = Entry.objects.filter(organisation=organisation).prefetch_related("request")
     for each in list_adapters():
         rows = rows.select_related(*each.joined) if each.joined else rows

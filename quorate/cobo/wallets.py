@@ -40,7 +40,7 @@ def new_address_id() -> str:
     return f"cobo:{secrets.token_hex(16)}"
 
 
-def require_all(watched: "QuerySet[Any]", first: int, last: int) -> None:
+def require_all(watched: QuerySet[Any], first: int, last: int) -> None:
     if last < first or watched.count() <= last - first:
         raise wrong_state(f"The vault does not watch all addresses from index {first} to {last}.")
 

@@ -36,7 +36,7 @@ from wire.signing.signed_request import SignedHttpRequest
 PATIENCE, _PAUSE = timedelta(minutes=7), timedelta(seconds=10)
 
 
-def _select_orders() -> "QuerySet[Order]":
+def _select_orders() -> QuerySet[Order]:
     return Order.objects.exclude(
         Exists(Entry.objects.filter(pk=OuterRef("entry"), request__state__in=OPEN_STATES))
     )

@@ -2,7 +2,6 @@
 
 import uuid
 from dataclasses import dataclass
-from typing import TypeVar
 
 from django.contrib.auth.models import User
 from django.db.models import FilteredRelation, Model, Q, QuerySet
@@ -11,7 +10,6 @@ from django.http import HttpRequest
 from vaults.models import Node, Organisation, Role
 from vaults.scopes import role_allows
 
-M = TypeVar("M", bound=Model)
 _CACHE_ATTRIBUTE = "quorate_viewer"
 
 
@@ -38,7 +36,7 @@ class Viewer:
         """Return whether the viewer owns the node. Load `owner` with the node."""
         return node.owner is not None and node.owner.user_id == self.user.pk
 
-    def filter_visible(self, rows: "QuerySet[M]", organisation_path: str) -> "QuerySet[M]":
+    def filter_visible[M: Model](self, rows: QuerySet[M], organisation_path: str) -> QuerySet[M]:
         """Filter a queryset to the rows that the viewer may see.
 
         `organisation_path` is the ORM lookup from the model to its organisation.

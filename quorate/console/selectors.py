@@ -62,7 +62,7 @@ def count_waiting(viewer: Viewer) -> int:
     return _waiting_requests(viewer).prefetch_related(None).values("pk")[:_LIST_LIMIT].count()
 
 
-def _waiting_requests(viewer: Viewer) -> "QuerySet[TssRequest]":
+def _waiting_requests(viewer: Viewer) -> QuerySet[TssRequest]:
     """Return the requests that await the viewer's vote, or any vote in an organisation they administer.
 
     A superuser gets all requests that await approval.
@@ -75,7 +75,7 @@ def _waiting_requests(viewer: Viewer) -> "QuerySet[TssRequest]":
     return prefetch_votes(rows)
 
 
-def filter_awaiting_own_vote(viewer: Viewer, rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
+def filter_awaiting_own_vote(viewer: Viewer, rows: QuerySet[TssRequest]) -> QuerySet[TssRequest]:
     """Filter requests to those that wait for the vote of one of the viewer's nodes."""
     return rows.filter(_has_own_open_vote(viewer), state=State.AWAITING_APPROVAL)
 
@@ -91,7 +91,7 @@ def open_requests(viewer: Viewer, vault: Vault, size: int) -> tuple[list[InboxIt
     return [_inbox_item(viewer, row) for row in newest[:size]], len(newest) > size
 
 
-def prefetch_votes(rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
+def prefetch_votes(rows: QuerySet[TssRequest]) -> QuerySet[TssRequest]:
     """Return the requests with everything that their tallies and `own_open_votes` read."""
     voters = Voter.objects.select_related("node__owner").order_by("pk")
     return rows.select_related("vault", "target_group").prefetch_related(
@@ -103,7 +103,7 @@ def _inbox_item(viewer: Viewer, request: TssRequest) -> InboxItem:
     try:
         # The sentences that nodes share with the console give a test network only by its id.
         sentence = re.sub(r"(?<= on )chain \d+", lambda x: chain_name(x[0]), summary_sentence(request))
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         sentence = ""
     return InboxItem(request, sentence, tallies_or_empty(request), own_open_votes(viewer, request))
 
@@ -143,7 +143,7 @@ def newest_requests(viewer: Viewer, *, limit: int = 10) -> list[TssRequest]:
     return list(newest_first(viewer, rows)[:limit])
 
 
-def newest_first(viewer: Viewer, rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
+def newest_first(viewer: Viewer, rows: QuerySet[TssRequest]) -> QuerySet[TssRequest]:
     """Order requests from newest to oldest, in a way that an index supports for this viewer."""
     # Across all organisations the primary key's index is used, because ids start with the creation time.
     return rows.order_by("-id") if viewer.is_superuser else rows.order_by("-created_at", "-id")
@@ -217,7 +217,7 @@ class HealthSummary:
 def health(viewer: Viewer) -> HealthSummary:
     """Return the health summary of the vaults, nodes and webhook endpoints that the viewer may see."""
 
-    def vaults(groups: "QuerySet[Group]") -> int:
+    def vaults(groups: QuerySet[Group]) -> int:
         return viewer.filter_visible(groups, "vault__organisation").values("vault").distinct().count()
 
     since = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
@@ -265,7 +265,7 @@ def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
     return describe_nodes(nodes, viewer.filter_visible(Vault.objects.all(), "organisation"))
 
 
-def audit_rows(request: TssRequest) -> "QuerySet[AuditRow]":
+def audit_rows(request: TssRequest) -> QuerySet[AuditRow]:
     """Return the audit log rows about a request, in the order of the chain."""
     rows = current_rows().filter(
         organisation_id=str(request.organisation_id), subject=f"tss_request:{request.id}"

@@ -1,7 +1,7 @@
 """The changes of deposits in one transaction, which are stored together with their webhook events."""
 
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 from uuid import UUID
 
 from django.dispatch import Signal
@@ -17,10 +17,7 @@ ROWS_PER_WRITE = 500
 deposits_changed = Signal()
 
 
-D = TypeVar("D", bound=BaseDeposit)
-
-
-class BaseChanges(Generic[D]):
+class BaseChanges[D: BaseDeposit]:
     """Changed deposits. Call `save` and `emit_events` in a transaction that has locked the chain's cursor."""
 
     def __init__(

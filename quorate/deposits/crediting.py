@@ -44,4 +44,4 @@ def explain_not_creditable(
         is_unknown = transfer.pk in unmarked if transfer else deposit.internal
         return NotCreditable.UNKNOWN_TRANSFER if is_unknown else None
 
-    return list(map(explain, deposits, transfers))
+    return list(map(explain, deposits, transfers, strict=True))

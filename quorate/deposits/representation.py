@@ -33,7 +33,8 @@ def _find_transfers(deposits: Sequence[Deposit]) -> list[Transfer | None]:
 def serialize_deposits(deposits: Sequence[Deposit]) -> list[responses.Deposit]:
     """Serialize deposits with at most four queries. Load `address` with them."""
     transfers = _find_transfers(deposits)
-    return list(map(_serialize_deposit, deposits, transfers, explain_not_creditable(deposits, transfers)))
+    reasons = explain_not_creditable(deposits, transfers)
+    return list(map(_serialize_deposit, deposits, transfers, reasons, strict=True))
 
 
 def serialize_deposit(deposit: Deposit) -> responses.Deposit:

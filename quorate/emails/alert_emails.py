@@ -102,7 +102,7 @@ def compose_for_freeze(email: FreezeLetter) -> tuple[str, str] | None:
     )
 
 
-def select_due_for_deletions() -> "QuerySet[Any]":
+def select_due_for_deletions() -> QuerySet[Any]:
     """Select each deleted group with each administrator and Main holder, as `member`, who was not told."""
     members = "vault__organisation__members"
     main_seats = Holder.objects.filter(

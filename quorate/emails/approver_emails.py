@@ -39,7 +39,7 @@ from wire.node_api.node_api_limits import WRONG_CODE
 _BATCH = 200
 
 
-def select_subjects() -> list["QuerySet[Any]"]:
+def select_subjects() -> list[QuerySet[Any]]:
     """Select everything that an e-mail can be about. Without such a row, no e-mail is due."""
     return [
         TssRequest.objects.filter(state__in=OPEN_STATES),
@@ -96,13 +96,13 @@ def _new_message_id() -> str:
     return f"{secrets.token_hex(16)}@quorate"
 
 
-def _wanted_votes() -> "QuerySet[Voter]":
+def _wanted_votes() -> QuerySet[Voter]:
     """Return the open votes, except those of nodes that have said that they cannot sign the request."""
     unable = Refusal.objects.filter(request=OuterRef("request"), node=OuterRef("node"), code=REFRESH_NEEDED)
     return open_votes().exclude(Exists(unable))
 
 
-def _voters_without_email(kind: LetterKind) -> "QuerySet[Voter]":
+def _voters_without_email(kind: LetterKind) -> QuerySet[Voter]:
     """Return the open votes whose owner has an e-mail address but no e-mail of this kind yet."""
     existing = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
     rows = _wanted_votes().filter(
@@ -113,7 +113,7 @@ def _voters_without_email(kind: LetterKind) -> "QuerySet[Voter]":
     )
 
 
-def _list_owners(voters: "QuerySet[Voter]") -> set[tuple[str, UUID]]:
+def _list_owners(voters: QuerySet[Voter]) -> set[tuple[str, UUID]]:
     # Queue one e-mail per member and request, even if the member owns several of the voting nodes.
     return set(voters.values_list("request", "node__owner")[:_BATCH])
 
@@ -181,7 +181,7 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
     try:
         sentence = summary_sentence(request, offline_emails.plain_name(request.vault.name))
         node_link = node_page_url(f"/request/{request.digest}")
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         sentence = "The stored documents of this request are corrupt. Do not approve it."
         node_link = node_page_url("/")
     expiry = request.expires_at.strftime("%Y-%m-%d %H:%M UTC")

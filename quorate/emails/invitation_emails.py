@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import timedelta
 
 from django.conf import settings
-from django.core.mail import EmailMessage, get_connection
+from django.core.mail import EmailMessage, mailers
 from nacl.exceptions import CryptoError
 
 from foundation.app_settings import app_settings
@@ -41,7 +41,7 @@ _MEMBER_STEPS = "Open this link to choose a password and add a passkey:"
 
 def is_smtp_configured() -> bool:
     """Return whether e-mails reach a mail server. The demo only prints them."""
-    return app_settings.LETTERS and settings.EMAIL_BACKEND == _SMTP_BACKEND
+    return app_settings.LETTERS and settings.MAILERS["default"]["BACKEND"] == _SMTP_BACKEND
 
 
 def _send(lease: Lease[Invitation]) -> timedelta | None:
@@ -53,7 +53,7 @@ def _send(lease: Lease[Invitation]) -> timedelta | None:
     if not code:
         leased_row.update(delivery=Delivery.FAILED, sealed_code=b"")
         return None
-    connection = get_connection()
+    connection = mailers.default
     try:
         connection.open()
         # The mark erases the code. It fails if the invitation was revoked or replaced in the meantime.

@@ -89,7 +89,7 @@ def plain_name(name: str) -> str:
 def _load_awaited(request: TssRequest) -> list[Node]:
     try:
         return list(Node.objects.filter(pk__in=presence.find_awaited_nodes(request)).order_by("name"))
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return []
 
 

@@ -4,11 +4,11 @@ import logging
 from collections.abc import Callable
 from datetime import timedelta
 
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 
 from foundation.app_settings import app_settings
 from foundation.runtime.jobs import Job
-from foundation.runtime.leases import Lease, R
+from foundation.runtime.leases import Lease
 from foundation.runtime.task_queue import Queue
 from quorate.webhooks import smtp_errors
 
@@ -17,8 +17,10 @@ logger = logging.getLogger(__name__)
 _FIRST_RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 30, 3600
 
 
-def email_job(name: str, unsent: "QuerySet[R]", send: Callable[[Lease[R]], timedelta | None]) -> Job[R]:
-    def select() -> "QuerySet[R]":
+def email_job[R: Model](
+    name: str, unsent: QuerySet[R], send: Callable[[Lease[R]], timedelta | None]
+) -> Job[R]:
+    def select() -> QuerySet[R]:
         return unsent.all() if app_settings.LETTERS else unsent.none()
 
     return Job(name, Queue.DELIVERIES, select, send, due_at="due_at", threads=lambda: 4, counter="attempts")

@@ -17,7 +17,7 @@ from vaults.models import Vault
 MAX_IN_FLIGHT = 2000
 
 
-def select_queued(vault: Vault) -> "QuerySet[Transfer]":
+def select_queued(vault: Vault) -> QuerySet[Transfer]:
     """Select the vault's transfers that are in no block yet, and that the coordinator will send."""
     is_sent = has_attempt(transfer=OuterRef("pk"), withheld=False)
     return Transfer.objects.filter(is_sent, vault=vault, state__in=OPEN_STATES, outcome="")

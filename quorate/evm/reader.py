@@ -98,7 +98,7 @@ class EvmReader(Reader[Transfer, Attempt, Deposit]):
             {"nonce": transfer.nonce, "external id": transfer.external_id, **note},
         )
 
-    def select_unmined(self, vault: Vault) -> "QuerySet[Transfer]":
+    def select_unmined(self, vault: Vault) -> QuerySet[Transfer]:
         rows = vault.transfers.filter(state__in=OPEN_STATES, outcome="").order_by("created_at", "nonce")
         return rows.select_related("account").prefetch_related("attempts")
 
@@ -111,7 +111,7 @@ class EvmReader(Reader[Transfer, Attempt, Deposit]):
     def waits_for_gap(self, transfer: Transfer) -> bool:
         return (gap := queues.find_gap(transfer.account)) is not None and gap <= transfer.nonce
 
-    def select_deposits(self) -> "QuerySet[Deposit]":
+    def select_deposits(self) -> QuerySet[Deposit]:
         return self.deposits.select_related("address")
 
     def locate(self, row: Deposit | AddressBalance | Adjustment) -> shown.Place:

@@ -18,7 +18,7 @@ from wire import typed_input
 from wire.user_input import UserInputError
 
 
-def find_transfers(search: Search) -> Iterator["QuerySet[Transfer]"]:
+def find_transfers(search: Search) -> Iterator[QuerySet[Transfer]]:
     rows = Transfer.objects.filter(search.owner, _match_asset(search, "account__chain_id"))
     rows = rows.select_related("account").prefetch_related("attempts")
     yield from map(rows.filter, _match_transfer(search) if search.text else [Q()])
@@ -29,7 +29,7 @@ def find_transfers(search: Search) -> Iterator["QuerySet[Transfer]"]:
         yield marked.filter(pk__in=Attempt.objects.filter(request__in=requests).values("transfer"))
 
 
-def find_deposits(search: Search) -> Iterator["QuerySet[Deposit]"]:
+def find_deposits(search: Search) -> Iterator[QuerySet[Deposit]]:
     rows = Deposit.objects.filter(search.owner if search.vault else Q(), _match_asset(search, "chain_id"))
     # For a join, the planner may read all addresses before it applies a page's limit.
     rows = rows.prefetch_related("address")

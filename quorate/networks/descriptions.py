@@ -96,8 +96,8 @@ class Search:
     identifier: str = ""  # This is the address or the hash in a pasted link, or else the text.
     named: Iterable[str] = ()  # The address book's names of these addresses contain the text.
     # The search index has found these requests by the text, and the last ones by the addresses in `named`.
-    requests: Sequence["QuerySet[TssRequest]"] = ()
-    named_requests: Sequence["QuerySet[TssRequest]"] = ()
+    requests: Sequence[QuerySet[TssRequest]] = ()
+    named_requests: Sequence[QuerySet[TssRequest]] = ()
     chain: str = ""
     asset: str = ""
 
@@ -124,7 +124,7 @@ class AddressList:
     problem: str  # This says why no address can be allocated.
     rows: Sequence[tuple[Any, Any]]  # Each has an address and its balance. The highest index comes first.
     forms: Sequence[str] = ()  # These are the names of the console's forms that serve the addresses.
-    held: "QuerySet[Any] | tuple[()]" = ()  # These deposits are held. The latest comes first.
+    held: QuerySet[Any] | tuple[()] = ()  # These deposits are held. The latest comes first.
     # The default template shows the details `note` and `scan`.
     template: str = "console/parts/network_addresses.html"
     details: Mapping[str, Any] = field(default_factory=dict)

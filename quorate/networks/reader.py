@@ -6,7 +6,7 @@ No method asks an RPC provider. One that has a body describes a kind without tha
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import timedelta
-from typing import Any, Generic, TypeVar
+from typing import Any
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
@@ -18,17 +18,16 @@ from quorate.deposits.models import BaseDeposit
 from quorate.deposits.statements.source import Source
 from quorate.networks import descriptions as shown
 from quorate.payments.allocation import AllocationState
-from quorate.payments.drivers import A, Driver, T, list_drivers
+from quorate.payments.drivers import Driver, list_drivers
 from quorate.payments.models import OPEN_STATES, BaseAttempt, BaseTransfer, TransferState
 from tss.models import TssRequest
 from vaults.models import Curve, Vault
 from wire.policy.address_book import AddressBook
 
-D = TypeVar("D", bound=BaseDeposit)
 Rows = QuerySet[Any]
 
 
-class Reader(ABC, Generic[T, A, D]):
+class Reader[T: BaseTransfer, A: BaseAttempt, D: BaseDeposit](ABC):
     """The records of one kind of network. Load a transfer with its `account`, and prefetch `attempts`."""
 
     name: str
@@ -45,7 +44,7 @@ class Reader(ABC, Generic[T, A, D]):
         self.driver = driver
 
     @property
-    def deposits(self) -> "QuerySet[D]":
+    def deposits(self) -> QuerySet[D]:
         return self.deposit_model._default_manager.all()
 
     @abstractmethod
@@ -87,7 +86,7 @@ class Reader(ABC, Generic[T, A, D]):
     def book_attempt(self, attempt: A, effects: Sequence[Effect]) -> shown.Booking:
         """Return the rows of an attempt, whose transaction was decoded to `effects`."""
 
-    def select_unmined(self, vault: Vault) -> "QuerySet[T]":
+    def select_unmined(self, vault: Vault) -> QuerySet[T]:
         """Select the vault's open transfers that are in no block, the oldest first."""
         rows = self.driver.transfers.filter(account__vault=vault, state__in=OPEN_STATES, outcome="")
         return rows.order_by("created_at").prefetch_related("account", "attempts")
@@ -104,7 +103,7 @@ class Reader(ABC, Generic[T, A, D]):
         return False
 
     @abstractmethod
-    def select_deposits(self) -> "QuerySet[D]":
+    def select_deposits(self) -> QuerySet[D]:
         """Select all deposits, with the related rows that `locate` needs."""
 
     @abstractmethod
@@ -147,7 +146,7 @@ class Reader(ABC, Generic[T, A, D]):
     def load_totals(self, vaults: Sequence[Vault]) -> Iterable[tuple[UUID, shown.Total]]:
         """Return any number of totals for each vault whose balances have been read."""
 
-    def request_balances(self, vault: Vault) -> None:
+    def request_balances(self, vault: Vault) -> None:  # noqa: B027
         """Wake a worker that fills the cache of balances."""
 
     @abstractmethod

@@ -57,7 +57,7 @@ def judge_counter(counter: BaseCounter, mark: int) -> AllocationState:
     return AllocationState(lowest)
 
 
-def stop_after_restore(counters: "QuerySet[Any]", cause: RestoreCause) -> None:
+def stop_after_restore(counters: QuerySet[Any], cause: RestoreCause) -> None:
     """Stop the counters of restored vaults. The primary key of a counter names its mark."""
     for counter in counters.select_for_update(no_key=True).order_by("pk"):
         # After a move, the changed identity stops the allocation, so that the operator can still resume it.

@@ -10,7 +10,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from quorate.payments import lifecycle
-from quorate.payments.drivers import A, Driver, get_driver
+from quorate.payments.drivers import Driver, get_driver
 from quorate.payments.models import OPEN_STATES, AttemptState, BaseAttempt, BaseTransfer, TransferState
 from quorate.payments.restore.state import require_not_restored
 from tss.ceremonies import signatures
@@ -26,7 +26,7 @@ from vaults.models import Group, GroupStatus, GroupType, Vault
 RETRY_DELAY = timedelta(minutes=5)
 
 
-def find_newest(attempts: Sequence[A]) -> A:
+def find_newest[A: BaseAttempt](attempts: Sequence[A]) -> A:
     """Return the newest attempt that is or may be signed, or else the newest of all."""
     return ([each for each in attempts if each.state != AttemptState.VOID] or attempts)[-1]
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from django.db.models import Manager, Q, QuerySet
 
@@ -13,12 +13,9 @@ from vaults.actors import Actor
 from vaults.models import Vault
 from wire.signing.signed_request import SignedHttpRequest
 
-T = TypeVar("T", bound=BaseTransfer)
-A = TypeVar("A", bound=BaseAttempt)
-
 
 @dataclass(frozen=True)
-class Driver(Generic[T, A]):
+class Driver[T: BaseTransfer, A: BaseAttempt]:
     """The tables and the functions of one kind of network."""
 
     # This maps the ids by which requests choose a network to their names. EVM chains have none, because they
@@ -28,8 +25,8 @@ class Driver(Generic[T, A]):
     reader: str
     api_adapter: str
 
-    transfers: "Manager[T]"
-    attempts: "Manager[A]"
+    transfers: Manager[T]
+    attempts: Manager[A]
     # Webhook events have the type `quorate.<event_family>.<event>`, and the model's name as `data_type`.
     event_family: str
     serialize: Callable[[T, list[A]], Mapping[str, Any]]
@@ -46,7 +43,7 @@ class Driver(Generic[T, A]):
     not_included: Mapping[str, Any]
 
     # The other functions serve the state Restored. This one runs when vaults enter it.
-    stop_allocation: Callable[["QuerySet[Vault]", RestoreCause], None]
+    stop_allocation: Callable[[QuerySet[Vault], RestoreCause], None]
     # This returns the sentences that name what the chain has and no node has reported.
     explain_unknown: Callable[[VaultRestore], str]
     # This creates the attempts and the missing transfers of a request that the database had lost.

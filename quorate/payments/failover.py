@@ -10,7 +10,7 @@ from contextlib import closing
 from copy import copy
 from decimal import Decimal
 from functools import cache, partial
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 from urllib.parse import unquote
 
 import httpx2
@@ -21,7 +21,6 @@ from quorate.payments.endpoints import Endpoint
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
 from quorate.payments.pacing import Pacer
 
-T = TypeVar("T")
 logger = logging.getLogger("quorate.payments")
 # A client with this purpose sends signed transactions. An error may be about one transaction alone, so only
 # a URL that does not respond at all loses its turn.
@@ -152,7 +151,7 @@ class FailoverClient(ABC):
     def _has_timed_out(self, endpoint: Endpoint, method: str) -> bool:
         return endpoint.age(f"{self._purpose} timed out {method}") < _TIMED_OUT_PAUSE_S
 
-    def _ask(
+    def _ask[T](
         self,
         ranked: list[Endpoint],
         method: str,
@@ -175,7 +174,7 @@ class FailoverClient(ABC):
                     self.pacer.slow_down(started)
         return ask()
 
-    def _ask_in_turn(
+    def _ask_in_turn[T](
         self,
         ranked: list[Endpoint],
         method: str,
@@ -262,10 +261,10 @@ class FailoverClient(ABC):
         return error
 
 
-def parse_result(parse: Callable[[Any], T], result: Any) -> T:
+def parse_result[T](parse: Callable[[Any], T], result: Any) -> T:
     try:
         return parse(result)
-    except (ArithmeticError, AttributeError, LookupError, OSError, TypeError, ValueError):
+    except ArithmeticError, AttributeError, LookupError, OSError, TypeError, ValueError:
         raise BadResponse("its result was malformed") from None
 
 
@@ -294,7 +293,7 @@ def post(
     has_body = status in ((200, 400, 404, 500) if is_bitcoin else (200, 400))
     try:
         body: Any = json.loads(content, parse_float=Decimal if is_bitcoin else None) if has_body else None
-    except (ArithmeticError, ValueError, RecursionError):
+    except ArithmeticError, ValueError, RecursionError:
         body = None
     match body:
         case {"error": {"code": int(code), "message": str(text)} as error} if abs(code) < 2**63:

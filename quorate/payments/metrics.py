@@ -58,7 +58,7 @@ def collect() -> Iterator[Metric]:
     )
 
 
-def _count_by_chain(transfers: "QuerySet[Transfer]") -> Counter[int]:
+def _count_by_chain(transfers: QuerySet[Transfer]) -> Counter[int]:
     return Counter(chain_id for _, chain_id in transfers.values_list("pk", "account__chain_id"))
 
 

@@ -47,7 +47,7 @@ def check_file_id(vault: Vault, file_id: str) -> None:
 
 
 def find_repeats(
-    vault: Vault, rows: Mapping[int, Hashable], list_payments: ListPayments, attempts: "QuerySet[Any]"
+    vault: Vault, rows: Mapping[int, Hashable], list_payments: ListPayments, attempts: QuerySet[Any]
 ) -> list[Repeat]:
     """Return the recent requests that have paid, or may still pay, some of the rows. The oldest is first."""
     numbers = defaultdict[Hashable, list[int]](list)

@@ -4,14 +4,12 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 from quorate.payments.csv_reader import CsvFileError, CsvLayout, CsvRow, quote_cell, read_csv
 from wire.codec.client_fields import ClientFields, read_external_id
 from wire.codec.fields import WireError
 from wire.user_input import UserInputError
 
-T = TypeVar("T")
 # The keys are the field names that the validator uses in its errors. The first heading is the documented one.
 PAYMENT_HEADINGS = {
     "to": ("recipient", "to", "address", "recipient address", "payee", "receiver"),
@@ -22,7 +20,7 @@ PAYMENT_HEADINGS = {
 _EXPONENT = re.compile(r"[0-9]+(?:[.,][0-9]+)?E[+-][0-9]+", re.IGNORECASE)
 
 
-def parse_rows(
+def parse_rows[T](
     text: str, layout: CsvLayout, limit: int, decimal_mark: str, parse: Callable[[CsvRow, str], T]
 ) -> list[T]:
     """Parse each row with its decimal separator. Raises `CsvFileError` with the `WireError` of every row."""

@@ -86,7 +86,7 @@ def is_full(*, room_id: UUID) -> bool:
     return Room.objects.filter(pk=room_id, joined=F("size")).exists()
 
 
-def joinable_rooms() -> "QuerySet[Room]":
+def joinable_rooms() -> QuerySet[Room]:
     """Return the rooms that are still waiting for a party."""
     return Room.objects.filter(joined__lt=F("size"), expires_at__gt=timezone.now())
 

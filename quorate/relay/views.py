@@ -5,7 +5,7 @@ import logging
 import uuid
 from collections.abc import Callable, Coroutine
 from functools import wraps
-from typing import Any, TypeAlias
+from typing import Any
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse, JsonResponse
@@ -22,7 +22,7 @@ from wire.wallets.room import RoomRequest
 
 logger = logging.getLogger(__name__)
 
-JsonCoroutine: TypeAlias = Coroutine[Any, Any, dict[str, Json]]
+type JsonCoroutine = Coroutine[Any, Any, dict[str, Json]]
 
 
 def _json_post_view(

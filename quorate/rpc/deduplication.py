@@ -123,7 +123,7 @@ def mark_receipt_read(context: RpcContext, transaction_hash: str) -> None:
     ).update(receipt_read_at=timezone.now())
 
 
-def _open_records(context: RpcContext) -> "QuerySet[Asked]":
+def _open_records(context: RpcContext) -> QuerySet[Asked]:
     """Select the vault's payments that equal requests can still join: until a day after they were mined."""
     cutoff = join_cutoff()
     unmined = Q(transfer__mined_at=None) & (

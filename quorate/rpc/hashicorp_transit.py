@@ -159,7 +159,7 @@ def _parse_message(body: bytes) -> bytes:
         params = json.loads(body)
         options = {name for name, value in params.items() if value} - _IGNORED_FIELDS
         message = b64decode(params["input"], validate=True)
-    except (ValueError, RecursionError, AttributeError, KeyError, TypeError):
+    except ValueError, RecursionError, AttributeError, KeyError, TypeError:
         raise RpcError(
             INVALID_REQUEST, 'The body must be {"input": "..."}, with the message in Base64.'
         ) from None

@@ -69,7 +69,7 @@ def _parse_body(body: bytes) -> Any:
         json.dumps(payload, allow_nan=False, ensure_ascii=False).encode()
     except CanonicalError as error:
         raise RpcError(INVALID_REQUEST, f"The field {error.field!r} appears twice. Send it once.") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise RpcError(INVALID_REQUEST, "The request body is not valid JSON.") from None
     if isinstance(payload, list) and not 0 < len(payload) <= _MAX_BATCH:
         raise RpcError(INVALID_REQUEST, f"A batch must have 1 to {_MAX_BATCH} requests.")

@@ -29,7 +29,7 @@ _EVENTS_PER_STEP, _OLD_REQUESTS_PER_STEP = 500, 100
 _REQUESTS_PER_SEARCH = 200
 
 
-def select_backlog() -> list["QuerySet[Any]"]:
+def select_backlog() -> list[QuerySet[Any]]:
     """Select rows of which there is one whenever `index_next_requests` has work."""
     position = Coalesce(
         Subquery(SearchProgress.objects.values("audit_sequence")), -1, output_field=BigIntegerField()
@@ -113,7 +113,7 @@ def _index_old_requests(progress: SearchProgress) -> bool:
     return bool(unchanged.update(oldest_request_id=ids[-1]))
 
 
-def _store_terms(rows: "QuerySet[TssRequest]") -> list[str]:
+def _store_terms(rows: QuerySet[TssRequest]) -> list[str]:
     """Store the missing terms of the requests, and return the requests' ids in the order of `rows`."""
     requests = list(rows)
     attempts = Attempt.objects.filter(request__in=requests)

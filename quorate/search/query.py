@@ -57,7 +57,7 @@ def normalize_query(text: str) -> str:
     return typed_input.normalize_text(" ".join(typed_input.remove_invisible(text).split()))
 
 
-def match_requests(rows: "QuerySet[TssRequest]", text: str) -> Iterator["QuerySet[TssRequest]"]:
+def match_requests(rows: QuerySet[TssRequest], text: str) -> Iterator[QuerySet[TssRequest]]:
     """Yield the requests that match the text by their terms, by a part of their note, and by id or digest."""
     if 0 < len(patterns := parse_query(text)) <= _MAX_WORDS:
         yield rows.filter(*(pattern.request_condition() for pattern in patterns))

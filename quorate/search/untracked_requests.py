@@ -26,7 +26,7 @@ def has_transfer(**lookups: object) -> Q:
     return Q(*found, _connector=Q.OR)
 
 
-def select_unmarked(after: object) -> "QuerySet[TssRequest]":
+def select_unmarked(after: object) -> QuerySet[TssRequest]:
     before = f"{timezone.now() - _COMMIT_MARGIN:%Y%m%d%H%M%S}"
     return TssRequest.objects.filter(pk__gt=after, pk__lt=before).order_by("pk")
 

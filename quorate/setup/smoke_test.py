@@ -87,6 +87,6 @@ def _get_json(port: int, host: str, path: str) -> tuple[int, dict[str, object]] 
                 "GET", f"http://127.0.0.1:{port}{path}", headers={"Host": host}, timeout=5.0
             )
         document = response.json()
-    except (HTTPError, ValueError):
+    except HTTPError, ValueError:
         return None
     return response.status, document if isinstance(document, dict) else {}

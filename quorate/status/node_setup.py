@@ -56,7 +56,7 @@ class NodeProgress:
     backed_up: bool | None
 
 
-def load_progress(nodes: "QuerySet[Node]") -> list[NodeProgress]:
+def load_progress(nodes: QuerySet[Node]) -> list[NodeProgress]:
     """Return the setup state of nodes that have an owner, with at most three queries."""
     shares = select_holders_with_backups().filter(node=OuterRef("pk"))
     rows = list(

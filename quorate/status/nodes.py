@@ -43,7 +43,7 @@ class NodeListItem:
         return is_online(self.node)
 
 
-def select_nodes(organisations: Iterable[uuid.UUID] | None) -> "QuerySet[Node]":
+def select_nodes(organisations: Iterable[uuid.UUID] | None) -> QuerySet[Node]:
     """Select the service signers and the organisations' nodes, unless retired. None means all nodes."""
     rows = Node.objects.exclude(pk__in=retired_nodes()).select_related("owner__user", "organisation")
     if organisations is None:
@@ -51,14 +51,14 @@ def select_nodes(organisations: Iterable[uuid.UUID] | None) -> "QuerySet[Node]":
     return rows.filter(Q(organisation__in=organisations) | Q(kind=NodeKind.SERVICE))
 
 
-def describe_nodes(nodes: Sequence[Node], vaults: "QuerySet[Vault]") -> list[NodeListItem]:
+def describe_nodes(nodes: Sequence[Node], vaults: QuerySet[Vault]) -> list[NodeListItem]:
     """Return the state of each node's shares of these vaults."""
     ids = [node.pk for node in nodes]
     held, newest = _holdings_by_node(vaults, ids), backup_status.load_latest_backup_times(ids)
     return [_node_list_item(node, held[node.pk], newest.get(node.pk)) for node in nodes]
 
 
-def _holdings_by_node(vaults: "QuerySet[Vault]", node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
+def _holdings_by_node(vaults: QuerySet[Vault], node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
     """Return each node's holder rows in the groups in use, with epochs and backup times."""
     rows = backup_status.select_holders_with_backups().filter(group__vault__in=vaults, node__in=node_ids)
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")

@@ -244,7 +244,7 @@ def _add_sentences(health: Health, *sentences: str) -> Health:
     return replace(health, sentence=" ".join(filter(None, (health.sentence, *sentences))))
 
 
-def _select_empty(vault_ids: Collection[uuid.UUID]) -> "QuerySet[Vault]":
+def _select_empty(vault_ids: Collection[uuid.UUID]) -> QuerySet[Vault]:
     """Select those vaults that have given out no address, and show no other sign of holding money.
 
     A restored database may have forgotten an address, and anybody with a root public key can derive one.
@@ -355,7 +355,7 @@ def count_awaiting_approval(vaults: Sequence[Vault]) -> dict[uuid.UUID, int]:
     return dict(rows.order_by().values_list("vault").annotate(Count("pk")))
 
 
-def find_ready_to_sign(vaults: "QuerySet[Vault]") -> set[uuid.UUID]:
+def find_ready_to_sign(vaults: QuerySet[Vault]) -> set[uuid.UUID]:
     """Return the ids of those vaults that can sign now."""
     rows = vaults.filter(history_conflict=False)
     # Only an address book that the policy names by its hash can be missing. The test is made in SQL, so that

@@ -42,7 +42,7 @@ def get_wallet_by_address(caller: WalletCaller, address: str) -> Wallet:
     return _first_or_404(caller_wallets(caller).filter(**{f"address__{lookup}": text}))
 
 
-def caller_wallets(caller: WalletCaller) -> "QuerySet[Wallet]":
+def caller_wallets(caller: WalletCaller) -> QuerySet[Wallet]:
     """Return the caller's wallets, with their user preloaded."""
     wallets = Wallet.objects.filter(user__environment=caller.environment, user__subject=caller.token.subject)
     return wallets.filter(issuer__in=("", caller.token.issuer)).select_related("user")
@@ -62,7 +62,7 @@ def signed_state(wallet: Wallet) -> WalletState | None:
     return WalletState.from_stored(wallet.state) if wallet.state else None
 
 
-def _first_or_404(wallets: "QuerySet[Wallet]") -> Wallet:
+def _first_or_404(wallets: QuerySet[Wallet]) -> Wallet:
     wallet = wallets.first()
     if wallet is None:
         raise not_found("wallet")
@@ -93,7 +93,7 @@ def active_backups(wallet: Wallet) -> list[Backup]:
     ]
 
 
-def backed_up_sets() -> "QuerySet[ShareSet]":
+def backed_up_sets() -> QuerySet[ShareSet]:
     """Return the share sets that have a backup in a stored file, or at any other location."""
     # SQLite casts a UUID to text without hyphens.
     files = StoredShare.objects.annotate(name=Replace(Cast("pk", CharField()), Value("-")))
@@ -104,7 +104,7 @@ def backed_up_sets() -> "QuerySet[ShareSet]":
     return ShareSet.objects.filter(Exists(backups))
 
 
-def wallets_without_backup() -> "QuerySet[Wallet]":
+def wallets_without_backup() -> QuerySet[Wallet]:
     """Return the wallets under rules 1 whose active set has no known backup. Rules 2 always make one."""
     bare = ShareSet.objects.filter(state=ShareSetState.ACTIVE).exclude(
         Exists(backed_up_sets().filter(pk=OuterRef("pk")))

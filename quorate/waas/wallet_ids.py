@@ -3,19 +3,8 @@
 `openWallet` returns the user's oldest wallet, so the order must outlast a restore that loses the rows.
 """
 
-import secrets
-import time
 from datetime import UTC, datetime
 from uuid import UUID
-
-_VERSION_AND_VARIANT = 7 << 76 | 2 << 62
-
-
-def new_wallet_id() -> UUID:
-    milliseconds = time.time_ns() // 1_000_000
-    return UUID(
-        int=milliseconds << 80 | _VERSION_AND_VARIANT | secrets.randbits(12) << 64 | secrets.randbits(62)
-    )
 
 
 def earliest_time(known: datetime, wallet_id: UUID, *milliseconds: int) -> datetime:

@@ -43,14 +43,14 @@ _MAX_LOGGED_CHARACTERS = 2048
 _UNREADABLE_HEADERS = "not sent: SECRET_KEY has changed, so enter the values of the endpoint's headers again"
 
 
-def _select_endpoints() -> "QuerySet[WebhookEndpoint]":
+def _select_endpoints() -> QuerySet[WebhookEndpoint]:
     """Select the active endpoints, with the time `due_at` of their next delivery."""
     times = Delivery.objects.filter(endpoint=OuterRef("pk"), next_attempt_at__isnull=False)
     first = times.order_by("next_attempt_at").values("next_attempt_at")[:1]
     return WebhookEndpoint.objects.filter(status=EndpointStatus.ACTIVE).annotate(due_at=Subquery(first))
 
 
-def due_deliveries(endpoint_id: uuid.UUID) -> "QuerySet[Delivery]":
+def due_deliveries(endpoint_id: uuid.UUID) -> QuerySet[Delivery]:
     """Return the endpoint's deliveries that are due now, oldest event first."""
     rows = Delivery.objects.filter(endpoint=endpoint_id, next_attempt_at__lte=db_clock.now_for_write())
     return rows.select_related("event").order_by("event_id")

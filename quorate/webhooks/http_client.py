@@ -97,7 +97,7 @@ class WebhookClient:
         return self._exchange(connection, body, headers, deadline)
 
     def _exchange(
-        self, connection: "_PinnedConnection", body: bytes, headers: Mapping[str, str], deadline: float
+        self, connection: _PinnedConnection, body: bytes, headers: Mapping[str, str], deadline: float
     ) -> tuple[int, str, str]:
         """Send the request on `connection`, and return the status, body text and Retry-After header."""
         connection.set_deadline(deadline)

@@ -13,7 +13,7 @@ from foundation.runtime import db_clock
 from vaults.models import Node, NodeKind, Organisation
 
 
-def select_changes() -> tuple["QuerySet[Node]", "QuerySet[Node]"]:
+def select_changes() -> tuple[QuerySet[Node], QuerySet[Node]]:
     """Select the nodes that have come online, and those that have gone offline, since the last event."""
     is_online = Q(last_seen_at__gte=db_clock.now_for_write() - timedelta(seconds=app_settings.NODE_ONLINE_S))
     was_online = Q(pk__in=NodePresence.objects.filter(online=True).values("tss_node_id"))

@@ -19,7 +19,7 @@ MAX_TOTAL = 10_000
 
 def endpoints(
     *, organisation: Organisation, statuses: Collection[str] = (), event_types: Collection[str] = ()
-) -> "QuerySet[WebhookEndpoint]":
+) -> QuerySet[WebhookEndpoint]:
     """Return an organisation's endpoints, optionally only those with one of `statuses` or `event_types`."""
     rows = WebhookEndpoint.objects.filter(organisation_id=organisation.pk)
     if statuses:
@@ -42,7 +42,7 @@ def get_endpoint(*, organisation: Organisation, endpoint_id: str) -> WebhookEndp
 
 def deliveries(
     *, endpoint: WebhookEndpoint, statuses: Collection[str] = (), types: Collection[str] = ()
-) -> "QuerySet[Delivery]":
+) -> QuerySet[Delivery]:
     """Return an endpoint's deliveries with their events, optionally filtered by status and event type."""
     rows = Delivery.objects.filter(endpoint=endpoint).select_related("event", "endpoint")
     if statuses:
@@ -59,7 +59,7 @@ def get_delivery(*, endpoint: WebhookEndpoint, event_id: str) -> Delivery:
     return row
 
 
-def attempts(delivery: Delivery) -> "QuerySet[Attempt]":
+def attempts(delivery: Delivery) -> QuerySet[Attempt]:
     """Return all attempts of a delivery."""
     rows = Attempt.objects.filter(delivery=delivery)
     return rows.select_related("delivery__event", "delivery__endpoint")
@@ -72,6 +72,6 @@ def last_failure_reasons(rows: Collection[Delivery]) -> dict[int, str | None]:
     return dict(chosen.values_list("pk", Subquery(newest.values("failure_reason")[:1])))
 
 
-def capped_count(rows: "QuerySet[Any]") -> int:
+def capped_count(rows: QuerySet[Any]) -> int:
     """Count the rows up to MAX_TOTAL, so that the cost of a total does not grow with the list."""
     return min(MAX_TOTAL, rows.order_by()[: MAX_TOTAL + 1].count())

@@ -64,7 +64,7 @@ class SavedShare:
     @classmethod
     def from_room_key(
         cls, key: RoomKey, party: bytes, share: KeyShare, certificate: Certificate
-    ) -> "SavedShare":
+    ) -> SavedShare:
         """Return the saved share of a key that belongs to no vault."""
         name = room_key_name(key.domain, certificate)
         return cls(name, name, share, certificate, RoomKey(**_portable_fields(key)), party)
@@ -109,7 +109,7 @@ class SavedShare:
         ]
 
     @classmethod
-    def from_fields(cls, fields: FieldReader) -> "SavedShare":
+    def from_fields(cls, fields: FieldReader) -> SavedShare:
         """Parse a saved share and verify it against its certificate. Raises WireError or MPCError."""
         certificate = Certificate.parse(_decode_base64_field(fields, "certificate"))
         certificate.verify()

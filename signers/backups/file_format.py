@@ -174,7 +174,7 @@ class BackupFile:
         for number, part in enumerate(parts, start=1):
             try:
                 label = _PartLabel.from_fields(_label_fields(part))
-            except (CanonicalError, WireError):
+            except CanonicalError, WireError:
                 raise _damaged(self.name, "a part has an invalid label") from None
             is_sorted = all(a.vault_id <= b.vault_id for a, b in pairwise((*sets, *label.sets)))
             if is_last or label.part != number or part.version != self.version or not is_sorted:
@@ -318,7 +318,7 @@ def _unpack(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
         raise NodeError(
             "not_a_backup", f"{name} has a ZIP password or an unknown format: {_UNPACK}"
         ) from None
-    except (zipfile.BadZipFile, zlib.error, EOFError, ValueError):
+    except zipfile.BadZipFile, zlib.error, EOFError, ValueError:
         raise _damaged(name, "it cannot be unpacked") from None
 
 

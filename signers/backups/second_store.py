@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from mpc.encoding import tagged_hash
 from signers.backups import file_format
@@ -26,7 +26,6 @@ from signers.store.identity import NodeIdentity
 from signers.threads import start_thread
 from wire.wallets.wallet_order import DOMAIN
 
-T = TypeVar("T")
 NODE_FILE = "node.quorate"
 # The names of the records of wallets.toml, of api.toml, and of the API's users and policies.
 RULES, API_SETTINGS, API_ACCESS = "rules", "api_settings", "api_access"
@@ -148,7 +147,7 @@ class SecondStore:
             revisions |= self._access(partial(lambda each, _: _revisions_in(each), folder))
         return revisions
 
-    def _access(self, job: Callable[[Path], T]) -> T:
+    def _access[T](self, job: Callable[[Path], T]) -> T:
         """Run `job` alone and in its own thread, because a network mount can block for ever."""
         root = self.locate()
         if root is None:

@@ -435,5 +435,5 @@ def _is_entry(documents: HistoryDocuments) -> bool:
     """Return whether a past request claims to be an entry of a proved history."""
     try:
         return Intent.parse(documents.intent.encode()).history is not None
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return False

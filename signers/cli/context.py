@@ -46,7 +46,7 @@ class CliContext:
         """Whether a password file, key file or key command was given."""
         return bool(self.password_file or self.key_file or self.key_command)
 
-    def with_explicit_state(self) -> "CliContext":
+    def with_explicit_state(self) -> CliContext:
         """Return a copy with an explicit state folder, for a process that has another home directory."""
         return replace(self, folder=self.state)
 
@@ -66,7 +66,7 @@ class CliContext:
         """Return the shell command that runs `arguments` on this node, for use in hints."""
         return processes.join_command([*product.command("signer").split(), *self.to_arguments(), *arguments])
 
-    def with_overrides(self, folder: Path | None, key_file: Path | None) -> "CliContext":
+    def with_overrides(self, folder: Path | None, key_file: Path | None) -> CliContext:
         """Return a copy in which a subcommand's own `--state` and `--key-file` take precedence."""
         return replace(self, folder=folder or self.folder, key_file=key_file or self.key_file)
 

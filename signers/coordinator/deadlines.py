@@ -10,7 +10,7 @@ from signers.platforms import processes
 
 # Each byte that is really transferred extends the deadline, so that large rounds pass a slow line.
 _MIN_BYTES_PER_S = 20_000
-_running: set["Deadline"] = set()
+_running: set[Deadline] = set()
 
 
 def break_socket(sock: socket) -> None:

@@ -4,7 +4,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Annotated, Any, ClassVar, TypeVar
+from typing import Annotated, Any, ClassVar
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES, Certificate
 from mpc.errors import MPCError
@@ -38,7 +38,6 @@ from wire.votes.freeze import SignedFreeze
 from wire.votes.not_frozen import MAX_MESSAGES, NotFrozen
 from wire.votes.passkey_approval import PasskeyApproval
 
-R = TypeVar("R", bound=Record)
 # A manifest of 100 holders has about 60 kB, and ten times as much if each holder has four passkeys. An intent
 # may contain 224 KiB of PSBTs to sign, in hex.
 _MAX_MANIFEST, _MAX_INTENT = 1 << 20, 1 << 19
@@ -110,7 +109,7 @@ class ListedPeer:
     card: HolderCard
 
     @classmethod
-    def parse_list(cls, value: Json) -> "list[ListedPeer]":
+    def parse_list(cls, value: Json) -> list[ListedPeer]:
         """Parse the response of the peers endpoint. Raises WireError."""
         fields = FieldReader(value, "answer")
         peers = [
@@ -275,7 +274,7 @@ class ItemError(ResponseRecord):
     message: Annotated[str, _display_text(max_length=2000, empty=True)]
 
 
-def _parse_valid(record_class: type[R], items: Iterable[Json]) -> list[R]:
+def _parse_valid[R: Record](record_class: type[R], items: Iterable[Json]) -> list[R]:
     """Parse each item as `record_class`, and skip the malformed ones."""
     records = []
     for item in items:
@@ -455,7 +454,7 @@ class EnrolmentResponse:
     name: str
 
     @classmethod
-    def parse(cls, value: Json) -> "EnrolmentResponse":
+    def parse(cls, value: Json) -> EnrolmentResponse:
         """Parse the response of the enrolment endpoint. Raises WireError."""
         fields = FieldReader(value, "answer")
         organisation = fields.take("organisation_id")

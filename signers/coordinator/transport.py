@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextvars import ContextVar
 from http import HTTPStatus
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 from urllib.parse import urlsplit
 
 import urllib3
@@ -46,8 +46,6 @@ from wire.policy.policy_statement import SignedPolicyStatement
 from wire.votes.freeze import SignedFreeze
 from wire.votes.not_frozen import NotFrozen
 
-T = TypeVar("T")
-
 ENROL_PATH, PEERS_PATH, SYNC_PATH = "/node/v1/enrol", "/node/v1/peers", "/node/v1/sync"
 HISTORY_PATH, FREEZE_PATH, ANCHOR_PATH = "/node/v1/history", "/node/v1/freeze", "/node/v1/anchor"
 INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies"
@@ -67,7 +65,7 @@ _CALL_DEADLINE_S, _STREAM_DEADLINE_S = 30.0, 3600.0
 CALL_RUNNER: ContextVar[Callable[[str, Hashable, Callable[[], Any]], Any]] = ContextVar("call_runner")
 
 
-def call_outside(name: str, arguments: Hashable, call: Callable[[], T]) -> T:
+def call_outside[T](name: str, arguments: Hashable, call: Callable[[], T]) -> T:
     """Return the result of a `call` that waits for another machine. Raises TransportError."""
     runner = CALL_RUNNER.get(None)
     result: T = runner(name, arguments, call) if runner else call()
@@ -253,7 +251,7 @@ class HttpTransport:
         self._node_id = node_id
         self._sign = sign
 
-    def clone(self) -> "HttpTransport":
+    def clone(self) -> HttpTransport:
         """Return a copy of this transport with its own connections, for use in another thread."""
         return HttpTransport(self._url, self._node_id, self._sign)
 
@@ -470,7 +468,7 @@ def _parse_json_response(status: int, data: bytes) -> Json:
     raise TransportError("refused_by_coordinator", text, status, str(code)[:64])
 
 
-def parse_response(value: Json, read: Callable[[Json], T]) -> T:
+def parse_response[T](value: Json, read: Callable[[Json], T]) -> T:
     """Convert the JSON of a response with the parser `read`. Raises TransportError bad_answer if it is
     invalid.
     """

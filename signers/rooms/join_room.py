@@ -50,7 +50,7 @@ class JoinedRoom:
         domain: str,
         role: str,
         party_ids: Iterable[str] | None = None,
-    ) -> "JoinedRoom":
+    ) -> JoinedRoom:
         """Join a room and wait until it is full.
 
         `party_ids` lists the expected parties, and may omit this party's own ID. Raises CeremonyFailed

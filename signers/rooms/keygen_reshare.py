@@ -55,12 +55,12 @@ class DealingCheckpoint:
         return writer.done()
 
     @classmethod
-    def parse(cls, data: bytes) -> "DealingCheckpoint":
+    def parse(cls, data: bytes) -> DealingCheckpoint:
         """Parse the output of `encode`. Raises EncodingError."""
         return parse_record(data, _MAX_STATE + MAX_CONTEXT_BYTES + MAX_STATEMENT_BYTES, cls._read)
 
     @classmethod
-    def _read(cls, reader: Reader) -> "DealingCheckpoint":
+    def _read(cls, reader: Reader) -> DealingCheckpoint:
         if reader.u8("version") != 1:
             raise EncodingError("session.version", "is not supported")
         encoded = reader.variable(MAX_CONTEXT_BYTES, "context")

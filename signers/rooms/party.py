@@ -30,7 +30,7 @@ class RoomParty:
         return f"Party({self.name})"
 
     @classmethod
-    def generate(cls) -> "RoomParty":
+    def generate(cls) -> RoomParty:
         return cls(SigningKey.generate().encode() + PrivateKey.generate().encode())
 
     def sign(self, message: bytes) -> bytes:

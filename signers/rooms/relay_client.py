@@ -3,7 +3,7 @@
 import contextlib
 import time
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from signers.coordinator.backoff import BackOff
 from signers.coordinator.transport import JsonClient, TransportError, parse_response
@@ -13,8 +13,6 @@ from signers.threads import start_thread
 from wire.codec.canonical_json import canonical_bytes
 from wire.codec.fields import FieldReader
 from wire.wallets.room import MAX_PURPOSE, RoomRequest, RoomResponse
-
-T = TypeVar("T")
 
 ROOMS_PATH = "/relay/v1/rooms"
 # A long poll must be shorter than the response timeout of common proxies.

@@ -150,7 +150,7 @@ class RoomChannel(SessionChannel):
         """Return the error for a peer's ABORT envelope."""
         try:
             abort = Abort.parse(self._decrypt_body(envelope))
-        except (CanonicalError, WireError):
+        except CanonicalError, WireError:
             return self._blame(envelope.sender, PEER_LEFT, "left the ceremony without giving a reason")
         # The peer's reason is only a claim, so the party that it blames is not blamed here.
         name = self._roster[envelope.sender - 1]

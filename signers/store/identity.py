@@ -35,7 +35,7 @@ class NodeIdentity:
         return f"Identity({self.node_id})"
 
     @classmethod
-    def generate(cls) -> "NodeIdentity":
+    def generate(cls) -> NodeIdentity:
         return cls(SigningKey.generate().encode() + PrivateKey.generate().encode())
 
     def sign(self, message: bytes) -> bytes:
@@ -55,7 +55,7 @@ class NodeIdentity:
         return data_key.seal(_associated_data(self.node_id), self.secret())
 
     @classmethod
-    def open(cls, data_key: DataKey, own_id: str, sealed: bytes) -> "NodeIdentity":
+    def open(cls, data_key: DataKey, own_id: str, sealed: bytes) -> NodeIdentity:
         """Decrypt the stored identity of the node `own_id`. Raises NodeError as `DataKey.open` does."""
         return cls(data_key.open(_associated_data(own_id), sealed))
 
@@ -78,7 +78,7 @@ class Fingerprint:
     digest: bytes
 
     @classmethod
-    def from_keys(cls, signing_key: bytes, encryption_key: bytes) -> "Fingerprint":
+    def from_keys(cls, signing_key: bytes, encryption_key: bytes) -> Fingerprint:
         return cls(node_id(signing_key, encryption_key), identity_hash(signing_key, encryption_key))
 
     @property

@@ -22,7 +22,7 @@ _MAX_PER_USER = 1000
 @dataclass
 class _AsyncOperation:
     caller: VertexCaller
-    future: "Future[ResponseBody]"
+    future: Future[ResponseBody]
     finished_at: float | None = None
 
 

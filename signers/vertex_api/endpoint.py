@@ -7,7 +7,7 @@ The first line of the handler's docstring is published as the summary in the Ope
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any, TypeAlias
+from typing import Any
 
 from signers.rooms.key_store import RoomKey, unknown_key_error
 from signers.vertex_api.params import VertexParams
@@ -15,7 +15,7 @@ from signers.vertex_api.schemes import ECDSA, VertexScheme
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.users import VertexCaller
 
-ResponseBody: TypeAlias = Any  # A JSON value, or a string that is sent as plain text.
+ResponseBody = Any  # A JSON value, or a string that is sent as plain text.
 
 
 class AccessLevel(Enum):
@@ -43,7 +43,7 @@ class VertexRequest:
         return key
 
 
-EndpointHandler: TypeAlias = Callable[[VertexRequest, Any], ResponseBody]
+type EndpointHandler = Callable[[VertexRequest, Any], ResponseBody]
 
 
 @dataclass(frozen=True)

@@ -54,7 +54,7 @@ class VertexError(Exception):
         return {"err_msg": self.message, "err_type": self.err_type}
 
     @classmethod
-    def from_error(cls, error: "VertexError | NodeError") -> "VertexError":
+    def from_error(cls, error: VertexError | NodeError) -> VertexError:
         """Translate a node error to Sodot's error types. The node's own code stays in the message."""
         if isinstance(error, VertexError):
             return error

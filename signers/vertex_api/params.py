@@ -142,7 +142,7 @@ def _party_ids(value: Any) -> tuple[str, ...]:
 
 
 def _derivation_path(value: Any) -> tuple[int, ...]:
-    steps = value if isinstance(value, list) and len(value) <= 255 else [None]
+    steps: list[Any] = value if isinstance(value, list) and len(value) <= 255 else [None]
     if not all(type(step) is int and 0 <= step < HARDENED for step in steps):
         raise ValueError("must be a list of at most 255 non-hardened indices, each from 0 to 2^31 - 1")
     return tuple(steps)

@@ -99,7 +99,7 @@ def validate_public_key(pem: str, algorithm: str) -> None:
     """Raise VertexError bad_request_params unless the key can verify JWTs of this algorithm."""
     try:
         key: PublicKeyTypes | None = serialization.load_pem_public_key(pem.encode())
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         key = None
     fits_es256 = isinstance(key, ec.EllipticCurvePublicKey) and isinstance(key.curve, ec.SECP256R1)
     fits_rs256 = isinstance(key, rsa.RSAPublicKey) and key.key_size >= 2048

@@ -59,7 +59,7 @@ class RateRuleCounter(Table):
         super().__init__(database)
         self._lock = threading.Lock()
 
-    def consume(self, rule_id: str, use: KeyUse, rule: "BuiltInRule") -> int:
+    def consume(self, rule_id: str, use: KeyUse, rule: BuiltInRule) -> int:
         """Return the earliest time at which the rule's limit allows the use, and count it if that is now."""
         window_ms = 1000 * rule.seconds
         counter_key, since = (rule_id, use.party_id), use.time - window_ms

@@ -54,7 +54,7 @@ def restore_share_backup(
         plaintext = _decrypt(service, owner, backup) if encrypted else backup
         exported, party, share, certificate = parse_record(plaintext, _MAX_BACKUP_BYTES, parse)
         certificate.verify()
-    except (MPCError, NodeError):
+    except MPCError, NodeError:
         raise bad_params("key_share", "is not a share backup that this node can read") from None
     context = certificate.statement.context
     if (

@@ -46,7 +46,7 @@ class StateStore:
         """Return whether the disk has all wallets of the second store."""
         return self._swept_at == self.second.failures
 
-    def lock(self, wallet_id: str) -> "threading.RLock":
+    def lock(self, wallet_id: str) -> threading.RLock:
         """Return the lock to hold from a `load` until its `commit`. Never hold the locks of two wallets."""
         return self._locks[hash(wallet_id) % _LOCKS]
 

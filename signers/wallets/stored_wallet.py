@@ -110,17 +110,17 @@ class StoredWallet:
         is_user = (self.environment_id, self.subject) == (token.environment_id, token.subject)
         return is_user and self.issuer in ("", token.issuer)
 
-    def with_state(self, text: str) -> "StoredWallet":
+    def with_state(self, text: str) -> StoredWallet:
         state = WalletState.from_stored(text)
         owned = replace(self, environment_id=state.environment_id, issuer=state.issuer, subject=state.subject)
         return replace(owned, share_set=HAS_STATE, state_text=text, listing_text="")
 
-    def with_keys_of(self, other: "StoredWallet") -> "StoredWallet":
+    def with_keys_of(self, other: StoredWallet) -> StoredWallet:
         """Return the record with the shares of both records. The mark of an export is permanent (R19)."""
         by_id = {key.key_id: key for key in sorted(self.keys | other.keys, key=lambda key: key.exported)}
         return replace(self, keys=frozenset(by_id.values()))
 
-    def pruned(self) -> "StoredWallet":
+    def pruned(self) -> StoredWallet:
         """Return the record without the shares that its state or its active set has replaced (R26).
 
         Without the backup's share, the old shares stay, because they may be the last way to recover the key.
@@ -149,7 +149,7 @@ class StoredWallet:
         return json.dumps({"v": 1, "keys": keys} | {name: getattr(self, name) for name in _COPIED}).encode()
 
     @classmethod
-    def parse(cls, data: bytes) -> "StoredWallet | None":
+    def parse(cls, data: bytes) -> StoredWallet | None:
         """Parse an authenticated result of `encode`. Return None for b"" and for another version."""
         values = json.loads(data or "{}")
         if values.pop("v", 0) != 1:

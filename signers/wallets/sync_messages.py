@@ -62,7 +62,7 @@ class WalletSyncResponse:
     activations: tuple[Activation, ...]
 
     @classmethod
-    def parse(cls, value: Json) -> "WalletSyncResponse":
+    def parse(cls, value: Json) -> WalletSyncResponse:
         """Parse the JSON body of a response. Raises WireError."""
         fields = FieldReader(value, "answer")
         parsed = [

@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 from chains.wallet_chains import WalletChain, get_wallet_chain
 from mpc.certificate import Certificate, Statement
@@ -32,7 +31,6 @@ from wire.wallets.room import RoomRequest, RoomResponse
 from wire.wallets.room_session import is_bound_to_room
 from wire.wallets.wallet_order import EMPTY_ROOM_S, ROLE, RoomInvitation, WalletOperation, WalletOrder
 
-T = TypeVar("T")
 _BUSY_TIMEOUT_S = 10.0
 _ROUND_RECEIPT = 4
 MAX_LONG_WAITS, _LONG_WAIT_S = 16, 120.0
@@ -314,7 +312,7 @@ def wait_for_user(relay: Relay, room_id: str, party: RoomParty, round: int = -1)
         _long_waits.release()
 
 
-def _retry_while_busy(function: Callable[[], T]) -> T:
+def _retry_while_busy[T](function: Callable[[], T]) -> T:
     """Call `function`, and retry for a while if an abandoned ceremony still locks the key.
 
     Raises NodeError.
@@ -349,7 +347,7 @@ def _root_key(order: WalletOrder, key: RoomKey) -> ExtendedPublicKey:
     return ExtendedPublicKey(result.curve, result.root_key, result.chain_code)
 
 
-def _run_for_each_key(keys: Sequence[RoomKey], function: Callable[[RoomKey], T]) -> list[T]:
+def _run_for_each_key[T](keys: Sequence[RoomKey], function: Callable[[RoomKey], T]) -> list[T]:
     """Call `function` for all keys concurrently, because their parties wait for each other in the room.
 
     If any calls fail, the error of the first failed key is raised.

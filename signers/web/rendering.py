@@ -44,7 +44,7 @@ class PageResponse:
     file: IO[bytes] | None = None
     upload_path: str = ""  # The page has a form that sends a file to this path.
 
-    def reloading(self, is_waiting: bool = True) -> "PageResponse":
+    def reloading(self, is_waiting: bool = True) -> PageResponse:
         """Return the response such that the browser loads it again shortly, if the page `is_waiting`."""
         return replace(self, headers={**self.headers, "Refresh": "2"}) if is_waiting else self
 

@@ -78,7 +78,7 @@ class PageServer(ThreadingHTTPServer):
         self.server_port = self.server_address[1]
 
     @classmethod
-    def preferring(cls, port: int) -> "PageServer":
+    def preferring(cls, port: int) -> PageServer:
         """Return a server on this port, or on any free port if another program has it."""
         try:
             return cls(port)

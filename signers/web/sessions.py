@@ -39,7 +39,7 @@ class BrowserSession:
     secret: str
 
     @classmethod
-    def generate(cls) -> "BrowserSession":
+    def generate(cls) -> BrowserSession:
         return cls(secrets.token_hex(16), secrets.token_urlsafe(32))
 
     @property

@@ -148,7 +148,7 @@ class SignerNode:
         secret: UnlockSecret,
         state_dir: Path,
         transport: CoordinatorTransport | None = None,
-    ) -> "SignerNode":
+    ) -> SignerNode:
         """Unlock the node in `store` with the operator's password or key.
 
         Raises NodeError: not_initialised, wrong_password, and the other codes of `Keyring.unlock` and

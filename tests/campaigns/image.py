@@ -28,6 +28,7 @@ from pathlib import Path
 
 import psycopg
 
+from bin._runtimes import install_python
 from product import VERSION
 from quickstart.processes import ProcessDied, die_with_parent
 from tests.docker.boot import SERVERS, Boot
@@ -36,9 +37,8 @@ from tests.services import ServiceError, programs, provide_postgres
 from tests.services.migrated_database import run_client
 
 IMAGE = f"quorate:{VERSION}"
-# The Dockerfile expects a base image that has `python` and its venv module. This base has no package sources,
-# so it also needs what the Dockerfile would install from them.
-_BASE_PACKAGES = "python3-venv,python-is-python3,postgresql-client"
+# This base image has no package sources, so it needs what the Dockerfile would install from them.
+_BASE_PACKAGES = "postgresql-client"
 # The pip settings that are needed to reach the package index.
 _PIP_SETTINGS = ("index-url", "extra-index-url", "trusted-host", "proxy", "cert")
 _PUBLIC = {"deb.debian.org", "pypi.org", "files.pythonhosted.org"}
@@ -49,6 +49,15 @@ _CLONE_NEWNET, _SIOCSIFFLAGS, _IFF_UP = 0x40000000, 0x8914, 1
 
 class StepFailed(AssertionError):
     """A step failed. The message ends with the output of its program."""
+
+
+def add_python(root):
+    """Install the bundles' Python into a Debian system, whose own Python is too old."""
+    install_python("linux", root / "opt/python", "--relocate-prefix=/opt/python")
+    # These records name this machine's package mirrors.
+    shutil.rmtree(root / "opt/python/conda-meta")
+    for name in ("python", "python3.14"):
+        (root / "usr/local/bin" / name).symlink_to("/opt/python/bin/python3.14")
 
 
 class Buildah:
@@ -85,6 +94,7 @@ class Buildah:
         root = Path(self.call("mount", container).strip())
         debootstrap = programs.debootstrap().command("debootstrap", "--variant=minbase")
         self._run((*debootstrap, f"--include={_BASE_PACKAGES}", release, str(root), archive))
+        add_python(root)
         # The image must not reveal this machine's package mirrors.
         for place in ("etc/apt/sources.list", "var/log/bootstrap.log", "var/lib/apt/lists", "var/cache/apt"):
             shutil.rmtree(root / place) if (root / place).is_dir() else (root / place).unlink(missing_ok=True)

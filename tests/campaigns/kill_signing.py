@@ -53,7 +53,7 @@ class SigningClients:
             self.asked[message] = scheme
             try:
                 self.answered[self.ask(message, scheme)] = message
-            except (ApiError, Unreachable, OSError, RuntimeError):
+            except ApiError, Unreachable, OSError, RuntimeError:
                 self._stop.wait(0.2)  # the coordinator is down; the database will show the result
 
     def ask(self, message: str, scheme: str) -> str:

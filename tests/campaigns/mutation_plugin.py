@@ -229,7 +229,7 @@ class Inconclusive(Exception):
     """A test failed, but possibly not because of the mutation."""
 
 
-def _caught_by(session: pytest.Session, able: list[CoveredTest], module: Module, mutant: "Mutant") -> str:
+def _caught_by(session: pytest.Session, able: list[CoveredTest], module: Module, mutant: Mutant) -> str:
     """Return the test that detects the mutant, or "" if none does. Raise `Inconclusive` if the result is
     unclear.
 
@@ -339,7 +339,7 @@ def _prepare_for_fork() -> None:
 
 
 def _run_in_fork(
-    session: pytest.Session, tests: list[CoveredTest], module: Module, mutant: "Mutant | None"
+    session: pytest.Session, tests: list[CoveredTest], module: Module, mutant: Mutant | None
 ) -> CoveredTest | None:
     """Run the tests in a fork, and return the first that fails or hangs. A `mutant` of None runs the
     original.

@@ -465,9 +465,7 @@ def production_installation(folder: Path) -> Iterator[Installation]:
 def extract(archive: Path, folder: Path) -> None:
     """Extract a trusted archive that this project made."""
     with tarfile.open(archive) as packed:
-        # Debian 12 has Python 3.11.2, which has no extraction filters.
-        packed.extraction_filter = getattr(tarfile, "tar_filter", None)
-        packed.extractall(folder)  # noqa: S202
+        packed.extractall(folder, filter="tar")
 
 
 def unpack(archive: Path, folder: Path) -> None:

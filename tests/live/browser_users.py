@@ -43,7 +43,7 @@ class VirtualAuthenticator:
     def clear(self) -> None:
         self._session.send("WebAuthn.clearCredentials", {"authenticatorId": self._id})
 
-    def sync_from(self, other: "VirtualAuthenticator") -> None:
+    def sync_from(self, other: VirtualAuthenticator) -> None:
         """Copy the other authenticator's credentials, as cloud sync between a user's devices does."""
         for each in other.credentials():
             self._session.send("WebAuthn.addCredential", {"authenticatorId": self._id, "credential": each})

@@ -163,6 +163,6 @@ class RecordingProxy:
             handler.send_header("Content-Length", str(len(data)))
             handler.end_headers()
             handler.wfile.write(data)
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             # Some tests kill the node while its request is blocked.
             handler.close_connection = True

@@ -159,7 +159,7 @@ def memory(pid: int) -> Iterator[tuple[str, bytes]]:
                 try:
                     mem.seek(at)
                     data = mem.read(min(CHUNK + overlap, end - at))
-                except (OSError, ValueError):
+                except OSError, ValueError:
                     break
                 yield f"memory of {pid}", data
 

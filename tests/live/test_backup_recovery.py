@@ -26,7 +26,7 @@ def backups_shown(stack: Stack, vault_id: str) -> dict[str, Any]:
     return shown
 
 
-def recover(folder: Path, act: str, files: list[Path]) -> "subprocess.CompletedProcess[str]":
+def recover(folder: Path, act: str, files: list[Path]) -> subprocess.CompletedProcess[str]:
     """Recover on another machine that has only the files, their passwords, two scripts and plain Python."""
     folder.mkdir()
     for path in (*files, *(ROOT / "verifier" / name for name in PROGRAMS)):

@@ -50,7 +50,7 @@ def run_verifier(stack: Stack, request_id: str, anchor: Path, xpub: str) -> None
     child = HDKey.from_string(xpub).derive("m/0/7")
     address = script.p2wpkh(child).address()
 
-    def run(shown: dict[str, Any], claimed: str) -> "subprocess.CompletedProcess[str]":
+    def run(shown: dict[str, Any], claimed: str) -> subprocess.CompletedProcess[str]:
         path = stack.folder / "request.json"
         path.write_text(json.dumps(shown))
         arguments = ["--anchor", str(anchor), str(path), "--path", "m/0/7", "--address", claimed]

@@ -133,7 +133,7 @@ class Ceremony:
     pairs: dict[int, Pairs] = field(default_factory=dict)
     certificates: dict[int, Certificate] = field(default_factory=dict)
 
-    def start(self) -> "Ceremony":
+    def start(self) -> Ceremony:
         dealers = {dealer.index for dealer in self.context.dealers}
         for index in self.context.indices:
             machine, step = Dealing.start(
@@ -197,12 +197,12 @@ class Ceremony:
         if step.certificate is not None:
             self.certificates[receiver] = step.certificate
 
-    def run_round(self, number: int, tamper: Tamper = no_tampering) -> "Ceremony":
+    def run_round(self, number: int, tamper: Tamper = no_tampering) -> Ceremony:
         for receiver in self.context.indices:
             self.deliver(receiver, number, tamper)
         return self
 
-    def run_until(self, number: int) -> "Ceremony":
+    def run_until(self, number: int) -> Ceremony:
         """Complete all rounds before `number`: every machine then waits for the bodies of `number`."""
         if not self.machines:
             self.start()
@@ -210,7 +210,7 @@ class Ceremony:
             self.run_round(each)
         return self
 
-    def forge(self, number: int, sender: int, body: bytes) -> "Ceremony":
+    def forge(self, number: int, sender: int, body: bytes) -> Ceremony:
         """Replace the body that `sender` shows to everybody, itself included."""
         self.sent[number][sender] = body
         machine = self.machines[sender]

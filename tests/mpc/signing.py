@@ -45,7 +45,7 @@ class SigningSession:
     signatures: dict[int, tuple[Signature, ...]] = field(default_factory=dict)
     pairs: Mapping[int, Pairs] = field(default_factory=dict)
 
-    def start(self) -> "SigningSession":
+    def start(self) -> SigningSession:
         for index in self.context.indices:
             self.machines[index], step = start(
                 self.context,
@@ -81,7 +81,7 @@ class SigningSession:
         self.sent[number][sender] = {BROADCAST: body}
         vars(self.machines[sender])["_body"] = body
 
-    def run(self, tamper: Tamper | None = None) -> "SigningSession":
+    def run(self, tamper: Tamper | None = None) -> SigningSession:
         """Run to the end, or to the first exception."""
         if not self.machines:
             self.start()

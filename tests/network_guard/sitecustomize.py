@@ -86,7 +86,7 @@ def _parse_address(host):
     """Return the IP address that the text spells, in any form that the C library accepts, or else None."""
     try:
         address = ipaddress.ip_address(host if ":" in host else socket.inet_aton(host))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return getattr(address, "ipv4_mapped", None) or address
 

@@ -7,6 +7,7 @@ import sys
 from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 
+from bin._bootstrap import provide_coincurve
 from product import ROOT
 
 FOLDERS = {"quorate": ROOT, "quorate-signer": ROOT / "signers", "quorate-client": ROOT / "client"}
@@ -17,20 +18,22 @@ SOURCES = ("path", "wheel", "sdist", "git")
 
 def build(package, target, folder):
     """Build the package with hatchling and return the file. `target` is "wheel" or "sdist"."""
-    run(sys.executable, "-m", "hatchling", "build", "-t", target, "-d", folder, cwd=FOLDERS[package])
+    command = (sys.executable, "-m", "hatchling", "build", "-t", target, "-d", folder)
+    run(*command, cwd=FOLDERS[package], QUORATE_DISTRIBUTION="1")
     (made,) = folder.glob("*.whl" if target == "wheel" else "*.tar.gz")
     return made
 
 
-def pip_requirement(package, source, folder):
-    """Return the argument that a user gives to pip to install the package from this kind of source."""
+def pip_arguments(package, source, folder):
+    """Return the arguments that a user gives to pip to install the package from this kind of source."""
     if source == "path":
-        return FOLDERS[package]
+        return [FOLDERS[package]]
     if source == "git":
         run("git", "clone", "--quiet", ROOT, folder / "clone")
         part = "" if package == "quorate" else f"#subdirectory={FOLDERS[package].name}"
-        return f"git+file://{folder / 'clone'}{part}"
-    return build(package, source, folder / "dist")
+        return [f"git+file://{folder / 'clone'}{part}"]
+    made = build(package, source, folder / "dist")
+    return [made] if package == "quorate-client" else [provide_coincurve(sys.executable, made.parent), made]
 
 
 def check_names(packages, before, own):

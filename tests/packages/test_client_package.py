@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.packages.building import SOURCES, check_names, create_venv, pip_requirement, run
+from tests.packages.building import SOURCES, check_names, create_venv, pip_arguments, run
 
 PROGRAM = """
 from quorate_client import Quorate, Unreachable
@@ -23,7 +23,7 @@ def test_the_client_package_installs_with_pip_and_runs_without_django(tmp_path, 
         programs / "pip",
         "install",
         "--quiet",
-        pip_requirement("quorate-client", source, tmp_path),
+        *pip_arguments("quorate-client", source, tmp_path),
         cwd=tmp_path,
     )
     check_names(packages, before, "quorate_client")

@@ -6,7 +6,7 @@ from urllib.request import HTTPCookieProcessor, build_opener
 import pytest
 
 from tests.live.quickstart.demo_process import read_until
-from tests.packages.building import SOURCES, check_names, create_venv, pip_requirement, plain_environment, run
+from tests.packages.building import SOURCES, check_names, create_venv, pip_arguments, plain_environment, run
 
 
 @pytest.mark.campaign
@@ -15,7 +15,7 @@ from tests.packages.building import SOURCES, check_names, create_venv, pip_requi
 def test_the_demo_succeeds_after_a_pip_install(tmp_path, source):
     programs, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
-    run(programs / "pip", "install", "--quiet", pip_requirement("quorate", source, tmp_path), cwd=tmp_path)
+    run(programs / "pip", "install", "--quiet", *pip_arguments("quorate", source, tmp_path), cwd=tmp_path)
     check_names(packages, before, "quorate")
     (tmp_path / "empty").mkdir()
     with subprocess.Popen(

@@ -1,11 +1,12 @@
 """Tests of the installation commands of docs/operators/install.md, with the real packages."""
 
+import sys
 import zipfile
 
 import pytest
 
 import product
-from bin._bootstrap import find_lock
+from bin._bootstrap import find_lock, provide_coincurve
 from tests.campaigns.releases import RELEASES
 from tests.live.setup.documented_commands import documented_commands
 from tests.packages.building import ROOT, run
@@ -35,7 +36,9 @@ def test_a_node_gets_the_locked_versions_and_refuses_a_changed_dependency(tmp_pa
 
     wheels = tmp_path / "wheels"
     locks = [f"--requirement={find_lock(name)}" for name in ("pip", "package", "signer")]
-    run(signer.resolve().with_name("pip"), "download", "--no-deps", "--dest", wheels, *locks)
+    pip = signer.resolve().with_name("pip")
+    run(pip, "download", "--no-deps", "--dest", wheels, provide_coincurve(sys.executable, tmp_path), *locks)
+    run(pip, "download", "--no-deps", "--dest", wheels, "--python-version=3.13", "coincurve")
     with zipfile.ZipFile(next(wheels.glob("cryptography-*.whl")), "a") as archive:
         archive.writestr("cryptography/added.py", "")
     with pytest.raises(AssertionError, match=r"DO NOT MATCH THE HASHES.*\s+cryptography=="):

@@ -111,7 +111,8 @@ def test_only_the_tracked_files_of_a_clone_are_built(tmp_path, monkeypatch):
         return real_run(*command, cwd=cwd) if command[0] == "git" else ""
 
     built, real_run = [], _install._run
-    for name, value in {"ROOT": tmp_path, "_run": run, "run_pip": Mock(), "find_pip_wheel": Path}.items():
+    offline = {"run_pip": Mock(), "provide_coincurve": Mock(), "find_pip_wheel": Path}
+    for name, value in {"ROOT": tmp_path, "_run": run, **offline}.items():
         monkeypatch.setattr(_install, name, value)
     archive = "mkdir signers; printf old > signers/code.py"
     clone = "git init; git add signers; printf edited > signers/code.py; touch signers/node.key"

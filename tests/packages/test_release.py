@@ -87,6 +87,14 @@ def test_the_sbom_has_the_wheel_and_every_locked_dependency(release):
     assert (graph["pynacl"], graph["cffi"]) == ({"cffi"}, {"pycparser"})
 
 
+@pytest.mark.security
+@pytest.mark.story
+def test_the_lock_has_the_hash_of_each_adapted_coincurve(release):
+    hashes = {sha256(wheel.read_bytes()).hexdigest() for wheel in release.glob("coincurve-*.whl")}
+    assert len(hashes) == 5
+    assert [each for each in hashes if each not in (release / "requirements.txt").read_text()] == []
+
+
 @pytest.mark.campaign
 def test_the_documented_installation_gives_a_working_node(release, tmp_path):
     commands, _ = create_venv(tmp_path / "venv")

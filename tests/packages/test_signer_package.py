@@ -20,7 +20,7 @@ from tests.packages.building import (
     check_names,
     create_venv,
     install_with_locked_dependencies,
-    pip_requirement,
+    pip_arguments,
     plain_environment,
     run,
 )
@@ -131,7 +131,7 @@ def test_a_node_installed_without_the_coordinator_takes_part_in_a_key_generation
 def test_a_node_installed_with_pip_takes_part_in_a_key_generation(demo, tmp_path, source):
     node, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
-    run(node / "pip", "install", "--quiet", pip_requirement("quorate-signer", source, tmp_path), cwd=tmp_path)
+    run(node / "pip", "install", "--quiet", *pip_arguments("quorate-signer", source, tmp_path), cwd=tmp_path)
     check_names(packages, before, "quorate_signer")
     assert not (packages / "django").exists()
     join_key_generation(demo, f"zoe-{source}", node, tmp_path)

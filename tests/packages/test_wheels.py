@@ -81,8 +81,8 @@ def test_the_wheels_require_the_dependency_versions_that_were_tested(wheels):
     assert asked_by_client <= set(coordinator.get_all("Requires-Dist"))
     for each in (coordinator, node):
         assert each["Version"] == product.VERSION
-        # coincurve has no wheel for 3.14.
-        assert set(each["Requires-Python"].split(",")) == {">=3.11", "<3.14"}
+        # coincurve has no wheel for 3.15.
+        assert set(each["Requires-Python"].split(",")) == {">=3.14", "<3.15"}
     asked = {
         name: set(each.get_all("Requires-Dist")) for name, each in (("site", coordinator), ("node", node))
     }

@@ -16,7 +16,7 @@ def install_go_program(package: str, version: str) -> Path:
     with file_lock(f"{name}.lock"):
         if not program.exists():
             if not shutil.which("go"):
-                raise ServiceError(f"Building {name} needs Go 1.25 or later on PATH.")
+                raise ServiceError(f"Building {name} needs Go 1.27 or later on PATH.")
             subprocess.run(
                 ["go", "install", f"{package}@{version}"],
                 env=os.environ | {"GOBIN": str(program.parent), "CGO_ENABLED": "0"},

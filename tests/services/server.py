@@ -13,7 +13,6 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 from bin._bootstrap import ROOT
 
@@ -22,9 +21,6 @@ READY_SECONDS = 60
 
 class ServiceError(RuntimeError):
     """A server could not be found or did not start; the message ends with its log."""
-
-
-S = TypeVar("S", bound="Server")
 
 
 class Server:
@@ -116,7 +112,7 @@ class Server:
 
 
 @contextlib.contextmanager
-def running(make: Callable[[], S]) -> Iterator[S]:
+def running[S: "Server"](make: Callable[[], S]) -> Iterator[S]:
     """Start the server that `make` prepares on a free port; it ends with the block."""
     for last in (False, False, False, True):
         server = make()

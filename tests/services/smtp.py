@@ -44,8 +44,11 @@ class SmtpServer:
 
     def configure(self, settings: Any) -> None:
         """Make this process use the server. `settings` is the fixture of pytest-django."""
-        settings.EMAIL_BACKEND = "django.core.mail.backends.smtp.EmailBackend"
-        settings.EMAIL_HOST, settings.EMAIL_PORT, settings.DEFAULT_FROM_EMAIL = "127.0.0.1", self.port, SENDER
+        options = {"host": "127.0.0.1", "port": self.port, "timeout": 20}
+        settings.MAILERS = {
+            "default": {"BACKEND": "django.core.mail.backends.smtp.EmailBackend", "OPTIONS": options}
+        }
+        settings.DEFAULT_FROM_EMAIL = SENDER
 
     def wait_for(self, recipient: str, subject: str = "", timeout_s: float = 60) -> EmailMessage:
         """Wait for an e-mail to `recipient` with `subject` in its subject, and return the newest."""

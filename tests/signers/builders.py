@@ -88,7 +88,7 @@ def key_gen(manifest: Manifest, policy: VaultPolicy, **changes: Any) -> Request:
 class RequestBuilder:
     """A builder of requests for the groups of one `World`."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._asked_at = 0
         self.policy = vault_policy()

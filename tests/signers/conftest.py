@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -16,8 +16,6 @@ from tests.services.databases import temporary_database
 from tests.signers.earlier_release import unsealed_nodes
 from tests.signers.vault_history import Member, VaultHistory, build_three_group_vault
 from tests.signers.world import World
-
-T = TypeVar("T", World, VaultHistory)
 
 
 @pytest.fixture(params=["proved", pytest.param("unproved", marks=pytest.mark.unproved)])
@@ -62,7 +60,7 @@ def make_world(tmp_path: Path) -> Iterator[Callable[..., World]]:
         world.close()
 
 
-def _copy(original: T, folder: Path) -> Iterator[T]:
+def _copy[T: (World, VaultHistory)](original: T, folder: Path) -> Iterator[T]:
     made = original.copied(folder)
     yield made
     made.close()

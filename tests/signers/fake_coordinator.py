@@ -230,7 +230,7 @@ class Mailbox:
         # A hook that changes a node's request before the mailbox sees it, to simulate a hostile node.
         self.forge: Tamper | None = None
 
-    def copied(self) -> "Mailbox":
+    def copied(self) -> Mailbox:
         # Certificates never change, and their points belong to a C library that cannot copy them.
         kept = {id(group.certificate): group.certificate for group in (*self.former, *self.groups.values())}
         return copy.deepcopy(self, kept)

@@ -59,12 +59,12 @@ class NodeState:
                 sets.append(HeldShareSet(GROUP, 2, "", at + 1, str(at), b"old", part.held, part.number))
         return sets
 
-    def with_part(self, at: int, **changes: object) -> "NodeState":
+    def with_part(self, at: int, **changes: object) -> NodeState:
         parts = list(self.parts)
         parts[at] = replace(parts[at], **changes)  # type: ignore[arg-type]
         return replace(self, parts=tuple(parts))
 
-    def marked(self, sets: tuple[HeldShareSet, ...], state: str) -> "NodeState":
+    def marked(self, sets: tuple[HeldShareSet, ...], state: str) -> NodeState:
         node = self
         for each in sets:
             if each.session_id == OLD:

@@ -106,14 +106,14 @@ class Member:
     def node_id(self) -> str:
         return self.identity.node_id
 
-    def keep(self, share: KeyShare, held: "HeldSet") -> None:
+    def keep(self, share: KeyShare, held: HeldSet) -> None:
         """Store a final share, without which a node cannot vote on a change of a proved vault."""
         record = ShareRecord.for_ceremony(share.statement.context, VAULT, held.manifest.group_id, FINAL)
         sealed = self.data_key.seal(share_associated_data(record, self.node_id), share.encode())
         self.store.shares.add(replace(record, sealed=sealed))
         self.store.shares.set_final(record.session_id, held.certificate.encode())
 
-    def copied(self, folder: Path) -> "Member":
+    def copied(self, folder: Path) -> Member:
         """Return the same node with the copy of its store that is in `folder`."""
         return replace(self, folder=folder)
 
@@ -158,11 +158,11 @@ class Proposal:
     new_policy: VaultPolicy | None = None
     decisions: tuple[NodeApproval, ...] = ()
 
-    def but(self, **changes: Any) -> "Proposal":
+    def but(self, **changes: Any) -> Proposal:
         """Return a copy with changed intent fields."""
         return replace(self, intent=replace(self.intent, **changes))
 
-    def with_manifest(self, manifest: Manifest) -> "Proposal":
+    def with_manifest(self, manifest: Manifest) -> Proposal:
         """Return a copy with another target manifest and a matching intent."""
         target = replace(
             self.intent.target,
@@ -196,7 +196,7 @@ class VaultHistory:
         for member in self.members.values():
             member.close()
 
-    def copied(self, folder: Path) -> "VaultHistory":
+    def copied(self, folder: Path) -> VaultHistory:
         """Return a copy of this history in another folder. The original must be closed."""
         shutil.copytree(self._folder, folder)
         other = copy.copy(self)

@@ -110,7 +110,7 @@ class World:
         self.nodes[name] = self._open(name, NodeStore(open_database(self.state(name))))
         return self.nodes[name]
 
-    def copied(self, folder: Path) -> "World":
+    def copied(self, folder: Path) -> World:
         """Return a copy of the nodes in another folder, with its own mailbox. The original must be closed."""
         shutil.copytree(self.folder, folder)
         other = copy.copy(self)

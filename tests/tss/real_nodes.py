@@ -195,7 +195,7 @@ class CoordinatorWithRealNodes:
     @classmethod
     def keyed(
         cls, template: Path, folder: Path, *steps: SetupStep, proved: bool = True
-    ) -> "CoordinatorWithRealNodes":
+    ) -> CoordinatorWithRealNodes:
         """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, and on which `steps` have run.
 
         The original is built once per process, in `template`, so each step must be a module-level function.

@@ -336,7 +336,7 @@ class SimulatedCoordinator:
     others: list[SimulatedSigner] = field(default_factory=list)
 
     @classmethod
-    def make(cls, participants: int = 3, threshold: int = 2) -> "SimulatedCoordinator":
+    def make(cls, participants: int = 3, threshold: int = 2) -> SimulatedCoordinator:
         organisation = vaults.create_organisation(actor=SYSTEM, name="Acme")
         key = ApiKey.objects.create(
             scopes=["mpc_key_group.create"],
@@ -359,9 +359,7 @@ class SimulatedCoordinator:
         return coordinator
 
     @classmethod
-    def with_key(
-        cls, participants: int = 3, threshold: int = 2, proved: bool = True
-    ) -> "SimulatedCoordinator":
+    def with_key(cls, participants: int = 3, threshold: int = 2, proved: bool = True) -> SimulatedCoordinator:
         """Return a coordinator whose Main group has generated its key, by default with a proved history."""
         coordinator = cls.make(participants, threshold)
         with earlier_release(not proved):

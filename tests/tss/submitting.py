@@ -49,7 +49,7 @@ class SigningTranscript:
     said: list[list[tuple[SimulatedSigner, bytes]]] = field(default_factory=list)
 
     @classmethod
-    def of(cls, ceremony: Ceremony, signers: Sequence[SimulatedSigner]) -> "SigningTranscript":
+    def of(cls, ceremony: Ceremony, signers: Sequence[SimulatedSigner]) -> SigningTranscript:
         """Compute the messages of a ceremony with two signers."""
         context, made = get_signing_context(ceremony), cls()
         machines, steps = [], []

@@ -32,7 +32,7 @@ TIME_FILTERS = {
 MIN_TEXT, MAX_TEXT = 3, 100
 
 
-def apply_filters(rows: "QuerySet[TssRequest]", request: ApiRequest) -> "QuerySet[TssRequest]":
+def apply_filters(rows: QuerySet[TssRequest], request: ApiRequest) -> QuerySet[TssRequest]:
     """Apply the query's filters. A repeated filter matches any of its values.
 
     Raises ServiceError 2006 with the name of the invalid parameter.

@@ -156,7 +156,7 @@ def _read_groups(params: RequestParams) -> Batched[list[list[Any]]]:
     )
 
 
-def _select_groups(vault: Any) -> "QuerySet[Group]":
+def _select_groups(vault: Any) -> QuerySet[Group]:
     types = (GroupType.SIGNING, GroupType.MAIN)
     return Group.objects.filter(vault=vault, status=GroupStatus.VALID, retired_at=None, type__in=types)
 
@@ -167,7 +167,7 @@ def _select_signing_group(vault: Any, named: list[Any]) -> Any:
     return (groups.filter(pk__in=named) if named else groups).order_by("-type").values("pk")[:1]
 
 
-def _select_unerased_sets(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
+def _select_unerased_sets(vault: Any) -> QuerySet[ShareSet, tuple[str, int]]:
     """Select the manifest of each share set of the vault, and how many holders have erased it."""
     erased = Count("ceremony__statements", filter=Q(ceremony__statements__state=ERASED))
     sets = ShareSet.objects.filter(group__vault=vault).annotate(erased=erased)
@@ -175,7 +175,7 @@ def _select_unerased_sets(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
     return sets.filter(erased__lt=F("ceremony__participants")).values_list("manifest", "erased")
 
 
-def _select_sets_in_use(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
+def _select_sets_in_use(vault: Any) -> QuerySet[ShareSet, tuple[str, int]]:
     """Select the manifest of each active share set of the vault, which no holder has erased."""
     sets = ShareSet.objects.filter(group__vault=vault, active=True)
     return sets.values_list("manifest", Func(template="0", output_field=IntegerField()))

@@ -51,7 +51,7 @@ class BlameHistory:
     def all_blamed(self) -> frozenset[str]:
         return self.guilty.union(self.unreliable, *self.failed_together)
 
-    def with_failure(self, ceremony: Ceremony, failure: AttemptFailure) -> "BlameHistory":
+    def with_failure(self, ceremony: Ceremony, failure: AttemptFailure) -> BlameHistory:
         """Return a copy that includes the blame of one more failed attempt."""
         accused = frozenset(failure.node_ids)
         if failure.proven:

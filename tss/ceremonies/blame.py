@@ -148,7 +148,7 @@ def check_abort(ceremony: Ceremony, envelope: Envelope) -> BlameVerdict | None:
     sender = names[envelope.sender]
     try:
         abort = Abort.parse(envelope.body)
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return BlameVerdict(f"{sender}{ABORTED}with a malformed message", [envelope.sender])
     quoted = quote_node(abort.message, abort.code, ceremony.request, names)
     reason = f"{sender}{ABORTED}in round {envelope.round + 1} of {ceremony.rounds}: {quoted}"

@@ -395,7 +395,7 @@ def _plan_retry(
         return attempts.plan_next_attempt(
             request, ceremony, earlier.with_failure(ceremony, failure), failure, **options
         )
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return NextAttempt(False)
 
 
@@ -403,7 +403,7 @@ def _may_be_activated(ceremony: Ceremony) -> bool:
     """Return whether any participant may already have activated its new share (R26)."""
     try:
         return blame.have_all_prepared(ceremony)
-    except (CanonicalError, WireError, MPCError, ItemRefused):
+    except CanonicalError, WireError, MPCError, ItemRefused:
         # Corrupt rows prove nothing, so no other attempt may replace this one.
         return ceremony.round > ROUND_PREPARED
 
@@ -412,7 +412,7 @@ def _is_certified(ceremony: Ceremony) -> bool:
     """Return whether the ceremony's messages yield a valid certificate."""
     try:
         return certificates.build_certificate(ceremony) is not None
-    except (CanonicalError, WireError, MPCError, ItemRefused):  # The rows are corrupt.
+    except CanonicalError, WireError, MPCError, ItemRefused:  # The rows are corrupt.
         return False
 
 

@@ -26,7 +26,7 @@ def rename_replacements(apps: Any, _: Any) -> None:
 def _read_replacements(intent: str) -> list[tuple[str, str]]:
     try:
         return [(each["old"], each["new"]) for each in json.loads(intent).get("replaces", ())]
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         return []  # A corrupt request must not stop the upgrade.
 
 

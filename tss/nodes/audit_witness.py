@@ -27,7 +27,7 @@ class AuditCursor:
     statements: tuple[Json, ...]
 
     @classmethod
-    def parse(cls, fields: FieldReader) -> "AuditCursor":
+    def parse(cls, fields: FieldReader) -> AuditCursor:
         """Parse the `audit` field of a sync request. Raises WireError."""
         inner = FieldReader(fields.take("audit"), fields.path("audit"))
         cursor = cls(inner.integer("seen"), tuple(inner.list("words", max_length=MAX_WITNESS_STATEMENTS)))

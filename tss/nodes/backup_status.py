@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import Any, cast
 
 from django.db import transaction
 from django.db.models import Case, Count, Exists, F, Max, OuterRef, Q, QuerySet, Subquery, When
@@ -48,7 +48,7 @@ class BackupReport:
     drill: BackupEvent | None
 
     @classmethod
-    def parse(cls, fields: FieldReader) -> "BackupReport":
+    def parse(cls, fields: FieldReader) -> BackupReport:
         """Parse the `backups` field of a sync request. Raises WireError."""
         inner = FieldReader(fields.take("backups"), fields.path("backups"))
         report = cls(_parse_backup_event(inner, "backup"), _parse_backup_event(inner, "drill"))
@@ -182,13 +182,12 @@ def find_recovery_tested_at(vault: Vault) -> datetime | None:
     """
     holders = select_holders_with_backups().filter(group__vault=vault, tested_at__isnull=False)
     tested: Counter[uuid.UUID] = Counter()
-    time: datetime
     for group_id, threshold, time in holders.order_by("-tested_at").values_list(
         "group", "group__threshold", "tested_at"
     ):
         tested[group_id] += 1
         if tested[group_id] == threshold:
-            return time
+            return cast(datetime, time)
     return None
 
 

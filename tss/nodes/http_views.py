@@ -9,7 +9,7 @@ import time
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from http import HTTPStatus
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 from django.conf import settings
@@ -25,7 +25,7 @@ from vaults.errors import ErrorCode, ServiceError
 from wire.node_api import node_request_signature
 
 logger = logging.getLogger(__name__)
-View: TypeAlias = Callable[[HttpRequest], Coroutine[Any, Any, HttpResponse]]
+type View = Callable[[HttpRequest], Coroutine[Any, Any, HttpResponse]]
 
 
 def make_threaded_view(handler: Callable[[NodeRequest], dict[str, Any]]) -> View:

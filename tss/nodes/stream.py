@@ -32,7 +32,7 @@ _HEARTBEAT_S = 15.0
 _MAX_DELAY_S = 0.2
 # A node needs one stream, but a few more may linger on broken connections. Beyond this the oldest is ended.
 _MAX_STREAMS = 4
-_streams: defaultdict[str, list["_NodeStream"]] = defaultdict(list)
+_streams: defaultdict[str, list[_NodeStream]] = defaultdict(list)
 
 
 @csrf_exempt

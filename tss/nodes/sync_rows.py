@@ -48,7 +48,7 @@ from wire.node_api.state_changes import StateChanges
 _MAX_EPOCH = 2**32 - 1
 
 
-def _select_node_freezes(node: Any) -> "QuerySet[Freeze, tuple[int, datetime]]":
+def _select_node_freezes(node: Any) -> QuerySet[Freeze, tuple[int, datetime]]:
     """Select the id and time of the active freezes of the node's vaults."""
     # The subquery makes the database start from the few freezes. With a join it may start from all the node's
     # groups.
@@ -57,13 +57,13 @@ def _select_node_freezes(node: Any) -> "QuerySet[Freeze, tuple[int, datetime]]":
     return rows.values_list("pk", "time")
 
 
-def _select_verified_sets(node: Any, request: Any, vault: Any) -> "QuerySet[ProvedSet, tuple[str, datetime]]":
+def _select_verified_sets(node: Any, request: Any, vault: Any) -> QuerySet[ProvedSet, tuple[str, datetime]]:
     lacked = Voter.objects.filter(node=node, request=request, proofs=Proofs.LACKING)
     rows = ProvedSet.objects.filter(~Exists(lacked), node=node, group__vault=vault)
     return rows.values_list("share_set__certificate_hash", "decrees_until")
 
 
-def _select_round_envelopes(ceremony: Any, round: Any, index: Any) -> "QuerySet[Message, Any]":
+def _select_round_envelopes(ceremony: Any, round: Any, index: Any) -> QuerySet[Message, Any]:
     """Select the envelopes of a round that other participants sent to participant `index` or to all."""
     slots = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=round)
     others = slots.filter(recipient__in=[0, index]).exclude(sender=index)
@@ -175,7 +175,7 @@ class SyncCursor:
     changes: StateChanges | None = None
 
     @classmethod
-    def parse(cls, fields: FieldReader) -> "SyncCursor":
+    def parse(cls, fields: FieldReader) -> SyncCursor:
         """Parse the fields of the same names from a sync request. Raises WireError."""
         known = fields.texts("known", max_length=MAX_KNOWN_REQUESTS)
         for position, digest in enumerate(known):

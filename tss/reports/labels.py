@@ -141,5 +141,5 @@ def _decode_title(intent_text: str, policy_text: str) -> str:
     """Return the title for these documents, or "" if they are corrupt, which the request's page reports."""
     try:
         return intent_title(parse_intent(intent_text), parse_policy(policy_text))
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return ""

@@ -32,11 +32,11 @@ class Roster:
     leaving: Sequence[Node] = ()
 
     @classmethod
-    def of(cls, group: Group, holders: Collection[Holder], absent: Collection[str] = ()) -> "Roster":
+    def of(cls, group: Group, holders: Collection[Holder], absent: Collection[str] = ()) -> Roster:
         valid, leaving = ([x.node for x in holders if x.can_approve == wanted] for wanted in (True, False))
         return cls(group.type, group.threshold, group.participants, valid, absent, leaving)
 
-    def without(self, node_ids: Collection[str]) -> "Roster":
+    def without(self, node_ids: Collection[str]) -> Roster:
         return replace(self, nodes=[node for node in self.nodes if node.pk not in node_ids])
 
 
@@ -50,7 +50,7 @@ class Team:
     service_types: Collection[str]
     is_proved: bool
 
-    def without(self, node_ids: Collection[str]) -> "Team":
+    def without(self, node_ids: Collection[str]) -> Team:
         return replace(self, rosters=[roster.without(node_ids) for roster in self.rosters])
 
     def can_pay(self, *, any_amount: bool = False) -> bool:

@@ -117,7 +117,7 @@ def load_readiness(vaults: Any, *conditions: Q) -> dict[uuid.UUID, list[GroupRea
     }
 
 
-def _count(holders: "QuerySet[Holder]") -> Subquery:
+def _count(holders: QuerySet[Holder]) -> Subquery:
     return Subquery(
         holders.order_by().values(count=Func("pk", function="COUNT", output_field=IntegerField()))
     )

@@ -28,7 +28,7 @@ def list_consequences(request: TssRequest) -> list[Notice]:
     try:
         found = find_new_lockouts(request)
         found.update(("no_ecdsa", text) for text in warn_of_large_group(parse_intent(request.intent)))
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return []
     return [_build_flag(code, text.removesuffix(".")) for code, text in found.items() if text]
 
@@ -60,7 +60,7 @@ def _flag_requester(request: TssRequest) -> list[Notice]:
         ]
     try:
         public_key = parse_intent(request.intent).requester.api_key
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return []
     if ApiKey.objects.filter(public_key=public_key, revoked_at__isnull=False).exists():
         return [_build_flag("requester_key_revoked", "the API key that created the request has been revoked")]

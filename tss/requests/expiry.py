@@ -51,7 +51,7 @@ def expire_if_overdue(fresh: TssRequest) -> bool:
     return True
 
 
-def select_overdue() -> "QuerySet[TssRequest]":
+def select_overdue() -> QuerySet[TssRequest]:
     rows = TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
     return rows.order_by("expires_at")
 

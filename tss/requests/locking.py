@@ -2,7 +2,7 @@
 
 import uuid
 from collections.abc import Callable, Collection, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from django.db import transaction
 
@@ -23,7 +23,6 @@ from tss.requests.writes import (
 from vaults import services as vaults
 from vaults.errors import ErrorCode, ServiceError
 
-T = TypeVar("T")
 # One of k concurrent decisions wins each try, so the last needs k tries. No process runs more than this at
 # once.
 _MAX_TRIES = 64
@@ -40,7 +39,7 @@ _LOCK_REQUESTS = CompiledQuery(
 )
 
 
-def retry_on_conflict(
+def retry_on_conflict[T](
     request_id: str,
     step: Callable[[TssRequest], T],
     *,
@@ -60,7 +59,7 @@ def retry_on_conflict(
     return _retry_transaction(read_and_step)
 
 
-def lock_and_retry(
+def lock_and_retry[T](
     requests: Collection[TssRequest],
     step: Callable[..., T],
     *reads: Callable[[], Batched[Any]],
@@ -90,7 +89,7 @@ def lock_and_retry(
     return _retry_transaction(lock_and_step, locked_ids=ids, on_rollback=clear_cached_approvals)
 
 
-def _retry_transaction(
+def _retry_transaction[T](
     step: Callable[[], T], *, locked_ids: Collection[str] = (), on_rollback: Callable[[], None] = lambda: None
 ) -> T:
     """Run `step` in a transaction, and retry it whenever it raises `StaleRowError`.

@@ -87,7 +87,7 @@ def defer_sql(statement: RawSql) -> None:
     _CHANGES.add(statement)
 
 
-def _write_changes(changes: "list[_Change]") -> Batched[None]:
+def _write_changes(changes: list[_Change]) -> Batched[None]:
     """Write the queued changes: one UPDATE per request, one INSERT per model, and other statements."""
     swaps: dict[str, _RequestUpdate] = {}
     rows: dict[type[Model], list[Model]] = {}

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping
+from uuid import UUID
 
 from django.db import transaction
 from django.utils import timezone
@@ -162,7 +163,7 @@ class _Follower:
         """Delete the sets that contradict the `live` sets or their predecessors, which are all in `lines`."""
         wanted = {(each.group_id, each.epoch): each.certificate_hash.hex() for each in lines}
         proved = live.keys() - history_sides.list_unproved_groups(self._state)
-        rows, losing = ShareSet.objects.filter(group__in=list(proved)), []
+        rows, losing = ShareSet.objects.filter(group__in=list(map(UUID, proved))), []
         late, columns = set[bytes](), ("pk", "group", "epoch", "certificate_hash")
         for key, group_id, epoch, digest in rows.order_by("epoch").values_list(*columns):
             newest = live[str(group_id)]

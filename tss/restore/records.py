@@ -137,7 +137,7 @@ def record_set(request: TssRequest, certificate: Certificate, roster: str) -> Sh
     return ShareSet.objects.get_or_create(certificate_hash=digest, defaults=fields)[0]
 
 
-def drop_sets(sets: "QuerySet[ShareSet]") -> None:
+def drop_sets(sets: QuerySet[ShareSet]) -> None:
     """Delete share sets that have lost against a rival, because a group has only one row for each epoch.
 
     Their requests and ceremonies stay. A proved set can be recorded again from its entry.

@@ -116,5 +116,5 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
         return vaults.set_first_policy(actor=actor, vault=vault, changes=changes)
 
 
-def _select_open_requests(vault: Vault) -> "QuerySet[TssRequest]":
+def _select_open_requests(vault: Vault) -> QuerySet[TssRequest]:
     return TssRequest.objects.filter(vault=vault, state__in=OPEN_STATES)

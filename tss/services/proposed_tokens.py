@@ -25,7 +25,7 @@ def check_proposed_tokens(vault: Vault, changes: Mapping[str, Any] | None, path:
     try:
         rules = normalize_rules({"book": {"payees": [], "tokens": lists["tokens"]}}, current, path)
         tokens = AddressBook.from_json(rules["book"]).tokens
-    except (ServiceError, WireError):
+    except ServiceError, WireError:
         # `policies.apply_changes` parses the list in the same way, and reports the mistake.
         return []
     new = {f"{path}book.tokens[{at}]": each for at, each in enumerate(tokens) if each not in current.tokens}

@@ -74,7 +74,7 @@ def resubmit_request(*, actor: Actor, request: TssRequest) -> TssRequest:
         if request.new_policy:
             _check_lists_unchanged(request)
         return create_request(_rebuild_params(actor, request))
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         raise wrong_state("The request's stored documents are corrupt. Create a new request.") from None
 
 

@@ -23,7 +23,7 @@ _IMPORT_REFRESH_INTERVAL = timedelta(days=1)
 logger = logging.getLogger(__name__)
 
 
-def select_due_groups() -> "QuerySet[Group]":
+def select_due_groups() -> QuerySet[Group]:
     return Group.objects.filter(
         next_refresh_at__lte=timezone.now(), status=GroupStatus.VALID, retired_at=None
     )

@@ -18,12 +18,12 @@ _MIN_AGE, _MAX_AGE = timedelta(seconds=3), timedelta(seconds=7)
 _MAX_REQUESTS = 20
 
 
-def select_new_requests() -> "QuerySet[TssRequest]":
+def select_new_requests() -> QuerySet[TssRequest]:
     rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL, created_at__range=_recent_times())
     return rows.order_by("created_at")
 
 
-def select_new_ceremonies() -> "QuerySet[Ceremony]":
+def select_new_ceremonies() -> QuerySet[Ceremony]:
     return Ceremony.objects.filter(state=CeremonyState.OPEN, round=0, started_at__range=_recent_times())
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from itertools import compress
-from typing import Any, TypeVar
+from typing import Any
 
 from django.db.models import Q
 from django.utils import timezone
@@ -29,7 +29,6 @@ from vaults.models import Holder, HolderStatus
 from wire.intents.intent import GOVERNANCE_TYPES
 from wire.node_api.node_request_signature import MAX_SKEW_MS
 
-T = TypeVar("T")
 logger = logging.getLogger(__name__)
 
 # These fields hold a passkey's proof. A different proof of the same vote is not a second vote.
@@ -102,7 +101,7 @@ def count_decisions(votes: Sequence[tuple[Voter, VerifiedDecision]]) -> list[Exc
     return outcomes
 
 
-def _run_and_start_approved(voters: Sequence[Voter], step: Callable[[], T]) -> T:
+def _run_and_start_approved[T](voters: Sequence[Voter], step: Callable[[], T]) -> T:
     """Lock the voters' requests, run `step`, and start the Sign requests that it has approved."""
     requests = list(dict.fromkeys(voter.request for voter in voters))
     sign_requests = [request for request in requests if request.type == RequestType.SIGN]

@@ -1,7 +1,7 @@
 """The base view of the /v2 API, which handles authentication, rate limits, scopes, idempotency and ETags."""
 
 from collections.abc import Callable, Collection
-from typing import Any, Generic, TypeVar
+from typing import Any
 from uuid import UUID
 
 from django.db.models import Q
@@ -24,7 +24,6 @@ from vaults.models import ApiKey, Organisation, ReadToken, Vault
 from vaults.scopes import has_scope
 from vaults.selectors import read_vault
 
-T = TypeVar("T")
 # A response body, and whether it is final.
 Polled = tuple[Any, bool]
 
@@ -214,7 +213,7 @@ class ApiView(OperationsMixin, APIView):
         return "GET" if request.method == "HEAD" else request.method or ""
 
 
-class PreparingApiView(ApiView, Generic[T]):
+class PreparingApiView[T](ApiView):
     """An endpoint whose POST or PUT needs the network, which must not be used inside its transaction.
 
     `prepare` runs first and changes nothing. The handler gets its result, or its error, from `prepared`.

@@ -1,14 +1,12 @@
 """Typed access to the fields of a JSON request body. Each error names the path of the invalid field."""
 
-from typing import Any, TypeVar
+from typing import Any
 
 from vaults.errors import ErrorCode, ServiceError, invalid, missing
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 from wire.codec.client_fields import ClientFields
 from wire.codec.fields import FieldReader
 from wire.codec.record import Record
-
-R = TypeVar("R", bound=Record)
 
 
 class RequestBody(FieldReader):
@@ -67,15 +65,15 @@ class RequestBody(FieldReader):
             raise invalid(self.path(name), "must be a list of strings that do not contain U+0000")
         return [*entries]
 
-    def optional_object(self, name: str) -> "RequestBody | None":
+    def optional_object(self, name: str) -> RequestBody | None:
         """Return a nested object, or None if the field is missing."""
         return self.object(name) if self.has(name) else None
 
-    def record(self, name: str, record_type: type[R]) -> R:
+    def record[R: Record](self, name: str, record_type: type[R]) -> R:
         """Parse a nested object as `record_type`, rejecting unknown fields. Raises `WireError`."""
         return record_type.from_fields(ClientFields(self.take(name), self.path(name)))
 
-    def records(self, name: str, record_type: type[R], *, max_length: int) -> tuple[R, ...]:
+    def records[R: Record](self, name: str, record_type: type[R], *, max_length: int) -> tuple[R, ...]:
         """Parse a list of nested objects like `record`."""
         entries, path = enumerate(self.list(name, max_length=max_length)), self.path(name)
         return tuple(record_type.from_fields(ClientFields(each, f"{path}[{i}]")) for i, each in entries)

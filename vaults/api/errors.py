@@ -32,7 +32,7 @@ class SerializedResponse:
     body: bytes
 
     @classmethod
-    def from_json(cls, status: int, value: Any) -> "SerializedResponse":
+    def from_json(cls, status: int, value: Any) -> SerializedResponse:
         return cls(status, json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode())
 
     def to_http_response(self) -> HttpResponse:

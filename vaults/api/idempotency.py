@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from hashlib import sha256
 from http import HTTPStatus
-from typing import TypeVar
 
 from django.core.handlers.asgi import ASGIRequest
 from django.db import transaction
@@ -35,7 +34,6 @@ from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, SignedRequest
 from wire.signing.signed_request import EXPECTED_GROUP
 
-T = TypeVar("T")
 logger = logging.getLogger("quorate.api")
 
 
@@ -62,12 +60,12 @@ class _RequestClaim:
     keep_until: datetime
 
     @classmethod
-    def for_signature(cls, credential: ApiCredential) -> "_RequestClaim":
+    def for_signature(cls, credential: ApiCredential) -> _RequestClaim:
         retention = timedelta(milliseconds=_SIGNATURE_REPLAY_WINDOWS * app_settings.API_CLOCK_SKEW_MS)
         return cls(credential.api_key, credential.signature_hash, "", timezone.now() + retention)
 
     @classmethod
-    def for_idempotency_key(cls, request: ASGIRequest, credential: ApiCredential) -> "_RequestClaim | None":
+    def for_idempotency_key(cls, request: ASGIRequest, credential: ApiCredential) -> _RequestClaim | None:
         """Return the claim for the request's Idempotency-Key, or None if the header is missing.
 
         Raises ServiceError 2006 unless the header has 1 to 255 printable ASCII characters.
@@ -93,7 +91,7 @@ class _RequestClaim:
         )
 
 
-def run_once(
+def run_once[T](
     request: ASGIRequest,
     credential: ApiCredential,
     handler: Callable[[T], SerializedResponse],
@@ -118,7 +116,7 @@ def run_once(
     raise ServiceError(ErrorCode.INTERNAL, "Too many identical requests arrived at once. Retry later.")
 
 
-def _try_run_once(
+def _try_run_once[T](
     request: ASGIRequest,
     credential: ApiCredential,
     handler: Callable[[T], SerializedResponse],

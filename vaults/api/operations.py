@@ -6,14 +6,13 @@ every query parameter that a view reads against that document.
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, ClassVar, TypeVar, get_type_hints
+from typing import Any, ClassVar, get_type_hints
 
 from msgspec.json import schema as schema_of
 
 from vaults import responses
 
 Schema = dict[str, Any]
-F = TypeVar("F", bound=Callable[..., Any])
 
 
 @dataclass(frozen=True)
@@ -55,7 +54,7 @@ class ApiOperation:
     uses_provider: bool = False
     other_responses: tuple[Any, ...] = ()
 
-    def __call__(self, method: F) -> F:
+    def __call__[F: Callable[..., Any]](self, method: F) -> F:
         response = self.response or get_type_hints(method, include_extras=True)["return"]
         method.operation = replace(self, response=response)  # type: ignore[attr-defined]
         return method

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from django.core import signing
 from django.db.models import Model, Q, QuerySet
@@ -15,9 +15,6 @@ from vaults.responses import Cursors, Page, PageWithoutTotal
 DEFAULT_LIMIT = 10
 MAX_LIMIT = 50
 _MAX_CURSOR = 300
-
-M = TypeVar("M", bound=Model)
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -45,7 +42,7 @@ def parse_page_parameters(request: ApiRequest) -> tuple[int, str, str]:
     return limit, after, before
 
 
-def paginate(
+def paginate[M: Model, T](
     rows: QuerySet[M],
     request: ApiRequest,
     *,
@@ -58,7 +55,7 @@ def paginate(
     return {"data": result["data"], "pagination": {**result["pagination"], "total_count": total}}
 
 
-def paginate_without_total(
+def paginate_without_total[M: Model, T](
     rows: QuerySet[M], request: ApiRequest, *, shape: Callable[[M], T], order: PageOrder = NEWEST_FIRST
 ) -> PageWithoutTotal[T]:
     """Return the requested page of `rows`, each serialized by `shape`. Raises ServiceError 2006.
@@ -109,7 +106,7 @@ class _CursorSigner:
             if len(text) > _MAX_CURSOR:
                 raise signing.BadSignature
             position: list[str] = self._signer.unsign_object(text)
-        except (signing.BadSignature, ValueError):
+        except signing.BadSignature, ValueError:
             raise invalid(field, "is not a valid cursor for this list and sort order") from None
         return position
 

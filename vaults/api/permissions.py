@@ -19,7 +19,7 @@ class HasScope(BasePermission):
 
     message = ""
 
-    def has_permission(self, request: Request, view: "APIView") -> bool:
+    def has_permission(self, request: Request, view: APIView) -> bool:
         method = "GET" if request.method == "HEAD" else request.method
         operation = getattr(view, "operations", {}).get(method)
         if operation is None:

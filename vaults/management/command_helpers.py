@@ -5,7 +5,7 @@ import json
 from argparse import ArgumentTypeError
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from django.contrib.auth.models import User
 from django.core.exceptions import ObjectDoesNotExist
@@ -16,8 +16,6 @@ from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Member, Organisation
 from wire.user_input import UserInputError, normalize_id
-
-M = TypeVar("M", bound=Model)
 
 
 def shell_actor() -> Actor:
@@ -54,11 +52,11 @@ def as_command_errors() -> Iterator[None]:
         raise CommandError(error.message) from error
 
 
-def find_by_id(rows: "QuerySet[M]", text: str, missing: str) -> M:
+def find_by_id[M: Model](rows: QuerySet[M], text: str, missing: str) -> M:
     """Return the row whose UUID was typed as `text`. Raises CommandError with the message `missing`."""
     try:
         return rows.get(pk=normalize_id(text))
-    except (UserInputError, ObjectDoesNotExist):
+    except UserInputError, ObjectDoesNotExist:
         raise CommandError(missing) from None
 
 

@@ -148,7 +148,7 @@ def _validate_replacement(holder: Holder, tss_node_id: str) -> Node:
     return node
 
 
-def _active_row(group: Group) -> "QuerySet[Group]":
+def _active_row(group: Group) -> QuerySet[Group]:
     return Group.objects.filter(pk=group.pk, status=GroupStatus.VALID, retired_at=None)
 
 
@@ -181,7 +181,7 @@ def _change_type(group: Group, type: GroupType) -> None:
     group.type = type
 
 
-def _compare_and_swap(unchanged: "QuerySet[Group]", **changes: object) -> None:
+def _compare_and_swap(unchanged: QuerySet[Group], **changes: object) -> None:
     """Update the group if it still matches the filter `unchanged`. Raises ServiceError 2029 otherwise."""
     if unchanged.update(**changes) != 1:
         raise wrong_state(_CONFLICT_MESSAGE)

@@ -14,7 +14,7 @@ NOTHING, GRANTED = "-", "granted"
 # A function gets the subject and the value, and returns the row that has lost access, if any.
 APPLY: dict[str, Callable[[str, str], Model | None]] = {}
 # A function selects the current access of one kind, for the operator's review.
-LIST: dict[str, Callable[[], "QuerySet[Any, Any]"]] = {}
+LIST: dict[str, Callable[[], QuerySet[Any, Any]]] = {}
 # A function ends access that nobody can review, such as sessions, if the record is lost.
 END: list[Callable[[], object]] = []
 # Each role may do everything that the roles before it may.
@@ -30,7 +30,7 @@ def identify_user(user: User) -> str:
     return f"{user.pk}@{user.date_joined.timestamp():.6f}"
 
 
-def register_key(kind: str, rows: "QuerySet[Any]", *shown: str) -> None:
+def register_key(kind: str, rows: QuerySet[Any], *shown: str) -> None:
     """Register a kind of key whose model has `revoked_at` and `expires_at`."""
     live = rows.filter(revoked_at=None).order_by("created_at")
     LIST[f"{kind}s"] = lambda: live.exclude(expires_at__lte=timezone.now()).values("id", "name", *shown)
@@ -53,7 +53,7 @@ def clear_email(user: User, allowed: str = NOTHING) -> object:
     return allowed != fingerprint(user.email) and rows.update(email="")
 
 
-def _update(rows: "QuerySet[Any]", **values: object) -> Model | None:
+def _update(rows: QuerySet[Any], **values: object) -> Model | None:
     row: Model | None = rows.first()
     return row if rows.update(**values) else None
 

@@ -68,7 +68,7 @@ class Envelope:
         return verify_signature(verify_key, self.signed_bytes(), self.signature)
 
     @classmethod
-    def parse(cls, data: bytes) -> "Envelope":
+    def parse(cls, data: bytes) -> Envelope:
         """Parse `data` as exactly one envelope, without verifying its signature. Raises `EnvelopeError`."""
         if len(data) > MAX_ENVELOPE:
             raise EnvelopeError("too_large", f"the envelope is larger than {MAX_ENVELOPE} bytes")
@@ -83,7 +83,7 @@ class Envelope:
         return envelope
 
     @classmethod
-    def _read(cls, reader: Reader) -> "Envelope":
+    def _read(cls, reader: Reader) -> Envelope:
         version, kind = reader.u8("version"), reader.u8("type")
         if version != VERSION:
             raise EnvelopeError("unknown_version", f"envelope version {version} is unknown")
@@ -112,7 +112,7 @@ class Envelope:
         sender: int,
         recipient: int,
         body: bytes,
-    ) -> "Envelope":
+    ) -> Envelope:
         """Build and sign an envelope. `sign` signs with the sender's identity key."""
         if len(body) > MAX_BODY:
             raise EnvelopeError("too_large", f"the envelope body is larger than {MAX_BODY} bytes")

@@ -10,14 +10,14 @@ import re
 import unicodedata
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any, TypeAlias
+from typing import Any
 
 import rfc8785
 
 from wire.user_input import UserInputError, normalize, read_text
 
 # This is `Any` because the code that receives a JSON value validates it field by field.
-Json: TypeAlias = Any
+Json = Any
 
 MAX_SAFE_INTEGER = 2**53 - 1
 MAX_DEPTH = 32

@@ -163,7 +163,7 @@ class FieldReader:
         entries, names = self._entries(name, max_length)
         return tuple(entries.integer(each, low=low, high=high) for each in names)
 
-    def _entries(self, name: str, max_length: int) -> tuple["FieldReader", tuple[str, ...]]:
+    def _entries(self, name: str, max_length: int) -> tuple[FieldReader, tuple[str, ...]]:
         """Take a list, and return a reader with the fields name[0], name[1], ... and these names."""
         values = self.list(name, max_length=max_length)
         named = {f"{name}[{position}]": value for position, value in enumerate(values)}

@@ -73,7 +73,7 @@ def data(**rules: Any) -> Codec:
     return Codec(partial(FieldReader.data, **rules), bytes.hex)
 
 
-def list_of(record_type: "type[Record]", limit: int) -> Codec:
+def list_of(record_type: type[Record], limit: int) -> Codec:
     """Return the codec for a list of at most `limit` records of the type `record_type`."""
     return Codec(
         lambda fields, name: tuple(map(record_type.from_fields, fields.objects(name, max_length=limit))),
@@ -81,7 +81,7 @@ def list_of(record_type: "type[Record]", limit: int) -> Codec:
     )
 
 
-def nested(record_type: "type[Record]", *, name: str = "", sparse: bool = False) -> Codec:
+def nested(record_type: type[Record], *, name: str = "", sparse: bool = False) -> Codec:
     """Return the codec for an optional nested record. None is written as null, or omitted with `sparse`."""
 
     def read(fields: FieldReader, name: str) -> Any:

@@ -80,7 +80,7 @@ class HolderCard:
         return {"card": self.body(), "signature": self.signature.hex()}
 
     @classmethod
-    def from_json(cls, value: Json, path: str = "holder_card") -> "HolderCard":
+    def from_json(cls, value: Json, path: str = "holder_card") -> HolderCard:
         """Parse a card and verify its signature. Raises `WireError`, which names the invalid field."""
         outer = FieldReader(value, path)
         fields = outer.object("card")

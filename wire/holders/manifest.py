@@ -33,7 +33,7 @@ def is_bound_group_id(vault_id: str, group_id: str) -> bool:
     return bool(UUID_PATTERN.fullmatch(group_id)) and group_id[24:] == _vault_digits(vault_id)
 
 
-def has_derived_id(first: "Manifest") -> bool:
+def has_derived_id(first: Manifest) -> bool:
     """Return whether a group's id is derived from this roster, which must be its first."""
     return first.group_id == derive_group_id(first.vault_id, first.role, first.node_ids, first.group_id[:3])
 
@@ -108,7 +108,7 @@ class Manifest(Record):
         return tagged_hash(_TAG, self.encode())
 
     @classmethod
-    def from_fields(cls, fields: FieldReader) -> "Manifest":
+    def from_fields(cls, fields: FieldReader) -> Manifest:
         participants = fields.integer("participants", low=1, high=MAX_PARTICIPANTS)
         manifest = super().from_fields(fields)
         if manifest.participants != participants:

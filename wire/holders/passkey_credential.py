@@ -56,7 +56,7 @@ class PasskeyCredential(Record):
         return {**super().to_json(), "user_verification": "required"}
 
     @classmethod
-    def from_fields(cls, fields: FieldReader) -> "PasskeyCredential":
+    def from_fields(cls, fields: FieldReader) -> PasskeyCredential:
         # Without user verification, anybody who picks up the authenticator could vote.
         fields.text("user_verification", choices=("required",))
         return super().from_fields(fields)
@@ -82,7 +82,7 @@ class PasskeyCredential(Record):
             if encode_dss_signature(r, s) != signature:
                 return False
             _p256_key(self.public_key).verify(signature, message, ec.ECDSA(SHA256()))
-        except (ValueError, InvalidSignature):
+        except ValueError, InvalidSignature:
             return False
         return True
 

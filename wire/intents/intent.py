@@ -112,7 +112,7 @@ class GroupReference(Record):
         return cls(roster.group_id, roster.role, roster.hash(), *sizes, roster.epoch, certificate_hash)
 
     @property
-    def named_set(self) -> "NamedSet":
+    def named_set(self) -> NamedSet:
         return NamedSet(self.group_id, self.epoch, self.certificate_hash)
 
     def check(self, fields: FieldReader) -> None:

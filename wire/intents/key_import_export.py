@@ -36,7 +36,7 @@ class ExportRecipient(Record):
         signing_key: bytes,
         encryption_key: bytes,
         key: bytes,
-    ) -> "ExportRecipient":
+    ) -> ExportRecipient:
         """Build a recipient and sign its export key. `sign` signs with the node's Ed25519 identity key."""
         return cls(signing_key, encryption_key, key, sign(_signed_bytes(vault_id, key)))
 
@@ -49,7 +49,7 @@ class ExportRecipient(Record):
         return {"node_id": self.node_id, **super().to_json()}
 
     @classmethod
-    def from_fields(cls, fields: FieldReader) -> "ExportRecipient":
+    def from_fields(cls, fields: FieldReader) -> ExportRecipient:
         claimed_id = fields.identifier("node_id")
         recipient = super().from_fields(fields)
         if recipient.node_id != claimed_id:

@@ -4,9 +4,6 @@ The coordinator rejects larger requests, and nodes send the remainder in their n
 """
 
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 # The longest time for which the coordinator holds a long poll.
 MAX_WAIT_MS = 25_000
@@ -59,7 +56,7 @@ WRONG_CODE = "wrong_code"
 NO_CODE = "you must decide on your node, because "
 
 
-def rotating_window(items: Sequence[T], limit: int, now: int) -> list[T]:
+def rotating_window[T](items: Sequence[T], limit: int, now: int) -> list[T]:
     """Return all `items` if they fit into `limit`, or else `limit` of them, the next ones each minute.
 
     A node syncs several times a minute, so the coordinator learns of all items in turn. `now` is in Unix

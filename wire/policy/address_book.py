@@ -290,7 +290,7 @@ class AddressBook(Record):
         return attachment_hash(self.encode().decode())
 
     @cached_property
-    def _index(self) -> "_Index":
+    def _index(self) -> _Index:
         return _Index(self.payees, self.tokens, self.contracts)
 
     @property
@@ -305,7 +305,7 @@ class AddressBook(Record):
 
     def with_descriptors(
         self, descriptors: Iterable[ContractDescriptors], others: AttachmentLoader = NO_ATTACHMENTS
-    ) -> "AddressBook":
+    ) -> AddressBook:
         """Return this address book with descriptors that are not stored yet. `others` supplies the rest."""
         if self.is_inline:
             return self
@@ -331,7 +331,7 @@ class AddressBook(Record):
         """Return the hashes of the attachments that the contracts name, without duplicates."""
         return tuple(dict.fromkeys(entry.descriptor for entry in self.contracts if entry.descriptor))
 
-    def check_descriptors(self, old: "AddressBook | None" = None) -> None:
+    def check_descriptors(self, old: AddressBook | None = None) -> None:
         """Check the descriptors of the contracts that `old` lacks, and the size of all descriptors.
 
         Raises MissingAttachmentError, or WireError if a descriptor is invalid or made for another contract.
@@ -508,7 +508,7 @@ class AttachedAddressBook(AddressBook):
         return self._loader
 
     @property
-    def _index(self) -> "_Index":  # type: ignore[override,unused-ignore]
+    def _index(self) -> _Index:  # type: ignore[override,unused-ignore]
         return self.load()._index
 
 
@@ -551,7 +551,7 @@ def list_descriptor_hashes(text: str) -> tuple[bytes, ...]:
     """Return the hashes of the descriptors that an address book's text names. An invalid text names none."""
     try:
         return AddressBook.parse(text.encode()).descriptor_hashes if '"descriptor"' in text else ()
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return ()
 
 

@@ -320,7 +320,7 @@ class _CallChecker:
         prefix = f"the call of {entry.abi.name} at {entry.contract} does not fit `calls`: "
         return CallReading(tuple(self.amounts), parties, problem and prefix * (not self.depth) + problem)
 
-    def _check(self, arguments: Value, path: str, value: Value, condition: "str | Conditions") -> None:
+    def _check(self, arguments: Value, path: str, value: Value, condition: str | Conditions) -> None:
         """Apply a condition to one of the `arguments`, or to each of its elements or members."""
         if condition == ANY:
             return

@@ -6,14 +6,12 @@ fixes its content, so it can come from anybody.
 
 from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
-from typing import TypeVar, cast
+from typing import cast
 
 from mpc.encoding import tagged_hash
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.codec.record import Record
-
-R = TypeVar("R", bound=Record)
 
 # An address book with 5,000 recipients and the longest names has 2.4 MB.
 MAX_ATTACHMENT_BYTES = 3 << 20
@@ -48,7 +46,7 @@ class AttachmentLoader:
         # Each type has its own cache, so that many descriptors cannot push out the address book.
         self._caches: dict[type[Record], Callable[[bytes], Record]] = {}
 
-    def including(self, texts: Iterable[str]) -> "AttachmentLoader":
+    def including(self, texts: Iterable[str]) -> AttachmentLoader:
         """Return a loader that also has these attachments, which are not stored yet."""
         added = {attachment_hash(text): text for text in texts}
         return AttachmentLoader(lambda hash: added.get(hash) or self._read(hash))
@@ -60,7 +58,7 @@ class AttachmentLoader:
             raise MissingAttachmentError(hash)
         return text
 
-    def load(self, record_type: type[R], hash: bytes) -> R:
+    def load[R: Record](self, record_type: type[R], hash: bytes) -> R:
         """Return an attachment as a record. Raises MissingAttachmentError, or WireError if it is invalid."""
         if record_type not in self._caches:
             self._caches[record_type] = lru_cache(record_type.MAX_LOADED)(partial(self._load, record_type))

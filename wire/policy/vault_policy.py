@@ -239,7 +239,7 @@ def list_attachment_hashes(text: str) -> tuple[bytes, ...]:
     """Return the hashes of the attachments that a policy's text names. An invalid text names none."""
     try:
         return VaultPolicy.parse(text.encode()).attachment_hashes
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return ()
 
 

@@ -34,7 +34,7 @@ class SweepRequest:
     target_group_id: str
 
     @classmethod
-    def parse(cls, body: Json, book: AddressBook) -> "SweepRequest":
+    def parse(cls, body: Json, book: AddressBook) -> SweepRequest:
         """Parse a request body, and look up its asset in `book`. Raises `WireError`."""
         fields = ClientFields(body, "")
         chain_id = fields.integer("chain_id", low=1)

@@ -53,7 +53,7 @@ class TransferRequest:
     is_gas: bool = False
 
     @classmethod
-    def parse(cls, body: Json, book: AddressBook) -> "TransferRequest":
+    def parse(cls, body: Json, book: AddressBook) -> TransferRequest:
         """Parse a request body, and look up its asset in `book`. Raises `WireError`."""
         fields = ClientFields(body, "")
 

@@ -89,7 +89,7 @@ class Describer:
         directory = _BookDirectory(self._book, "", self._descriptors)
         return next(self._describe_call(_Call(contract.chain, contract.address, data), directory), None)
 
-    def _describe_call(self, call: _Call, directory: "_BookDirectory") -> Iterator[CallDescription]:
+    def _describe_call(self, call: _Call, directory: _BookDirectory) -> Iterator[CallDescription]:
         if (contract := self._book.find_contract(call.chain, call.contract)) is None:
             return
         sender = call.caller or directory.signer or None
@@ -101,7 +101,7 @@ class Describer:
             yield _unavailable(contract)
 
     def _describe_message(
-        self, payload: DecodedTypedData, directory: "_BookDirectory"
+        self, payload: DecodedTypedData, directory: _BookDirectory
     ) -> Iterator[CallDescription]:
         domain = payload.typed_data.domain
         contract = directory.find_contract(domain.get("chainId"), domain.get("verifyingContract", ""))
@@ -232,7 +232,7 @@ class _Presenter:
             yield from _network_row(call, depth + 1)
             yield from self._enter(call)._list_arguments(call, depth + 1)
 
-    def _enter(self, call: Description) -> "_Presenter":
+    def _enter(self, call: Description) -> _Presenter:
         """Return the presenter of a nested call. An address can have another owner on another chain."""
         return self if call.chain_id is None else replace(self, chain_id=call.chain_id)
 

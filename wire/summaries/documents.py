@@ -40,7 +40,7 @@ class GroupQuorum(NamedTuple):
     services: int = 0
 
     @classmethod
-    def of(cls, roster: Manifest) -> "GroupQuorum":
+    def of(cls, roster: Manifest) -> GroupQuorum:
         return cls(roster.threshold, roster.participants, roster.count_service_signers())
 
 

@@ -76,7 +76,7 @@ class RoomRequest(Record):
     wait_ms: Annotated[int, integer(high=MAX_WAIT_MS)] = 0
 
     @classmethod
-    def parse_and_verify(cls, room_id: str, value: Json) -> "RoomRequest":
+    def parse_and_verify(cls, room_id: str, value: Json) -> RoomRequest:
         """Parse a request and verify its ticket for this room. Raises `WireError`."""
         request = cls.from_json(value)
         signing_key, _ = parse_party_id(request.party, "body.party")

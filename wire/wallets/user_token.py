@@ -55,7 +55,7 @@ class Issuer(Record):
             )
         try:
             key = jwt.get_algorithm_by_name(self.algorithm).prepare_key(self.public_key)
-        except (jwt.InvalidKeyError, ValueError, TypeError):
+        except jwt.InvalidKeyError, ValueError, TypeError:
             key = None
         if key is None or hasattr(key, "private_bytes"):
             raise TokenError(
@@ -124,7 +124,7 @@ def _unverified_claims(text: str) -> dict[str, Any]:
         raise TokenError("malformed", "is not a valid JWT")
     try:
         claims = json.loads(urlsafe_b64decode(parts[1] + "=" * (-len(parts[1]) % 4)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise TokenError("malformed", "is not a valid JWT") from None
     if not isinstance(claims, dict):
         raise TokenError("malformed", "has no claims")

@@ -105,7 +105,7 @@ class WalletOrder(Record):
         return {**super().to_json(), "domain": DOMAIN}
 
     @classmethod
-    def from_fields(cls, fields: FieldReader) -> "WalletOrder":
+    def from_fields(cls, fields: FieldReader) -> WalletOrder:
         fields.text("domain", choices=(DOMAIN,))
         return super().from_fields(fields)
 

@@ -88,7 +88,7 @@ def _find_holder(user: User, vault_id: str, node_id: str = "") -> tuple[Member, 
     raise AccountError(404, "You need a node in this vault that has one of your passkeys on its card.")
 
 
-def _vault_queryset(vault_id: str) -> "QuerySet[Vault]":
+def _vault_queryset(vault_id: str) -> QuerySet[Vault]:
     """Return a queryset with the one vault, or an empty queryset if `vault_id` is not a UUID."""
     try:
         return Vault.objects.filter(pk=UUID(vault_id))

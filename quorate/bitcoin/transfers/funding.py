@@ -115,7 +115,7 @@ class CoinSelector:
         is_worthless = self._lacking(self._choose_largest(rest, count)) + DUST > 0
         return self.spend_whole(chosen, 0 if is_worthless else rest.count())
 
-    def _choose_largest(self, rows: "QuerySet[Coin]", count: int) -> list[Coin]:
+    def _choose_largest(self, rows: QuerySet[Coin], count: int) -> list[Coin]:
         """Return the largest coins of the first pool that can pay a transfer, or else of the last pool."""
         for pool in self._list_pools(()):
             chosen = coins.list_fitting(rows.filter(pool=pool).order_by("-amount"), 1, count=count)
@@ -152,7 +152,7 @@ class CoinSelector:
             return [self.transfer.pool or kept[0].pool]
         return coins.list_pools(self._usable)
 
-    def _complete(self, start: Sequence[Coin], rows: "QuerySet[Coin]", factor: int = 1) -> list[Coin]:
+    def _complete(self, start: Sequence[Coin], rows: QuerySet[Coin], factor: int = 1) -> list[Coin]:
         """Add the smallest coin that suffices, or else the largest ones until they suffice or none fits."""
         chosen, count = list(start), len(self.payments)
         if self._lacking(chosen, factor=factor) <= 0:
@@ -221,12 +221,12 @@ class CoinSelector:
     def _reserved(self) -> dict[str, str]:
         return coins.load_reservations(self.transfer.account, without=self.transfer)
 
-    def _select_spendable(self, rate: int) -> "QuerySet[Coin]":
+    def _select_spendable(self, rate: int) -> QuerySet[Coin]:
         transfer = self.transfer
         return coins.select_spendable(transfer.account, rate, self._reserved, transfer.pool, transfer.source)
 
     @cached_property
-    def _usable(self) -> "QuerySet[Coin]":
+    def _usable(self) -> QuerySet[Coin]:
         # A payment to an address from its own coin would be change, and no deposit.
         scripts = [script for script, _ in self.transfer.outputs]
         rows = self._select_spendable(self.rate).select_related("address__account")

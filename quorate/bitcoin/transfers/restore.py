@@ -30,7 +30,7 @@ from vaults.models import Curve, Vault
 from wire.signing.signed_request import SignedHttpRequest
 
 
-def stop_allocation(vaults: "QuerySet[Vault]", cause: RestoreCause) -> None:
+def stop_allocation(vaults: QuerySet[Vault], cause: RestoreCause) -> None:
     rows = BitcoinAccount.objects.filter(vault__in=vaults)
     stop_after_restore(rows, cause)
     for account in rows.filter(unwatched__isnull=False):

@@ -44,7 +44,7 @@ class TransferDetails(NamedTuple):
     output_ids: Sequence[str] = ()
 
     @classmethod
-    def of(cls, request: TssRequest) -> "TransferDetails":
+    def of(cls, request: TssRequest) -> TransferDetails:
         return cls(*json.loads(request.note_details)[: len(cls._fields)])
 
 

@@ -58,7 +58,7 @@ class _CreationView(_OrderView):
         try:
             source = json.loads(request.body)["source"]
             return str(source["wallet_id"]), str(source.get("address")).lower()
-        except (LookupError, RecursionError, TypeError, ValueError):
+        except LookupError, RecursionError, TypeError, ValueError:
             return None
 
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:

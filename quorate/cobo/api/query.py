@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
@@ -18,7 +18,6 @@ from vaults.errors import invalid
 from vaults.responses import Page
 from vaults.selectors import parse_id
 
-T = TypeVar("T")
 _MAX_VALUES = 500
 _KIND = {"wallet_type": TYPE, "wallet_subtype": SUBTYPE}
 KIND = tuple(QueryParameter(name, choice(value), "The only supported value") for name, value in _KIND.items())
@@ -59,7 +58,7 @@ def check_kind(request: ApiRequest) -> None:
         parse_list(request, name, [value])
 
 
-def paginate_by_key(request: ApiRequest, items: Mapping[str, T]) -> Page[T]:
+def paginate_by_key[T](request: ApiRequest, items: Mapping[str, T]) -> Page[T]:
     """Return a page of a short list that is not in the database. The keys are the cursors."""
     (limit, after, before), keys = parse_page_parameters(request), sorted(items)
     if (after or before) not in ("", *keys):
@@ -70,8 +69,8 @@ def paginate_by_key(request: ApiRequest, items: Mapping[str, T]) -> Page[T]:
     return {"data": data, "pagination": {"before": before, "after": after, "total_count": len(keys)}}
 
 
-def paginate_tables(
-    request: ApiRequest, tables: Sequence["QuerySet[Any]"], shapes: Sequence[Callable[[Any], T]]
+def paginate_tables[T](
+    request: ApiRequest, tables: Sequence[QuerySet[Any]], shapes: Sequence[Callable[[Any], T]]
 ) -> Page[T]:
     """Return a page of one table's rows followed by another's. A cursor has a table's number and an id."""
     limit, after, before = parse_page_parameters(request)

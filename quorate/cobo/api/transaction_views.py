@@ -44,7 +44,7 @@ class TransactionListView(ApiView):
         return paginate(rows, request, total=rows.count(), shape=serialize_entry, order=order)
 
 
-def _filter_entries(request: ApiRequest) -> "QuerySet[Entry]":
+def _filter_entries(request: ApiRequest) -> QuerySet[Entry]:
     rows = selectors.select_entries(request.organisation)
     for column, values in (
         *((column, query.parse_ids(request, name)) for name, column in _ENTRY_IDS.items()),

@@ -183,7 +183,7 @@ def describe_prices(unsigned: EvmTransaction) -> dict[str, str]:
     return gas | {"max_fee_per_gas": price, "max_priority_fee_per_gas": str(unsigned.tip)}
 
 
-def _select_address(address: str) -> "QuerySet[WalletAddress]":
+def _select_address(address: str) -> QuerySet[WalletAddress]:
     return WalletAddress.objects.filter(watched__address=address.lower()).select_related("watched")
 
 
@@ -195,7 +195,7 @@ def _list_assets(vault: Vault) -> Iterator[tuple[str, int, NamedToken]]:
             yield token_name(chain_id, asset.contract, asset.symbol), chain_id, asset
 
 
-def _load_balances(vault: Vault, addresses: "QuerySet[WalletAddress]") -> dict[str, CoboTokenBalance]:
+def _load_balances(vault: Vault, addresses: QuerySet[WalletAddress]) -> dict[str, CoboTokenBalance]:
     watched = addresses.values("watched")
     totals = _add_up(AddressBalance.objects.filter(address__in=watched).exclude(balance=0), "balance")
     deposits = Deposit.objects.filter(address__in=watched, state=DepositState.MINED)
@@ -212,7 +212,7 @@ def _load_balances(vault: Vault, addresses: "QuerySet[WalletAddress]") -> dict[s
     return balances
 
 
-def _add_up(rows: "QuerySet[Any]", column: str) -> Counter[tuple[int, str]]:
+def _add_up(rows: QuerySet[Any], column: str) -> Counter[tuple[int, str]]:
     """Return the sums by chain and token. The database cannot add the amounts, because they are text."""
     sums = Counter[tuple[int, str]]()
     for chain_id, token, amount in rows.values_list("chain_id", "token", column):

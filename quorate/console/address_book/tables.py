@@ -5,7 +5,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.evm_networks import evm_chain_id
@@ -31,8 +31,6 @@ from wire.typed_input import (
     parse_symbol,
 )
 from wire.user_input import UserInputError
-
-T = TypeVar("T")
 
 # A row has one value for each column of its table, spelled as the policy spells it. It ends before an
 # optional column in which it has no value.
@@ -316,7 +314,7 @@ RECIPIENTS, TOKENS, CONTRACTS, TIERS = _Recipients(), _Tokens(), _Contracts(), _
 TABLES: Sequence[Table] = (RECIPIENTS, TOKENS, CONTRACTS, TIERS)
 
 
-def _read(cells: Mapping[str, str], column: str, parse: Callable[[str], T]) -> T:
+def _read[T](cells: Mapping[str, str], column: str, parse: Callable[[str], T]) -> T:
     """Parse a cell. Raises `CellError` if it is empty or invalid."""
     if not cells.get(column):
         raise CellError(column, "is missing")

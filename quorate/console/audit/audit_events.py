@@ -121,7 +121,7 @@ def _api_key_phrase(key: ApiKey) -> Phrase:
 
 
 # Each kind of label that has a page, with its rows and the function that names one of them.
-_LINKED: dict[str, tuple["QuerySet[Any]", Callable[[Any], Phrase]]] = {
+_LINKED: dict[str, tuple[QuerySet[Any], Callable[[Any], Phrase]]] = {
     "api_key": (ApiKey.objects.select_related("member"), _api_key_phrase),
     "ceremony": (Ceremony.objects.select_related("request__vault"), lambda row: _request_phrase(row.request)),
     "group": (Group.objects.select_related("vault"), _group_phrase),

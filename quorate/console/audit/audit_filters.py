@@ -52,7 +52,7 @@ class AuditFilterForm(DateRangeForm):
             choices = model.objects.filter(organisation=organisation).order_by("name")
             self.fields[name].queryset = choices  # type: ignore[attr-defined]
 
-    def matching_rows(self) -> "QuerySet[AuditRow]":
+    def matching_rows(self) -> QuerySet[AuditRow]:
         """Return the organisation's audit rows that match the filters, or none if a filter is invalid."""
         if not self.is_valid():
             return AuditRow.objects.none()
@@ -75,12 +75,12 @@ class AuditFilterForm(DateRangeForm):
         last = found[size - 1] if found[size:] else end
         return found[:size], last.sequence if last else None
 
-    def _filter_without_index(self, rows: "QuerySet[AuditRow]") -> "QuerySet[AuditRow]":
+    def _filter_without_index(self, rows: QuerySet[AuditRow]) -> QuerySet[AuditRow]:
         values = self.cleaned_data
         rows = rows.filter(_mentions(values["text"])) if values["text"] else rows
         return _filter_by_vault(rows, values["vault"]) if values["vault"] else rows
 
-    def _select_by_index(self) -> "QuerySet[AuditRow]":
+    def _select_by_index(self) -> QuerySet[AuditRow]:
         rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
         if values["person"]:
             rows = rows.filter(_concerns_member(values["person"]))
@@ -105,7 +105,7 @@ def _mentions(text: str) -> Q:
     return Q(act__in=acts) | Q(act__icontains=text) | Q(subject__icontains=text)
 
 
-def _labels(kind: str, rows: "QuerySet[Any]") -> list[str]:
+def _labels(kind: str, rows: QuerySet[Any]) -> list[str]:
     return [f"{kind}:{key}" for key in rows.values_list("pk", flat=True)]
 
 
@@ -122,7 +122,7 @@ def _concerns_member(member: Member) -> Q:
     return Q(actor__in=own) | Q(subject__in=own)
 
 
-def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[AuditRow]":
+def _filter_by_vault(rows: QuerySet[AuditRow], vault: Vault) -> QuerySet[AuditRow]:
     """Keep the events about the vault, or about its groups, keys, requests, ceremonies or transfers."""
     rpc_keys = _labels("rpc_key", vault.rpc_keys.all())
     subjects = [f"vault:{vault.pk}", *_labels("group", Group.objects.filter(vault=vault)), *rpc_keys]
@@ -155,7 +155,7 @@ def find_vaults(rows: Sequence[AuditRow], organisation: Organisation) -> dict[st
     return found
 
 
-def _belongs_to(vault: Vault, subject: "QuerySet[Any]") -> Q:
+def _belongs_to(vault: Vault, subject: QuerySet[Any]) -> Q:
     # For EXISTS, Postgres may read all of the vault's rows into a hash table.
     return Q(Exact(Subquery(subject.order_by().values("vault")[:1], output_field=UUIDField()), vault.pk))
 

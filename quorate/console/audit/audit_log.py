@@ -74,7 +74,7 @@ def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
     return csv_response(name, _COLUMNS, _csv_rows(rows, ctx.organisation))
 
 
-def _csv_rows(rows: "QuerySet[AuditRow]", organisation: Organisation) -> Iterator[tuple[Any, ...]]:
+def _csv_rows(rows: QuerySet[AuditRow], organisation: Organisation) -> Iterator[tuple[Any, ...]]:
     """Yield the CSV rows, looking up names for one batch at a time."""
     remaining = rows.iterator(_PAGE_SIZE)
     while batch := list(islice(remaining, _PAGE_SIZE)):

@@ -35,13 +35,13 @@ class _SanitizedPage(Template):
         return SafeString(_TOKEN.sub(_reveal_token, super().render(context, request)))
 
 
-def _reveal_token(token: "re.Match[str]") -> str:
+def _reveal_token(token: re.Match[str]) -> str:
     if token["raw"] or not _UNUSUAL_CHARACTER.search(token[0]):
         return token[0]
     return _ATTRIBUTE.sub(_reveal_attribute, token[0]) if token["tag"] else _reveal_escaped(token[0])
 
 
-def _reveal_attribute(attribute: "re.Match[str]") -> str:
+def _reveal_attribute(attribute: re.Match[str]) -> str:
     name, value = attribute.groups()
     return f' {name}="{_reveal_escaped(value)}"' if name in _SHOWN_ATTRIBUTES else attribute[0]
 

@@ -8,7 +8,7 @@ from datetime import datetime
 from decimal import Decimal
 from itertools import islice
 from tempfile import TemporaryFile
-from typing import Any, TypeVar
+from typing import Any
 
 from asgiref.sync import sync_to_async
 from django.db.models import Q, QuerySet
@@ -22,7 +22,6 @@ from vaults.models import Organisation, Vault
 # A spreadsheet evaluates a cell that starts with one of these characters, or with a full-width form.
 _FORMULA_PREFIXES = ("=", "+", "-", "@", "\t", "\r", "\n", *"\uff1d\uff0b\uff0d\uff20")
 _ROWS_PER_CHUNK = 200
-_Response = TypeVar("_Response", bound=HttpResponseBase)
 
 
 class _IncrementalResponse(StreamingHttpResponse):
@@ -54,12 +53,12 @@ def name_owner(organisation: Organisation, vault: Vault | None) -> str:
     return "-".join(slugify(each.name, allow_unicode=True)[:30] or each.pk.hex[:8] for each in owners)
 
 
-def as_attachment(response: _Response, name: str) -> _Response:
+def as_attachment[Response: HttpResponseBase](response: Response, name: str) -> Response:
     response.headers["Content-Disposition"] = str(content_disposition_header(True, name))
     return response
 
 
-def read_newest_first(rows: "QuerySet[Any]") -> Iterator[Any]:
+def read_newest_first(rows: QuerySet[Any]) -> Iterator[Any]:
     """Yield the rows by `created_at`. Each chunk is a short query of its own."""
     rows = rows.order_by("-created_at", "-id")
     page = list(rows[:_ROWS_PER_CHUNK])
@@ -71,7 +70,7 @@ def read_newest_first(rows: "QuerySet[Any]") -> Iterator[Any]:
         )
 
 
-def read_by_id(rows: "QuerySet[Any]") -> Iterator[Any]:
+def read_by_id(rows: QuerySet[Any]) -> Iterator[Any]:
     """Yield the rows by their ids. Each chunk is a short query of its own."""
     rest = rows = rows.order_by("pk")
     while page := list(rest[:_ROWS_PER_CHUNK]):

@@ -153,7 +153,7 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
         intent, policy = parse_intent(request.intent), parse_policy(request.policy)
         policy.check_attachments()
         payloads, book = intent.decoded_payloads, policy.book
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         yield common | {"status": "Unknown", "what it does": "The request's stored documents are corrupt."}
         return
     attempts = {attempt.position: attempt for attempt in payment_status.list_attempts(request)}
@@ -185,7 +185,7 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
             )
             rows = [_effect_cells(each, book, counts=outcome.counts) for each in effects]
         for row in rows or [{"what it does": "Use the nonce, and pay only the fee."}]:
-            merged = cells | row
+            merged: dict[str, Any] = cells | row
             yield merged | {"external id": format_id(merged["external id"])}
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import wraps
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlencode
 
 from django import forms
@@ -34,7 +34,6 @@ from vaults.scopes import role_allows
 from vaults.selectors import parse_id
 
 View = Callable[..., HttpResponse]
-M = TypeVar("M", bound=Model)
 # A service's message that starts like this needs the field as its subject.
 _PREDICATE = re.compile(r"(?:must|is|are|has|have|does|may|can|cannot|lists|makes|contains|needs|would)\b")
 
@@ -117,7 +116,7 @@ def require_member(request: HttpRequest, organisation_id: Any, scope: str = "") 
     return MemberContext(request, viewer, member)
 
 
-def get_or_404(rows: "QuerySet[M]", text: str, what: str = "item") -> M:
+def get_or_404[M: Model](rows: QuerySet[M], text: str, what: str = "item") -> M:
     """Return the row whose primary key is the UUID in `text`. Raises Http404."""
     key = parse_id(text)
     row = rows.filter(pk=key).first() if key else None

@@ -186,7 +186,7 @@ def _find_start_of_gap(endpoint: WebhookEndpoint) -> datetime | None:
     return None if first is None else datetime.fromtimestamp(first / 1000, UTC)
 
 
-def _paginate(request: HttpRequest, rows: "QuerySet[Any]") -> "Page[Any]":
+def _paginate(request: HttpRequest, rows: QuerySet[Any]) -> Page[Any]:
     newest = rows.order_by("-created_at", "-id")[: selectors.MAX_TOTAL]
     return Paginator(newest, _PAGE_SIZE).get_page(request.GET.get("page"))
 

@@ -168,7 +168,12 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **
         "networks": list_networks(),
     }
     # The template calls `caution`, and so gets what `create` has found.
-    found = {"title": title, "network": network, "funds": funds, "caution": lambda: " ".join(cautions)}
+    found: dict[str, Any] = {
+        "title": title,
+        "network": network,
+        "funds": funds,
+        "caution": lambda: " ".join(cautions),
+    }
     return preview_or_submit(ctx, form, create, **defaults | found | context)
 
 

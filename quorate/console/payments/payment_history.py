@@ -219,7 +219,7 @@ def _read_sources(
 ) -> Iterator[Source]:
     """Return the sources after `last`, newest first. Those beyond the first `count` rows may be missing."""
 
-    def read(queries: Iterable["QuerySet[Any]"], *others: Iterator[Source]) -> Iterator[Source]:
+    def read(queries: Iterable[QuerySet[Any]], *others: Iterator[Source]) -> Iterator[Source]:
         streams = (_read_older(last, query, count) for query in queries)
         return merge(*streams, *others, key=_sort_key, reverse=True)
 
@@ -266,7 +266,7 @@ def _pays_any(addresses: Iterable[str]) -> Q:
     return TermPattern(tuple(map(identifier_term, addresses))).request_condition()
 
 
-def _read_older(last: Source | None, rows: "QuerySet[Any]", count: int) -> Iterator[Source]:
+def _read_older(last: Source | None, rows: QuerySet[Any], count: int) -> Iterator[Source]:
     """Yield the rows after `last`. The first query reads `count` of them, which usually fill a page."""
     while True:
         batch = list(_older_than(last, rows)[:count])
@@ -305,7 +305,7 @@ def _find_source(vault: Vault, text: str) -> Source:
     return source
 
 
-def _older_than(last: Source | None, rows: "QuerySet[Any]") -> "QuerySet[Any]":
+def _older_than(last: Source | None, rows: QuerySet[Any]) -> QuerySet[Any]:
     """Select the rows whose `_sort_key` is below that of `last`, newest first."""
     column, own_rank = _get_time_column(rows.model), _list_tables().index(rows.model)
     rows = rows.order_by(f"-{column}", "-id")
@@ -318,7 +318,7 @@ def _older_than(last: Source | None, rows: "QuerySet[Any]") -> "QuerySet[Any]":
     return rows.filter(not_later if own_rank < rank else earlier)
 
 
-def _select_requests(vault: Vault, search: Search, values: Mapping[str, Any]) -> list["QuerySet[TssRequest]"]:
+def _select_requests(vault: Vault, search: Search, values: Mapping[str, Any]) -> list[QuerySet[TssRequest]]:
     """Return a query for each way in which a Sign request without transfers can match."""
     has_transfers = untracked_requests.has_transfer()
     rows = TssRequest.objects.filter(
@@ -372,7 +372,7 @@ def _list_payments(request: TssRequest, book: AddressBook, patterns: list[TermPa
     """Return the payments that match the patterns, or all if only the request as a whole matches."""
     try:
         payloads = parse_intent(request.intent).decoded_payloads
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return [Payment("The stored documents of this request are corrupt")]
     effects: list[Effect] = []
     for payload in payloads:

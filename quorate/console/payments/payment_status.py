@@ -74,7 +74,7 @@ def deposit_status(deposit: BaseDeposit) -> Status:
     return DEPOSIT_STATUSES[deposit.state]
 
 
-def prefetch_transfers() -> "list[Prefetch[str]]":
+def prefetch_transfers() -> list[Prefetch[str]]:
     """Return the prefetches that let `request_status` work on a list of requests without more queries."""
     return [
         Prefetch(
@@ -140,7 +140,7 @@ def _is_payment(intent_text: str) -> bool:
     try:
         intent = parse_intent(intent_text)
         batch, payloads = intent.sign, intent.decoded_payloads
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return False  # The request's page reports that the documents are corrupt.
     return batch is not None and any(
         isinstance(payload, BitcoinSpend)

@@ -183,7 +183,7 @@ def _list_holders_once(meters: tuple[VoteMeter, ...], waiting: dict[str, Waiting
 def _message_details(request: TssRequest) -> tuple[sign_details.MessageDetails, ...]:
     try:
         return sign_details.load_message_details(request)
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         return ()  # The page reports separately that the documents are corrupt.
 
 

@@ -109,7 +109,7 @@ def is_index_complete(viewer: Viewer) -> bool:
     return index.is_up_to_date(Q() if viewer.is_superuser else own_events)
 
 
-def _apply_filters(rows: "QuerySet[TssRequest]", filters: RequestFilterForm) -> "QuerySet[TssRequest]":
+def _apply_filters(rows: QuerySet[TssRequest], filters: RequestFilterForm) -> QuerySet[TssRequest]:
     values = filters.cleaned_data
     if values["stands"]:
         rows = rows.filter(state__in=_STATUS_FILTERS[values["stands"]][1])

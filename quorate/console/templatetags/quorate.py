@@ -62,10 +62,10 @@ def plain(sentence: str) -> SafeString:
     )
 
 
-def _render_matched_time(match: "re.Match[str]") -> str:
+def _render_matched_time(match: re.Match[str]) -> str:
     try:
         return moment(datetime.fromisoformat(f"{match[1]}+00:00"))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return match[0]  # A user's text only looks like a time.
 
 

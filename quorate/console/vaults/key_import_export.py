@@ -38,7 +38,7 @@ def _parse_node_output(
     """Parse the pasted output of `command` as a `record_type`. Raises ServiceError 2006."""
     try:
         return record_type.from_json(parse_json(text.encode(), max_bytes=_MAX_BYTES), "printed")
-    except (CanonicalError, WireError):
+    except CanonicalError, WireError:
         raise invalid(
             "printed", f"this is not the output of `{command}`. Paste the complete output"
         ) from None

@@ -152,5 +152,5 @@ def sum_by_block(opening: BalanceReading, closing: BalanceReading) -> Counter[in
     return sums
 
 
-def _select_readings(holding: Holding) -> "QuerySet[BalanceReading]":
+def _select_readings(holding: Holding) -> QuerySet[BalanceReading]:
     return BalanceReading.objects.filter(holding.select()).order_by("block_number")

@@ -15,7 +15,7 @@ class Holding(NamedTuple):
     token: str
 
     @classmethod
-    def of(cls, row: AssetAtAddress | BalanceReading) -> "Holding":
+    def of(cls, row: AssetAtAddress | BalanceReading) -> Holding:
         return cls(row.address_id, row.chain_id, row.token)
 
     def select(self) -> Q:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import timedelta
 from functools import cache, cached_property
-from typing import Any, TypeVar
+from typing import Any
 
 from django.db import transaction
 
@@ -25,8 +25,6 @@ from quorate.payments.pacing import Pacer
 
 logger = logging.getLogger("quorate.deposits")
 
-T = TypeVar("T")
-R = TypeVar("R")
 
 # Fewer requests are sent at once after a failure, because the provider may be overloaded.
 _MAX_REQUESTS = 8
@@ -76,12 +74,12 @@ class LeasedChain:
         if self.cursor.uncompared_from is None or first < self.cursor.uncompared_from:
             self.update_cursor(uncompared_from=first)
 
-    def run(self, requests: Callable[[], R]) -> R:
+    def run[R](self, requests: Callable[[], R]) -> R:
         """Return the result of a function that makes requests, and hold no connection meanwhile."""
         (result,) = self.map(lambda each: each(), [requests])
         return result
 
-    def map(self, request: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
+    def map[T, R](self, request: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
         """Yield the results of parallel requests in order, up to the first error. That is then raised."""
         threads = ThreadPoolExecutor(max(1, _MAX_REQUESTS >> self.cursor.failures), "deposit-requests")
         release_connection()
@@ -91,7 +89,7 @@ class LeasedChain:
         finally:
             threads.shutdown(cancel_futures=True)
 
-    def map_prefix(self, request: Callable[[T], R], items: Iterable[T]) -> list[R]:
+    def map_prefix[T, R](self, request: Callable[[T], R], items: Iterable[T]) -> list[R]:
         """Return the results before the first failure. Raises `ProviderUnavailable` if there are none.
 
         If a step needed all its requests to succeed, an unreliable provider would never let it end a backlog.
@@ -123,7 +121,7 @@ class SlowTokens:
     def __init__(self) -> None:
         self._tokens: set[str] = set()
 
-    def read(self, token: str, request: Callable[[], R | None]) -> R | None:
+    def read[R](self, token: str, request: Callable[[], R | None]) -> R | None:
         """Return the result of a request, which is None if it fails or is left out."""
         if token in self._tokens:
             return None

@@ -20,7 +20,7 @@ def find_block(account: Account, nonce: int, **_: Any) -> tuple[int, str] | None
     return rows.values_list("block_number", "block_hash").first()
 
 
-def select_senders(vault: Vault, chain_id: int, since: datetime, **_: Any) -> "QuerySet[WatchedAddress]":
+def select_senders(vault: Vault, chain_id: int, since: datetime, **_: Any) -> QuerySet[WatchedAddress]:
     """Select the addresses that have sent a transaction since this time. This receives a Django signal."""
     rows = Outflow.objects.filter(chain_id=chain_id, vault_id=vault.pk, mined_at__gte=since)
     return WatchedAddress.objects.filter(pk__in=rows.exclude(first_nonce=None).values("address"))

@@ -75,7 +75,7 @@ def prepare_rescan(
 
 
 def _check_range(
-    vault: Vault, chain_id: int, first: int, to_block: int | None, scans: "QuerySet[VaultScan]"
+    vault: Vault, chain_id: int, first: int, to_block: int | None, scans: QuerySet[VaultScan]
 ) -> tuple[VaultScan, int, int]:
     """Return the vault's scan, the rescan's last block and the newest known block."""
     require_followed(chain_id)
@@ -173,7 +173,7 @@ def note_extension(vault_id: UUID, *, is_skipped: bool = False) -> None:
     extend_scans(scans)
 
 
-def extend_scans(scans: "QuerySet[VaultScan]") -> None:
+def extend_scans(scans: QuerySet[VaultScan]) -> None:
     """Record that the scans lack the past of an address or a token, and start their rescans again."""
     now = db_clock.now_for_write()
     head = Subquery(ChainCursor.objects.filter(chain_id=OuterRef("chain_id")).values("head_number"))

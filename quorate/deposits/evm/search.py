@@ -50,7 +50,7 @@ def search_differences(chain: LeasedChain, reread: _Reread) -> None:
                 break
 
 
-def _take_readings(due: "QuerySet[BalanceReading]", tokens: list[str]) -> Iterator[BalanceReading]:
+def _take_readings(due: QuerySet[BalanceReading], tokens: list[str]) -> Iterator[BalanceReading]:
     """Yield the due readings of one token after another. A search may have settled the next readings."""
     for token in tokens:
         own = due.filter(token=token).select_related("address").order_by("searches", "-block_number")

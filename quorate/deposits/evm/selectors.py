@@ -23,11 +23,11 @@ def followed_chains() -> list[int]:
     return [each for each in configured_chains() if each not in app_settings.CHAINS_WITHOUT_DEPOSITS]
 
 
-def select_deposits(organisation: Organisation) -> "QuerySet[Deposit]":
+def select_deposits(organisation: Organisation) -> QuerySet[Deposit]:
     return Deposit.objects.filter(organisation=organisation).select_related("address")
 
 
-def received_by(addresses: "QuerySet[Any]") -> Q:
+def received_by(addresses: QuerySet[Any]) -> Q:
     """Return the condition that one of these addresses has received a deposit.
 
     With ids instead of a join, the planner can tell a customer's address from one with most of the deposits.
@@ -36,7 +36,7 @@ def received_by(addresses: "QuerySet[Any]") -> Q:
     return Q(address__in=ids if len(ids) <= _MAX_ADDRESS_IDS else addresses)
 
 
-def select_cursors(vault: Vault | None = None) -> "QuerySet[Any]":
+def select_cursors(vault: Vault | None = None) -> QuerySet[Any]:
     """Select the cursors with their numbers of `held` deposits and `untraced` blocks, of one vault or all."""
     own = Q(vault=vault) if vault else Q()
     held = Deposit.objects.filter(IS_HELD, own, chain_id=OuterRef("pk")).values("chain_id")
@@ -61,7 +61,7 @@ class ListedBalances:
             for chain_id in followed_chains()
         }
 
-    def select(self, symbols: Sequence[str] = ()) -> "QuerySet[AddressBalance]":
+    def select(self, symbols: Sequence[str] = ()) -> QuerySet[AddressBalance]:
         """Select the rows with a balance or an unexplained difference, of these assets or of all."""
         wanted, listed = {each.lower() for each in symbols}, Q(pk__in=[])
         for chain_id, assets in self._assets.items():

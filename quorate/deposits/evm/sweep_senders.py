@@ -17,7 +17,7 @@ from wire.signing.own_addresses import FIRST_CUSTOMER_INDEX
 from wire.signing.sweep_request import MAX_SENDERS, SweepRequest
 
 
-def select_holdings(vault: Vault, chain_id: int, token: str, minimum: int = 1) -> "QuerySet[AddressBalance]":
+def select_holdings(vault: Vault, chain_id: int, token: str, minimum: int = 1) -> QuerySet[AddressBalance]:
     """Select the balances of one asset from `minimum` base units on, the highest first.
 
     Equal balances have no order, because the database would read all of them to sort them.

@@ -48,7 +48,7 @@ def create_cursors() -> None:
         ChainCursor.objects.bulk_create(rows, ignore_conflicts=True)
 
 
-def _select_cursors() -> "QuerySet[ChainCursor]":
+def _select_cursors() -> QuerySet[ChainCursor]:
     return ChainCursor.objects.filter(chain_id__in=followed_chains())
 
 

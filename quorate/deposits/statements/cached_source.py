@@ -20,7 +20,7 @@ _STEP_ENTRIES = 2000
 class CachedSource(ABC):
     """A ledger whose daily totals are the rows of `table` with the columns `owner`."""
 
-    def __init__(self, table: "Manager[Any]", **owner: object) -> None:
+    def __init__(self, table: Manager[Any], **owner: object) -> None:
         self._totals, self._owner = table.filter(**owner).order_by("through"), owner
 
     @abstractmethod
@@ -69,7 +69,7 @@ def _parse_sums(row: Any) -> Sums:
     return Sums({(token, Kind(kind)): int(amount) for token, kind, amount in row.sums})
 
 
-def read_by_time(rows: "QuerySet[Any]", start: datetime, end: datetime) -> Iterator[Any]:
+def read_by_time(rows: QuerySet[Any], start: datetime, end: datetime) -> Iterator[Any]:
     rows = rows.filter(mined_at__lt=end).order_by("mined_at", "pk")
     rest = Q(mined_at__gte=start)
     while True:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from time import monotonic
-from typing import TypeVar
 
 from django.db.models import Exists, OuterRef, QuerySet
 
@@ -33,7 +32,6 @@ _FINALITY_WAIT = timedelta(minutes=1)
 _RETRY_S = 60
 _failed_at: dict[tuple[int, str], float] = {}
 _last_scan: dict[tuple[int, type], int] = {}
-_Row = TypeVar("_Row", Outflow, BalanceReading)
 
 
 def run_step(chain: LeasedChain) -> bool:
@@ -67,7 +65,7 @@ def sum_days(scan: VaultScan, final_block: int) -> bool:
     return sum_at == now
 
 
-def _choose_rows(chain: LeasedChain, undated: "QuerySet[_Row]") -> list[_Row]:
+def _choose_rows[Row: (Outflow, BalanceReading)](chain: LeasedChain, undated: QuerySet[Row]) -> list[Row]:
     """Return rows of the next vault in turn, so that a pruned block holds up no other vault."""
     if not undated.exists():
         return []

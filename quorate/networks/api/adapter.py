@@ -14,7 +14,7 @@ from tss.api import filters
 from vaults.api.base import ApiRequest
 from vaults.api.body import RequestBody
 from vaults.api.declared import Body, Component
-from vaults.api.operations import ApiOperation, F, QueryParameter, choice
+from vaults.api.operations import ApiOperation, QueryParameter, choice
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, invalid, not_found
 from vaults.models import Vault
@@ -141,7 +141,7 @@ def any_of(**columns: Sequence[Any]) -> Q:
     return Q(**{f"{column}__in": values for column, values in columns.items() if values})
 
 
-def on_all_networks(*, by_query: bool = False) -> Callable[[F], F]:
+def on_all_networks[F: Callable[..., Any]](*, by_query: bool = False) -> Callable[[F], F]:
     """Return a decorator that adds the other kinds' responses and bodies to a method's `ApiOperation`."""
 
     def extend(method: F) -> F:

@@ -46,7 +46,7 @@ class VaultTransferListView(PreparingApiView[Callable[[], tuple[Any, bool]]]):
             if "chain_id" not in body:
                 return request.path, str(body["network"])
             return request.path, str(body["chain_id"]), str(body["from"]).lower()
-        except (LookupError, RecursionError, TypeError, ValueError):
+        except LookupError, RecursionError, TypeError, ValueError:
             return None
 
     @on_all_networks(by_query=True)

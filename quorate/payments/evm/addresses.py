@@ -43,7 +43,7 @@ def create_counters(vault_ids: Iterable[UUID], identity: str = "") -> None:
     AddressCounter.objects.bulk_create(rows, ignore_conflicts=True)
 
 
-def select_allocated(vault: Vault) -> "QuerySet[WatchedAddress]":
+def select_allocated(vault: Vault) -> QuerySet[WatchedAddress]:
     return WatchedAddress.objects.filter(vault=vault).exclude(external_id="")
 
 

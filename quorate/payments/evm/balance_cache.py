@@ -44,12 +44,12 @@ class Holding(TypedDict):
     balance: str | None
 
 
-def select_snapshots() -> "QuerySet[BalanceSnapshot]":
+def select_snapshots() -> QuerySet[BalanceSnapshot]:
     """Select the snapshots of the chains that still have an RPC provider."""
     return BalanceSnapshot.objects.filter(chain_id__in=configured_chains()).order_by("chain_id")
 
 
-def select_cached_accounts(vault: Vault) -> "QuerySet[Account]":
+def select_cached_accounts(vault: Vault) -> QuerySet[Account]:
     """Select the accounts among the first 100 addresses. Sweeps create too many others to read them all."""
     return vault.evm_accounts.filter(path__4__gte=0, path__4__lt=MAX_COUNT)
 

@@ -23,7 +23,7 @@ class NodeFeeLimit:
     decimals: int = 0
 
     @classmethod
-    def of(cls, book: AddressBook, chain_id: int) -> "NodeFeeLimit":
+    def of(cls, book: AddressBook, chain_id: int) -> NodeFeeLimit:
         symbol, decimals = book.symbol_and_decimals(native_coin(evm_chain(chain_id))) or ("", 0)
         if symbol not in DEFAULT_FEES:
             return cls()

@@ -146,7 +146,8 @@ def prepare_transfers(
     fee_limit = NodeFeeLimit.of(book, chain_id)
     if not has_provider(chain_id):
         offline = [_complete_offline(order, chain_id) for order in orders]
-        rows = map(PreparedRow, orders, offline, payments, (tuple(fee_limit.warn(each)) for each in offline))
+        fee_warnings = (tuple(fee_limit.warn(each)) for each in offline)
+        rows = map(PreparedRow, orders, offline, payments, fee_warnings, strict=True)
         return PreparedTransfers(vault, chain_id, sender, tuple(rows), None)
 
     provider = provider or RpcProvider(chain_id)
@@ -389,7 +390,7 @@ def _revert_reason(data: Any) -> str:
     """Return the text in revert data of the form Error(string), or "" for any other data."""
     try:
         encoded = bytes.fromhex(data.removeprefix("0x"))
-    except (AttributeError, ValueError):
+    except AttributeError, ValueError:
         return ""
     if not encoded.startswith(_ERROR_STRING):
         return ""

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from foundation.app_settings import app_settings
 from quorate.payments.endpoints import Endpoint
@@ -28,8 +28,6 @@ from quorate.payments.failover import (
     post,
 )
 from quorate.payments.pacing import Pacer
-
-T = TypeVar("T")
 
 # A response that cannot be requested in parts gets this multiple of both limits. Anybody can make a receipt
 # grow by about one byte for each unit of gas, with empty logs.
@@ -98,17 +96,17 @@ class RpcProvider(FailoverClient):
         """Call a JSON-RPC method that reads, and return its result unparsed."""
         return self.read(lambda result: result, method, *parameters)
 
-    def read(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+    def read[T](self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
         """Call a method that reads, and parse its result. A result that `parse` rejects is no response."""
         return self._ask(self._ranked(), method, lambda url: _read(url, parse, method, parameters))
 
-    def read_large(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+    def read_large[T](self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
         """Read like `read`, with room for a block or a receipt whose size a stranger has chosen."""
         return self._ask(
             self._ranked(), method, lambda url: _read(url, parse, method, parameters, _LARGE_SCALE)
         )
 
-    def read_optional(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T | None:
+    def read_optional[T](self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T | None:
         """Call a method that a provider need not have. Return None if the URLs respond only with errors."""
 
         def request(url: str) -> T:
@@ -129,7 +127,7 @@ class RpcProvider(FailoverClient):
         except ProviderRefusal:
             return None
 
-    def read_if_offered(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T | None:
+    def read_if_offered[T](self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T | None:
         """Return None if every URL says that it does not have the method. Any other error is an outage."""
 
         def request(url: str) -> T:
@@ -162,13 +160,15 @@ class RpcProvider(FailoverClient):
     def _offering(self, method: str) -> list[Endpoint]:
         return [each for each in self._ranked() if not each.lacks(method)]
 
-    def read_each(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> Iterator[T]:
+    def read_each[T](self, parse: Callable[[Any], T], method: str, *parameters: Any) -> Iterator[T]:
         """Yield the result of each URL that has one, for evidence that only some providers can give."""
         for endpoint in self._ranked():
             with suppress(ProviderUnavailable):
                 yield self._read_from(endpoint, parse, method, *parameters)
 
-    def _read_from(self, endpoint: Endpoint, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+    def _read_from[T](
+        self, endpoint: Endpoint, parse: Callable[[Any], T], method: str, *parameters: Any
+    ) -> T:
         """Read from one URL, whose failure is not held against it. Raises `ProviderUnavailable`."""
         if self._has_timed_out(endpoint, method):
             raise ProviderUnavailable(self.chain_id, "it timed out just now")
@@ -176,7 +176,7 @@ class RpcProvider(FailoverClient):
             [endpoint], method, lambda url: _read(url, parse, method, parameters), is_optional=True
         )
 
-    def simulate(self, parse: Callable[[Any], T], method: str, call: dict[str, Any], *block: str) -> T:
+    def simulate[T](self, parse: Callable[[Any], T], method: str, call: dict[str, Any], *block: str) -> T:
         """Run eth_call or eth_estimateGas. Raises `ProviderRefusal` if the call itself fails.
 
         An error other than a revert counts only if no URL has a result, and a URL repeats the error after it
@@ -196,7 +196,7 @@ class RpcProvider(FailoverClient):
 
         return self._ask(self._ranked(), method, request)
 
-    def forward(
+    def forward[T](
         self,
         parse: Callable[[Any], T],
         method: str,
@@ -332,7 +332,7 @@ def _block_parameter(block: int | str) -> str:
     return block if isinstance(block, str) else hex(block)
 
 
-def _optional(parse: Callable[[Any], T]) -> Callable[[Any], T | None]:
+def _optional[T](parse: Callable[[Any], T]) -> Callable[[Any], T | None]:
     return lambda value: None if value is None else parse(value)
 
 
@@ -347,7 +347,9 @@ def parse_block(block: Any) -> Block:
     )
 
 
-def _read(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any], scale: int = 1) -> T:
+def _read[T](
+    url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any], scale: int = 1
+) -> T:
     """Send a request that cannot give a verdict, and parse its result. Raises `BadResponse`."""
     try:
         return parse_result(parse, post(url, method, parameters, scale))
@@ -359,7 +361,7 @@ def _read_head(url: str) -> dict[str, Block]:
     return {url: _read(url, parse_block, "eth_getBlockByNumber", ("latest", False))}
 
 
-def _request_verdict(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any]) -> T:
+def _request_verdict[T](url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any]) -> T:
     """Send a request that can give a verdict. Raises `BadResponse` or `ProviderRefusal`."""
     try:
         return parse_result(parse, post(url, method, parameters))

@@ -25,17 +25,17 @@ _COLUMNS = (
 )
 
 
-def open_transfers(account: Account) -> "QuerySet[Transfer]":
+def open_transfers(account: Account) -> QuerySet[Transfer]:
     """Select the account's transfers that are not final, in the order of their nonces."""
     return account.transfers.filter(state__in=OPEN_STATES).order_by("nonce", "created_at")
 
 
-def unmined_transfers(account: Account) -> "QuerySet[Transfer]":
+def unmined_transfers(account: Account) -> QuerySet[Transfer]:
     """Select the open transfers whose nonce is in no block yet, with their attempts."""
     return with_attempts(open_transfers(account).filter(outcome=""))
 
 
-def with_attempts(transfers: "QuerySet[Transfer]") -> "QuerySet[Transfer]":
+def with_attempts(transfers: QuerySet[Transfer]) -> QuerySet[Transfer]:
     return transfers.prefetch_related(Prefetch("attempts", Attempt.objects.order_by("id")))
 
 
@@ -49,7 +49,7 @@ def first_unused_nonce(account: Account, chain_count: int) -> int:
     return chain_count if highest is None else highest + 1
 
 
-def live_attempts(account: Account, first_nonce: int) -> "QuerySet[Attempt]":
+def live_attempts(account: Account, first_nonce: int) -> QuerySet[Attempt]:
     """Select the open transfers' attempts that are or will be broadcast, from this nonce on."""
     return Attempt.objects.filter(
         HOLDS_NONCE,
@@ -131,7 +131,7 @@ def load_reserved_funds(first_nonces: Mapping[int, int]) -> dict[int, Counter[st
     return {account_id: _sum_reserved(each) for account_id, each in rows.items()}
 
 
-def load_unmined_funds(accounts: "QuerySet[Account]") -> dict[int, Counter[str]]:
+def load_unmined_funds(accounts: QuerySet[Account]) -> dict[int, Counter[str]]:
     """Return the most that these accounts' unmined transfers can spend in all. The keys are chain ids."""
     attempts = Attempt.objects.filter(
         transfer__account__in=accounts, transfer__state__in=OPEN_STATES, transfer__outcome=""

@@ -91,7 +91,7 @@ def parse_event(log: Any) -> TransferEvent | None:
     try:
         token = log["address"].lower()
         content = bytes.fromhex("".join(each[2:] for each in (*log["topics"], log.get("data") or "0x")))
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         # A missing event is no evidence, so a log that cannot be read need not invalidate the receipt.
         return None
     words = [content[start : start + _WORD] for start in range(0, len(content), _WORD)]

@@ -11,7 +11,7 @@ from foundation.app_settings import app_settings
 from quorate.payments.models import OPEN_STATES, Attempt, AttemptState, Transfer, TransferState
 
 
-def has_attempt(table: "Manager[Any]" = Attempt.objects, **lookups: object) -> Q:
+def has_attempt(table: Manager[Any] = Attempt.objects, **lookups: object) -> Q:
     """Return the condition that such an attempt exists, which takes one index lookup for each outer row.
 
     The planner turns EXISTS into a join, for which it may read the attempts of all finished transfers.
@@ -20,7 +20,7 @@ def has_attempt(table: "Manager[Any]" = Attempt.objects, **lookups: object) -> Q
     return Q(Coalesce(Subquery(attempts[:1]), False))
 
 
-def stuck_transfers() -> "QuerySet[Transfer]":
+def stuck_transfers() -> QuerySet[Transfer]:
     """Select the transfers that the coordinator should have got mined by now (TRANSFER_STUCK_S)."""
     return Transfer.objects.filter(
         state__in=OPEN_STATES,
@@ -31,12 +31,12 @@ def stuck_transfers() -> "QuerySet[Transfer]":
     ).distinct()
 
 
-def unsettled_transfers() -> "QuerySet[Transfer]":
+def unsettled_transfers() -> QuerySet[Transfer]:
     """Select the mined transfers whose outcome is unknown."""
     return Transfer.objects.filter(state__in=OPEN_STATES, outcome=TransferState.MINED)
 
 
-def overdue_transfers() -> "QuerySet[Transfer]":
+def overdue_transfers() -> QuerySet[Transfer]:
     """Select the other transfers whose block should be final by now (TRANSFER_FINAL_S)."""
     oldest = timezone.now() - timedelta(seconds=app_settings.TRANSFER_FINAL_S)
     return Transfer.objects.filter(state__in=OPEN_STATES, mined_at__lt=oldest).exclude(

@@ -59,7 +59,7 @@ class AttemptDetails:
     warnings: Sequence[str] = ()
 
     @classmethod
-    def following(cls, earlier: Attempt) -> "AttemptDetails":
+    def following(cls, earlier: Attempt) -> AttemptDetails:
         """Return the details of a transaction that replaces `earlier` and was not checked again."""
         return cls(earlier.max_cost - fees.max_cost(earlier.transaction), earlier.gas_named)
 
@@ -134,7 +134,7 @@ def create_transfers(
                 fills_gap=fills_gap,
                 origin=origin,
             )
-    except (IntegrityError, ServiceError):
+    except IntegrityError, ServiceError:
         # A repeated transfer violates the unique external id, or lacks the nonce or the funds before that.
         orders = [row.order for row in prepared.rows]
         if existing := find_existing(prepared.vault, prepared.chain_id, prepared.sender, orders):
@@ -349,7 +349,7 @@ def _read_queue(account: Account, mined_count: int) -> queue.QueueSnapshot:
     return queue.QueueSnapshot(account, mined_count)
 
 
-def _select_filler_requests(attempts: "QuerySet[Attempt]") -> "QuerySet[TssRequest]":
+def _select_filler_requests(attempts: QuerySet[Attempt]) -> QuerySet[TssRequest]:
     fillers = attempts.filter(transfer__fills_gap=True, state=AttemptState.PENDING)
     return TssRequest.objects.filter(pk__in=fillers.values("request"))
 

@@ -146,11 +146,11 @@ def confirm_review(*, actor: Actor, organisation: Organisation) -> None:
     actor.record_audit_event("access.reviewed", f"organisation:{organisation.pk}", {}, organisation.pk)
 
 
-def select_unreviewed() -> "QuerySet[VaultRestore]":
+def select_unreviewed() -> QuerySet[VaultRestore]:
     return VaultRestore.objects.filter(needs_access_review=True)
 
 
-def _select_markers() -> "QuerySet[AccessChange]":
+def _select_markers() -> QuerySet[AccessChange]:
     return AccessChange.objects.filter(entry__startswith=changes.MARKER)
 
 

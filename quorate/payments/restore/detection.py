@@ -46,7 +46,7 @@ def count_on_commit() -> None:
     transaction.on_commit(lambda: _count(), robust=True)
 
 
-def select_due_counter() -> "QuerySet[CommitCounter]":
+def select_due_counter() -> QuerySet[CommitCounter]:
     return CommitCounter.objects.filter(Q(count=0) | Q(counted_at__lt=timezone.now() - _INTERVAL))
 
 

@@ -46,7 +46,7 @@ _HELD_CANCELLING = (
 )
 
 
-def select_reported(vault: Vault) -> "QuerySet[TssRequest]":
+def select_reported(vault: Vault) -> QuerySet[TssRequest]:
     return vault.tss_requests.filter(pk__in=ReportedRequest.objects.values("request")).order_by("pk")
 
 

@@ -33,7 +33,7 @@ logger = logging.getLogger(__name__)
 ACTOR = Actor.system("restore")
 
 
-def select_open() -> "QuerySet[VaultRestore]":
+def select_open() -> QuerySet[VaultRestore]:
     return VaultRestore.objects.filter(ended_at=None)
 
 
@@ -56,7 +56,7 @@ def refusals_postponed(vault: Vault) -> Iterator[None]:
     """
     try:
         yield
-    except (ServiceError, WireError):
+    except ServiceError, WireError:
         require_not_restored(vault.pk)
         raise
 
@@ -109,9 +109,7 @@ def notice_lost_commit(time: datetime, **_: Any) -> None:
 
 
 @transaction.atomic
-def apply_cause(
-    restores: "QuerySet[VaultRestore]", cause: RestoreCause, *, needs_review: bool = True
-) -> None:
+def apply_cause(restores: QuerySet[VaultRestore], cause: RestoreCause, *, needs_review: bool = True) -> None:
     """Give open or ended restores a cause, with all its effects. Nothing else may change a cause.
 
     A move is the weakest cause, and the only one that is replaced or that the operator can dismiss. Any other
@@ -149,7 +147,7 @@ def enter_all(actor: Actor, cause: RestoreCause, *, needs_review: bool | None = 
 def enter(
     actor: Actor,
     cause: RestoreCause,
-    vaults: "QuerySet[Vault]",
+    vaults: QuerySet[Vault],
     complete_until: datetime,
     *,
     needs_review: bool = True,
@@ -172,7 +170,7 @@ def enter(
     return len(rows)
 
 
-def ask_nodes(nodes: "QuerySet[Node]") -> None:
+def ask_nodes(nodes: QuerySet[Node]) -> None:
     ids = list(nodes.values_list("pk", flat=True))
     nodes.update(restore_question=milliseconds(timezone.now()))
     wake_nodes(ids)

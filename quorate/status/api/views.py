@@ -95,7 +95,7 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     ]
 
 
-def _select_nodes(request: ApiRequest) -> "QuerySet[Node]":
+def _select_nodes(request: ApiRequest) -> QuerySet[Node]:
     """Select the nodes that the client may see. A token for some vaults sees their holders and voters."""
     rows = select_nodes([request.organisation.pk])
     if not request.vault_ids:

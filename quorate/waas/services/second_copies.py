@@ -187,7 +187,7 @@ def _open(wallet: Wallet, sealed: str) -> list[_File] | None:
         return []
     try:
         document = json.loads(_box(wallet).decrypt(b64decode(sealed)))
-    except (CryptoError, ValueError):
+    except CryptoError, ValueError:
         return None
     return [_File(**each) for each in document["files"]] if document["v"] == 1 else None
 

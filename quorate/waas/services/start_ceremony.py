@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
 from typing import Any
-from uuid import UUID, uuid4
+from uuid import UUID, uuid4, uuid7
 
 from django.db import IntegrityError, transaction
 from django.utils import timezone
@@ -23,7 +23,6 @@ from quorate.waas.selectors import caller_wallets, get_active_share_set, get_wal
 from quorate.waas.services.outcomes import RUNNING_STATES, expire, has_empty_room, parse_order
 from quorate.waas.services.states import announce
 from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
-from quorate.waas.wallet_ids import new_wallet_id
 from vaults.errors import RateLimitError
 from wire.wallets.wallet_order import WalletOperation, WalletOrder
 from wire.wallets.wallet_state import Hello, Opening, Operation
@@ -54,7 +53,7 @@ def create_wallet(
                 environment=caller.environment, subject=caller.token.subject
             )
             wallet = Wallet.objects.create(
-                id=new_wallet_id(),
+                id=uuid7(),
                 user=user,
                 issuer=caller.token.issuer,
                 chain=chain,

@@ -27,7 +27,7 @@ from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
 
-def open_switch_checks(store: NodeStore, data_key: DataKey, vault_id: str) -> "SwitchChecks | None":
+def open_switch_checks(store: NodeStore, data_key: DataKey, vault_id: str) -> SwitchChecks | None:
     """Return the checks for a vault whose first key is known to be unproved, or else None."""
     return SwitchChecks(store, data_key) if store.vault_kinds.get(vault_id) == UNPROVED else None
 

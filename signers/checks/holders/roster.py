@@ -132,7 +132,7 @@ class TrustedPeers:
                     bytes.fromhex(card.get("signing_key", "")),
                     bytes.fromhex(card.get("encryption_key", "")),
                 )
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 continue
             if shown != (pinned.signing_key, pinned.encryption_key):
                 raise RefusalError(

@@ -180,7 +180,7 @@ class LocalRule(SigningConditions, SpendingLimits):
         # A service signer has nobody to ask, and does not protect against the coordinator anyway (R1).
         return could_cancel and not request.is_service_signer
 
-    def shadows(self, other: "LocalRule", type: str, vault: str, organisation: str) -> bool:
+    def shadows(self, other: LocalRule, type: str, vault: str, organisation: str) -> bool:
         """Return whether this rule matches every request of this type, vault and organisation that `other`
         matches.
         """
@@ -191,7 +191,7 @@ class LocalRule(SigningConditions, SpendingLimits):
             and (type != SIGN or self._signs_all_of(other))
         )
 
-    def _signs_all_of(self, other: "LocalRule") -> bool:
+    def _signs_all_of(self, other: LocalRule) -> bool:
         """Return whether this rule matches every Sign request that `other` matches."""
         # Automatic rules skip payloads that cannot be decoded, so these still reach the other rule.
         skips_undecoded = self.action == AUTO and other.action != AUTO and not other.for_payments

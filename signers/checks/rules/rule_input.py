@@ -71,12 +71,12 @@ class RuleInput:
     daily_gas: Sequence[Sequence[SignedPayment]] = ()
     fees_only: bool = False
 
-    def with_complete_requester(self) -> "RuleInput":
+    def with_complete_requester(self) -> RuleInput:
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""
         is_kept = self.requester.is_complete or self.requester.is_cobo or not self.requester.api_key
         return self if is_kept else replace(self, requester=_INCOMPLETE_REQUESTER)
 
-    def as_overhead(self) -> "RuleInput":
+    def as_overhead(self) -> RuleInput:
         """Return the facts as `fees_per_day` counts them: the request's fees, and the earlier overhead."""
         return replace(
             self,
@@ -85,7 +85,7 @@ class RuleInput:
             load_recent_payments=lambda: _keep_overhead(self.load_recent_payments()),
         )
 
-    def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":
+    def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> RuleInput:
         """Return the facts as a rule with this allowlist sees them."""
         return self if self.calls == (calls or ()) else replace(self, calls=calls or ())
 

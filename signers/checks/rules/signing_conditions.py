@@ -53,7 +53,7 @@ class SigningConditions(TomlTable):
             and all(self._allows_path(item, batch) for item in batch.items)
         )
 
-    def allows_all_of(self, other: "SigningConditions") -> bool:
+    def allows_all_of(self, other: SigningConditions) -> bool:
         """Return whether these conditions allow every batch that `other` allows."""
         return (
             {*self.schemes} >= {*other.schemes}

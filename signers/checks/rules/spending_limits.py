@@ -56,7 +56,7 @@ class DailyHours:
             is_inside = of_day >= self.start or of_day < self.end
         return now if is_inside else now + (self.start - of_day) % DAY_MS
 
-    def contains(self, other: "DailyHours") -> bool:
+    def contains(self, other: DailyHours) -> bool:
         """Return whether the window `other` lies completely inside this window."""
         length, inner = (
             (self.end - self.start) % DAY_MS or DAY_MS,
@@ -345,7 +345,7 @@ class SpendingLimits(TomlTable):
         in_time = request.approved_at and self.hours.opens_at(request.approved_at) == request.approved_at
         return due if in_time else self.hours.opens_at(due)
 
-    def covers(self, other: "SpendingLimits") -> bool:
+    def covers(self, other: SpendingLimits) -> bool:
         """Return whether these limits allow, at any time, every request that `other` allows."""
         return (
             self.per_day is None  # A daily limit may be used up.
@@ -357,7 +357,7 @@ class SpendingLimits(TomlTable):
             and (self.hours is None or (other.hours is not None and self.hours.contains(other.hours)))
         )
 
-    def _covers_purpose(self, other: "SpendingLimits") -> bool:
+    def _covers_purpose(self, other: SpendingLimits) -> bool:
         """Return whether this rule allows the sweeps, payments, calls, texts and logins that `other` does."""
         if self.collect_to or (other.collect_to and (self.for_payments or not self.for_any_requester)):
             return False
@@ -367,20 +367,20 @@ class SpendingLimits(TomlTable):
             return False
         return self.logins is None or (other.logins is not None and {*other.logins} <= {*self.logins})
 
-    def _covers_requesters(self, other: "SpendingLimits") -> bool:
+    def _covers_requesters(self, other: SpendingLimits) -> bool:
         return self.for_any_requester or (
             not other.for_any_requester
             and other.cobo_api <= self.cobo_api
             and {*(other.requesters or ())} <= {*(self.requesters or ())}
         )
 
-    def _covers_recipients(self, other: "SpendingLimits") -> bool:
+    def _covers_recipients(self, other: SpendingLimits) -> bool:
         if self.to is None:
             # Without `to`, a rule with `calls` allows no payment.
             return self.calls is None or other.to is None
         return ANYBODY in self.to or (other.to is not None and {*self.to} >= {*other.to})
 
-    def _allows_fees_of(self, other: "SpendingLimits") -> bool:
+    def _allows_fees_of(self, other: SpendingLimits) -> bool:
         """Return whether this rule's fee limit allows the highest fee that `other` allows in each coin."""
         limits = [limit for limit in (other.most, other.per_day, other.fee_limit) if limit is not None]
         if not limits:

@@ -7,7 +7,7 @@ import tomllib
 from collections.abc import Mapping
 from functools import lru_cache
 from pathlib import Path
-from typing import Annotated, Any, ClassVar, Self, TypeVar
+from typing import Annotated, Any, ClassVar, Self
 
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_file
@@ -41,9 +41,6 @@ class TomlTable(Record):
         except tomllib.TOMLDecodeError as error:
             raise NodeError("bad_policy", f"{name} is not valid TOML: {error}") from None
         return parse_toml_document(document, cls)
-
-
-T = TypeVar("T", bound=TomlTable)
 
 
 def text_list(choices: tuple[str, ...] | None = None) -> Codec:
@@ -90,7 +87,7 @@ def table_list(record_class: type[Record], name: str) -> Codec:
     return Codec(read, name=name)
 
 
-def read_toml(path: Path, record_class: type[T]) -> T | None:
+def read_toml[T: TomlTable](path: Path, record_class: type[T]) -> T | None:
     """Read and parse a TOML file as `record_class`, or return None if the file does not exist.
 
     Raises NodeError bad_policy, which names the faulty entry.
@@ -107,7 +104,7 @@ def read_toml(path: Path, record_class: type[T]) -> T | None:
     return record_class.from_toml(text, path.name)
 
 
-def parse_toml_document(document: Mapping[str, Any], record_class: type[T]) -> T:
+def parse_toml_document[T: TomlTable](document: Mapping[str, Any], record_class: type[T]) -> T:
     """Check the `version` of a parsed TOML document, and convert the document to `record_class`.
 
     Raises NodeError bad_policy.

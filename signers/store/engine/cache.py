@@ -1,14 +1,11 @@
 """A cache of values derived from the store. It is cleared whenever the database's revision changes."""
 
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar
 
 from signers.store.engine.database import NodeDatabase
 
-T = TypeVar("T")
 
-
-class RevisionCache(Generic[T]):
+class RevisionCache[T]:
     """A cache of at most `limit` values that stay valid until `NodeDatabase.revision` changes."""
 
     def __init__(self, database: NodeDatabase, limit: int = 64) -> None:

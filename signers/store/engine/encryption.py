@@ -88,7 +88,7 @@ class AssociatedData:
         return writer.u64(self.epoch).done()
 
     @classmethod
-    def read(cls, reader: Reader) -> "AssociatedData":
+    def read(cls, reader: Reader) -> AssociatedData:
         if reader.u8("version") != _VERSION:
             raise EncodingError("version", "is not supported")
         kind, domain, vault_id, group_id, node_id, session_id = (reader.text(128) for _ in range(6))
@@ -168,7 +168,7 @@ class Keyring:
     @classmethod
     def create(
         cls, secret: UnlockSecret, data_key: bytes | None = None, cost: KdfCost | None = None
-    ) -> "Keyring":
+    ) -> Keyring:
         """Encrypt `data_key` (32 bytes), or a new random key if it is None, under `secret`."""
         cost = cost or DEFAULT_KDF_COST
         salt = random(argon2id.SALTBYTES)
@@ -186,7 +186,7 @@ class Keyring:
         """
         return DataKey(self._open(secret))
 
-    def reseal(self, old: UnlockSecret, new: UnlockSecret, cost: KdfCost | None = None) -> "Keyring":
+    def reseal(self, old: UnlockSecret, new: UnlockSecret, cost: KdfCost | None = None) -> Keyring:
         """Return a keyring with the same data key under a new secret. Nothing else needs to be encrypted
         again.
         """

@@ -75,7 +75,7 @@ def _read_output(process: subprocess.Popen[bytes], name: str) -> tuple[bytes, by
             )
         errors.result(max(0.0, deadline - time.monotonic()))
         process.wait(max(0.0, deadline - time.monotonic()))
-    except (TimeoutError, subprocess.TimeoutExpired):
+    except TimeoutError, subprocess.TimeoutExpired:
         raise NodeError(
             "key_command_failed", f"the key command {name} timed out after {TIMEOUT_S:.0f} s"
         ) from None

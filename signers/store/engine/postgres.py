@@ -32,7 +32,7 @@ class PostgresDatabase:
 
     def __init__(
         self,
-        connect: "Callable[[], psycopg.Connection[Any]]",
+        connect: Callable[[], psycopg.Connection[Any]],
         folder: Path,
         ensure_lock: Callable[[], None] | None = None,
     ) -> None:
@@ -122,7 +122,7 @@ class PostgresDatabase:
         self._connection.close()
 
     @contextmanager
-    def _session(self) -> "Iterator[psycopg.Connection[Any]]":
+    def _session(self) -> Iterator[psycopg.Connection[Any]]:
         """Yield the connection, after reopening it if it has broken outside a transaction."""
         with StorageErrors(psycopg.OperationalError):
             # A transaction's earlier writes are lost with its connection, so the rest must not be committed
@@ -171,7 +171,7 @@ class PostgresDatabase:
         with StorageErrors(psycopg.OperationalError):
             return self._connection.execute(query).fetchone()
 
-    def _open(self) -> "psycopg.Connection[Any]":
+    def _open(self) -> psycopg.Connection[Any]:
         try:
             connection = self._connect()
         except psycopg.OperationalError as error:
@@ -204,7 +204,7 @@ class PostgresDatabase:
             return self._backend_pid(other) == process
 
     @staticmethod
-    def _backend_pid(connection: "psycopg.Connection[Any]") -> int:
+    def _backend_pid(connection: psycopg.Connection[Any]) -> int:
         row = connection.execute("SELECT pg_backend_pid()").fetchone()
         return int(row[0]) if row else 0
 

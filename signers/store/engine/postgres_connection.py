@@ -5,13 +5,11 @@ coordinator has the same logic in `foundation.db.failover`, but the two programs
 """
 
 import time
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 from psycopg.abc import PQGen
 from psycopg.conninfo import conninfo_to_dict
-
-T = TypeVar("T")
 
 # These libpq options apply unless the URL sets them.
 _NETWORK_TIMEOUTS = {
@@ -35,14 +33,14 @@ class _DeadlineConnection(psycopg.Connection[Any]):
 
     reply_timeout_s = _DEFAULT_REPLY_TIMEOUT_S
 
-    def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
+    def wait[T](self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         try:
             return super().wait(self._limit_silence(gen), *args, **kwargs)
         except _NoReplyError:
             self.pgconn.finish()
             raise
 
-    def _limit_silence(self, exchange: PQGen[T]) -> PQGen[T]:
+    def _limit_silence[T](self, exchange: PQGen[T]) -> PQGen[T]:
         """Run `exchange`. psycopg resumes it regularly, with a false value if the socket is not ready."""
         try:
             awaited, heard_at = next(exchange), time.monotonic()
@@ -57,7 +55,7 @@ class _DeadlineConnection(psycopg.Connection[Any]):
             return result
 
 
-def connect(url: str) -> "psycopg.Connection[Any]":
+def connect(url: str) -> psycopg.Connection[Any]:
     """Open a connection in autocommit mode, on which every wait has a deadline. Raises OperationalError."""
     options: dict[str, Any] = {**_NETWORK_TIMEOUTS, **conninfo_to_dict(url)}
     connection = _DeadlineConnection.connect(autocommit=True, **options)

@@ -3,12 +3,9 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import fields
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from signers.store.engine.database import NodeDatabase, Row
-
-T = TypeVar("T")
-
 
 _columns: dict[type[Any], str] = {}
 
@@ -20,7 +17,7 @@ def columns(record: type[Any]) -> str:
     return _columns[record]
 
 
-def select(database: NodeDatabase, record: type[T], source: str, *parameters: Any) -> list[T]:
+def select[T](database: NodeDatabase, record: type[T], source: str, *parameters: Any) -> list[T]:
     """Run a SELECT, and return its rows as instances of the dataclass `record`.
 
     `source` is the SQL after FROM: the table name with any further clauses.
@@ -89,10 +86,10 @@ class Table:
         """Return the values of a query that selects one column."""
         return [value for (value,) in self._database.rows(sql, parameters)]
 
-    def _value(self, sql: str, *parameters: Any, default: T) -> T:
+    def _value[T](self, sql: str, *parameters: Any, default: T) -> T:
         """Return the first value of a query that selects one column, or `default` if it finds no row."""
         return next(iter(self._column(sql, *parameters)), default)
 
-    def _first(self, record: type[T], source: str, *parameters: Any) -> T | None:
+    def _first[T](self, record: type[T], source: str, *parameters: Any) -> T | None:
         """Return the first result of `select`, or None."""
         return next(iter(select(self._database, record, source, *parameters)), None)

@@ -32,7 +32,7 @@ class ShareRecord(HeldShareSet):
     erase_at: int = 0
 
     @classmethod
-    def for_ceremony(cls, context: SessionContext, vault_id: str, group_id: str, state: str) -> "ShareRecord":
+    def for_ceremony(cls, context: SessionContext, vault_id: str, group_id: str, state: str) -> ShareRecord:
         """Return the record for the set that a ceremony creates, still without share and certificate."""
         return cls(
             group_id=group_id,

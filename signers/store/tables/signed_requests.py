@@ -42,7 +42,7 @@ class SignedRequestRecord:
         """Return all external ids of the order, beginning with its own."""
         return [self.external_id, *self.output_ids.splitlines()]
 
-    def split(self) -> list["SignedRequestRecord"]:
+    def split(self) -> list[SignedRequestRecord]:
         """Return a copy for each id, because the id of an output is bound and vetoed like any other."""
         return [replace(self, external_id=each) for each in self.ids]
 

@@ -28,7 +28,7 @@ class WaitingKey:
     made_at: int
     sealed: bytes = field(repr=False, default=b"")
 
-    def seal(self, secret: bytes, node_id: str, data_key: DataKey) -> "WaitingKey":
+    def seal(self, secret: bytes, node_id: str, data_key: DataKey) -> WaitingKey:
         """Return a copy of this record that contains `secret`, encrypted under the data key."""
         return replace(self, sealed=data_key.seal(self._associated_data(node_id), secret))
 

@@ -39,7 +39,7 @@ _COLUMNS = 90
 REQUESTER_NAMES = {"member": "member", "robot": "service account"}
 
 
-def describe_request(request: "ShownRequest", requester: str = "") -> str:
+def describe_request(request: ShownRequest, requester: str = "") -> str:
     """Return a text that describes what the request would do, for the command line.
 
     `requester` names the API client whose signed request the node has verified.
@@ -103,7 +103,7 @@ class ShownRequest:
         introduced: Iterable[SignedIntroduction] = (),
         context: VaultContext | None = None,
         attachments: AttachmentLoader = NO_ATTACHMENTS,
-    ) -> "ShownRequest":
+    ) -> ShownRequest:
         parsed = parse_documents(documents, context or VaultContext(), attachments)
         return cls(parsed, intent_summary.summarize_intent(parsed), pins, own_id, tuple(introduced))
 

@@ -74,19 +74,19 @@ class SyncOutbox:
     more: bool = False
 
     @classmethod
-    def collect(cls, store: NodeStore, signing: SigningSessions) -> "SyncOutbox":
+    def collect(cls, store: NodeStore, signing: SigningSessions) -> SyncOutbox:
         """Collect all undelivered items, as far as they fit into one request."""
         return cls._fill((*signing.undelivered(), *store.unsent.of_kinds(tuple(_LISTS))), store, signing)
 
     @classmethod
-    def for_operator(cls, store: NodeStore) -> "SyncOutbox":
+    def for_operator(cls, store: NodeStore) -> SyncOutbox:
         """Collect only the undelivered decisions and the changed card, for a CLI command to send."""
         return cls._fill(store.unsent.of_kind(DECISION), store, None)
 
     @classmethod
     def _fill(
         cls, items: Iterable[OutboxItem], store: NodeStore, signing: SigningSessions | None
-    ) -> "SyncOutbox":
+    ) -> SyncOutbox:
         """Build an outbox from those of `items` that fit the size and count limits of one request."""
         lists: dict[str, list[OutboxItem]] = {}
         bytes_left, more = MAX_CALL_BYTES, False
@@ -108,7 +108,7 @@ class SyncOutbox:
         return cls(lists, (card,) if card.version > delivered else (), signing, more)
 
     @property
-    def urgent(self) -> "SyncOutbox":
+    def urgent(self) -> SyncOutbox:
         """Return an outbox with only the items that other nodes wait for."""
         return SyncOutbox(
             {name: self.lists[name] for name in _URGENT if name in self.lists}, (), self.signing

@@ -41,7 +41,7 @@ class Case:
         self._start(time.time() + 1)
         assert self.run("find /sys/class/net/*/ -maxdepth 1 -name device") == ""
         return self.run(
-            "echo Debian $(cat /etc/debian_version), $(systemctl --version | head -1), $(python3 -V)"
+            "echo Debian $(cat /etc/debian_version), $(systemctl --version | head -1), $(python3.14 -V)"
         )
 
     def cut_power(self):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from product import ROOT
 from tests.campaigns.booted_machine import manual
-from tests.campaigns.image import IMAGE, Buildah, enter_network_namespace
+from tests.campaigns.image import IMAGE, Buildah, add_python, enter_network_namespace
 from tests.services import programs
 
 # Debian 13 is the first release with `docker compose`.
@@ -19,7 +19,7 @@ SERVERS_IMAGE = "localhost/quorate-servers"
 _HERE = Path(__file__).parent
 _PACKAGES = (
     "linux-image-cloud-amd64 systemd-sysv udev e2fsprogs dbus libpam-systemd polkitd sudo curl"
-    " ca-certificates tzdata docker.io docker-cli docker-compose apparmor"
+    " python3 ca-certificates tzdata docker.io docker-cli docker-compose apparmor"
 )
 _APT = """
 printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
@@ -93,6 +93,7 @@ class Preparation:
         """bin/install installs the coordinator, a node for all users, and alice's own node."""
         shutil.rmtree(self.root, ignore_errors=True)
         run("cp", "--archive", self._debian, self.root)
+        add_python(self.root.absolute())
         clone = self.root / CLONE.lstrip("/")
         clone.mkdir()
         files = run("git", "ls-files", "--cached", "--others", "--exclude-standard", cwd=ROOT).splitlines()

@@ -195,8 +195,6 @@ def test_unsafe_value_is_refused_by_name(name, value, load_settings):
             "ETHEREUM_NODES",
             {1: "https://node.example/a=b", 8453: "http://10.0.0.7:8545"},
         ),
-        ({"EMAIL_PORT": "465"}, "EMAIL_USE_SSL", True),
-        ({"EMAIL_PORT": "465", "EMAIL_SECURITY": "StartTLS"}, "EMAIL_USE_TLS", True),
         ({"REDIS_URL": "'redis://redis.example/1'"}, "REDIS_URL", "redis://redis.example/1"),
         # kombu would trust any server otherwise.
         ({}, "CELERY_BROKER_URL", "rediss://redis.example/?ssl_cert_reqs=required"),
@@ -205,6 +203,14 @@ def test_unsafe_value_is_refused_by_name(name, value, load_settings):
 def test_unambiguous_variants_of_a_setting_are_normalised(variables, name, expected, load_settings):
     settings = load_settings(**variables)
     assert settings.get(name, settings["QUORATE"].get(name)) == expected
+
+
+@pytest.mark.parametrize(
+    ("security", "option"), [({}, "use_ssl"), ({"EMAIL_SECURITY": "StartTLS"}, "use_tls")]
+)
+def test_port_465_uses_implicit_tls_unless_the_operator_says_otherwise(security, option, load_settings):
+    options = load_settings(EMAIL_PORT="465", **security)["MAILERS"]["default"]["OPTIONS"]
+    assert [name for name in ("use_ssl", "use_tls") if options[name]] == [option]
 
 
 @pytest.mark.core

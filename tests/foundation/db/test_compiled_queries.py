@@ -23,12 +23,12 @@ from vaults.models import Organisation
 pytestmark = pytest.mark.embedded
 
 
-def of_voters(node: Any, digests: Any) -> "QuerySet[Voter]":
+def of_voters(node: Any, digests: Any) -> QuerySet[Voter]:
     rows = Voter.objects.filter(node=node, request__digest__in=digests, source=False)
     return rows.select_related("request__vault").order_by("pk")
 
 
-def of_vault(vault: Any, digests: Any) -> "QuerySet[TssRequest, tuple[Any, ...]]":
+def of_vault(vault: Any, digests: Any) -> QuerySet[TssRequest, tuple[Any, ...]]:
     rows = TssRequest.objects.filter(vault=vault).exclude(digest__in=digests).order_by("pk")
     return rows.annotate(number=F("version") + 1).values_list(
         "vault", "created_at", "failed_node_ids", "number"

@@ -34,7 +34,7 @@ class BlockingBatch:
 
 
 async def submit_while_busy(
-    work: BlockingBatch, combined: "Coalescer[int, int]", numbers: Sequence[int]
+    work: BlockingBatch, combined: Coalescer[int, int], numbers: Sequence[int]
 ) -> list[object]:
     """Submit 0, submit `numbers` while 0 is being processed, and return all results."""
     first = asyncio.ensure_future(combined(0))

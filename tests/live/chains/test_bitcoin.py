@@ -1,6 +1,5 @@
 """Bitcoin's consensus code accepts the transactions that a vault signs."""
 
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -16,7 +15,6 @@ from tests.live.chains.conftest import LiveVault
 pytestmark = [
     pytest.mark.story,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(sys.version_info >= (3, 14), reason="py-bitcoinkernel has no build for it"),
 ]
 
 FEE = 1000

@@ -1,7 +1,6 @@
 """The commands of docs/api/bitcoin.md: a wallet builds payments, the vault signs them, and they are mined."""
 
 import json
-import sys
 from base64 import b64decode
 from collections.abc import Callable
 from pathlib import Path
@@ -18,7 +17,6 @@ from tests.live.chains.bitcoin_shell import PAGE, docs_example, shell
 pytestmark = [
     pytest.mark.story,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(sys.version_info >= (3, 14), reason="bdkpython has no build for it"),
 ]
 
 __all__ = ["shell"]

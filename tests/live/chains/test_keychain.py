@@ -28,7 +28,7 @@ class SolanaAccount:
     nonce: Any
 
     @classmethod
-    def make(cls, address: str) -> "SolanaAccount":
+    def make(cls, address: str) -> SolanaAccount:
         from solders.keypair import Keypair
         from solders.litesvm import LiteSVM
         from solders.message import Message

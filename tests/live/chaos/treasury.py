@@ -46,7 +46,7 @@ class Treasury:
     accounts: list[str]
 
     @classmethod
-    def create(cls, stack: Stack, chain: AnvilChain, accounts: int) -> "Treasury":
+    def create(cls, stack: Stack, chain: AnvilChain, accounts: int) -> Treasury:
         tokens = {
             TOKEN: deploy_six_decimal_token(chain, b"Token", TOKEN.encode()),
             FEE_TOKEN: deploy_source(chain, Path(__file__).with_name("FeeToken.sol")),

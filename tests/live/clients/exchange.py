@@ -30,7 +30,7 @@ class Exchange:
     token: bytes
 
     @classmethod
-    def create(cls, stack: Stack, chain: AnvilChain) -> "Exchange":
+    def create(cls, stack: Stack, chain: AnvilChain) -> Exchange:
         token = deploy_six_decimal_token(chain, b"Token", b"USDC")
         entry = {"chain": "chain 1", "contract": evm_checksum_address(token), "symbol": "USDC", "decimals": 6}
         id = stack.vault("Treasury")

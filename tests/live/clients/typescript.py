@@ -14,7 +14,7 @@ class NodeProject:
     folder: Path
 
     @classmethod
-    def create(cls, folder: Path) -> "NodeProject":
+    def create(cls, folder: Path) -> NodeProject:
         (folder / "package.json").write_text('{"type": "module"}')
         _typescript.run_npm(
             folder, "install", "--prefer-offline", "--ignore-scripts", _typescript.build(folder)

@@ -24,7 +24,7 @@ class Transfer:
     amount: int
 
     @classmethod
-    def of(cls, effect: PaymentEffect, signer: str) -> "Transfer":
+    def of(cls, effect: PaymentEffect, signer: str) -> Transfer:
         return cls(effect.asset.contract, effect.payer or signer, effect.to, effect.amount)
 
 

@@ -34,8 +34,6 @@ def chain(request, monkeypatch, tmp_path):
 
         yield request.param, Solana()
     elif request.param == "bitcoin":
-        if sys.version_info >= (3, 14):
-            pytest.skip("bdkpython has no build for Python 3.14")
         from tests.live.differential.bitcoin import Bitcoin
 
         yield request.param, Bitcoin()

@@ -23,7 +23,7 @@ class GethChain(AnvilChain):
     """A JSON-RPC client for geth, which mines a block every second and finalises every 32nd block."""
 
     @classmethod
-    def start(cls, stack: Stack, port: int = 0, *, is_archive: bool = False) -> "GethChain":
+    def start(cls, stack: Stack, port: int = 0, *, is_archive: bool = False) -> GethChain:
         """Start geth as one of the stack's processes. Its chain is only in memory.
 
         Unless it is an archive node, geth keeps the state of only the last 128 blocks, or about two minutes.
@@ -48,7 +48,7 @@ class GethChain(AnvilChain):
         try:
             # Until its first blocks are indexed, geth answers every request for a receipt with an error.
             return self.ask("eth_getTransactionReceipt", f"0x{bytes(32).hex()}") is None
-        except (AssertionError, urllib3.exceptions.HTTPError):
+        except AssertionError, urllib3.exceptions.HTTPError:
             return False
 
     def fund(self, address: str, ether: int = 100) -> None:

@@ -26,7 +26,7 @@ def environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name not in hidden} | {"PATH": path}
 
 
-def run(state: Path, *arguments: str) -> "subprocess.CompletedProcess[str]":
+def run(state: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     command = [COMMAND, "--exit", "--state", str(state), *arguments]
     return subprocess.run(
         command, env=environment(), capture_output=True, text=True, timeout=500, check=False
@@ -54,7 +54,7 @@ def log_in(data, output):
 @contextmanager
 def running_demo(
     state: Path, *arguments: str, ignore_interrupts: bool = False, **variables: str
-) -> Iterator["subprocess.Popen[str]"]:
+) -> Iterator[subprocess.Popen[str]]:
     def prepare() -> None:
         if ignore_interrupts:
             signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -75,7 +75,7 @@ def running_demo(
         process.wait()
 
 
-def read_until(process: "subprocess.Popen[str]", text: str) -> list[str]:
+def read_until(process: subprocess.Popen[str], text: str) -> list[str]:
     assert process.stdout is not None
     lines = []
     for line in process.stdout:
@@ -85,5 +85,5 @@ def read_until(process: "subprocess.Popen[str]", text: str) -> list[str]:
     raise AssertionError("".join(lines))
 
 
-def child_processes(process: "subprocess.Popen[str]") -> list[psutil.Process]:
+def child_processes(process: subprocess.Popen[str]) -> list[psutil.Process]:
     return psutil.Process(process.pid).children(recursive=True)

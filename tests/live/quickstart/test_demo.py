@@ -50,7 +50,7 @@ def finished_demo(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
 class SecondRun:
     """A second run on the finished state that keeps running. `before` is the state file at its start."""
 
-    process: "subprocess.Popen[str]"
+    process: subprocess.Popen[str]
     output: list[str]
     before: dict[str, Any]
 
@@ -266,7 +266,7 @@ def test_a_failed_process_is_reported_with_its_log(
     assert "The process site exited" in second_run.process.stdout.read()
 
 
-def wait_for_child_processes(process: "subprocess.Popen[str]") -> list[psutil.Process]:
+def wait_for_child_processes(process: subprocess.Popen[str]) -> list[psutil.Process]:
     """The demo's children once it has started all of them."""
     read_until(process, "steps are not repeated")
     children = psutil.Process(process.pid).children(recursive=True)

@@ -8,7 +8,7 @@ from tests.live.sdk_runner import javascript, sdk_environment
 from tests.live.wallets.wallet_stack import WalletStack
 
 
-def start_nodejs(coordinator: WalletStack, mode: str, **fields: Any) -> "subprocess.Popen[str]":
+def start_nodejs(coordinator: WalletStack, mode: str, **fields: Any) -> subprocess.Popen[str]:
     process = subprocess.Popen(
         javascript("wallets.js", mode),
         env=sdk_environment(),

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.timeout(600)
 NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
 
 
-def events(process: "subprocess.Popen[str]") -> Iterator[tuple[Any, Any]]:
+def events(process: subprocess.Popen[str]) -> Iterator[tuple[Any, Any]]:
     assert process.stdout is not None
     for line in process.stdout:
         event = json.loads(line)

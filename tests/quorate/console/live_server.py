@@ -10,7 +10,7 @@ from base64 import b64encode
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 import uvicorn
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
@@ -41,8 +41,6 @@ from vaults.services import HolderChoice
 from wire.intents.intent import REQUEST_TYPES
 from wire.intents.sign_batch import SignBatch, SignPayload
 
-T = TypeVar("T")
-
 
 @dataclass
 class PopulatedServer:
@@ -69,7 +67,7 @@ class PopulatedServer:
         expect(at.page.get_by_role("heading", level=1)).to_have_text("Passkeys")
 
 
-def commit(act: Callable[[], T]) -> T:
+def commit[T](act: Callable[[], T]) -> T:
     """Run `act` on another connection and return its result, so that its rows are visible to the server and
     outlive the test.
     """

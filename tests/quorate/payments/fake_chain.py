@@ -45,7 +45,7 @@ class SentTransaction:
     signature: bytes = bytes(64)
 
     @classmethod
-    def parse(cls, raw: bytes) -> "SentTransaction":
+    def parse(cls, raw: bytes) -> SentTransaction:
         prefix = raw[:1] if raw[0] < 0x80 else b""
         *items, v, r, s = rlp.decode(raw[len(prefix) :])
         parity = int.from_bytes(v)

@@ -54,7 +54,7 @@ class WalletTestEnvironment:
     sets: dict[str, ShareSetHolders] = field(default_factory=dict)
 
     @classmethod
-    def make(cls, *, custodial: bool = False) -> "WalletTestEnvironment":
+    def make(cls, *, custodial: bool = False) -> WalletTestEnvironment:
         organisation = vaults.create_organisation(actor=ACTOR, name="Wallets")
         signer = SimulatedSigner("wallet signer")
         code = vaults.create_enrolment_code(actor=ACTOR, organisation=organisation, name=signer.name)

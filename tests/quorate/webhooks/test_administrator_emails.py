@@ -26,7 +26,7 @@ class RefusingBackend(EmailBackend):
 def test_a_refused_address_does_not_stop_the_other_emails(
     tenant: Tenant, receiver: Receiver, mailoutbox: list[Any], settings: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
-    settings.EMAIL_BACKEND = f"{__name__}.RefusingBackend"
+    settings.MAILERS = {"default": {"BACKEND": f"{__name__}.RefusingBackend"}}
     for name in ("ann", "bob", "carl"):
         user = vaults.create_user(actor=ACTOR, username=name, password="x")
         vaults.set_email(actor=ACTOR, user=user, email=f"{name}@example.com")

@@ -64,10 +64,10 @@ class Policy:
     lists_payroll: bool = True
     approvals: int = 2
     forbids: str = ""
-    predecessor: "Policy | None" = field(default=None, repr=False)
+    predecessor: Policy | None = field(default=None, repr=False)
 
     @property
-    def earlier(self) -> list["Policy"]:
+    def earlier(self) -> list[Policy]:
         """The policies that this policy has replaced, oldest first."""
         return [*self.predecessor.earlier, self.predecessor] if self.predecessor else []
 
@@ -105,7 +105,7 @@ class Request:
     votes: dict[str, int] = field(default_factory=dict, kw_only=True)
     by_hand: set[str] = field(default_factory=set, kw_only=True)
     remote: set[str] = field(default_factory=set, kw_only=True)
-    chain: "tuple[Request, ...] | None" = field(default=None, kw_only=True, repr=False)
+    chain: tuple[Request, ...] | None = field(default=None, kw_only=True, repr=False)
 
     @property
     def expires(self) -> int:

@@ -64,7 +64,7 @@ class History:
         reshared = {(each.target.group, each.target.role) for each in later if each.type == "Reshare"}
         return change.target.group in erasing or bool(former_roles & reshared)
 
-    def after_all(self, requests: Sequence[Request]) -> "History | None":
+    def after_all(self, requests: Sequence[Request]) -> History | None:
         """Return the vault after all these requests in some order, or None if they exclude each other."""
         for position, request in enumerate(requests):
             later = self._after(request)
@@ -86,7 +86,7 @@ class History:
                 ]
         return changes
 
-    def _after(self, request: Request) -> "History | None":
+    def _after(self, request: Request) -> History | None:
         """Return the vault after one more request, or None if the request does not build on this state."""
         later, source = replace(self, requests=(*self.requests, request)), request.source
         chain = tuple(filter(is_governance_change, self.requests))
@@ -106,7 +106,7 @@ class History:
             return None
         return replace(later._without(source) if request.retires_main else later, main=request.target.group)
 
-    def _after_dealing(self, request: Dealing) -> "History | None":
+    def _after_dealing(self, request: Dealing) -> History | None:
         replaced, target = request.replaced, request.target
         needs_main = request.source if replaced is None else replaced if request.type == "Recovery" else None
         if (replaced and not self._is_current(replaced)) or (needs_main and needs_main.group != self.main):
@@ -120,7 +120,7 @@ class History:
     def _is_current(self, shares: ShareSet) -> bool:
         return self.groups.get(shares.group) is shares
 
-    def _without(self, shares: ShareSet) -> "History":
+    def _without(self, shares: ShareSet) -> History:
         return replace(
             self, groups={name: each for name, each in self.groups.items() if name != shares.group}
         )

@@ -77,7 +77,7 @@ class Node:
     not_frozen_at: dict[str, int] = field(default_factory=dict)
     refreshed: dict[Request, int] = field(default_factory=dict)
 
-    def backup(self) -> "Node":
+    def backup(self) -> Node:
         """Return what a backup of the node keeps."""
         kept = Node(**{name: copy(value) for name, value in vars(self).items()})
         return replace(kept, policy=self.policy, closed=set(), freezes=self.freezes - self.lifted)

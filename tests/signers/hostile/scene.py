@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import combinations
 from pathlib import Path
-from typing import TypeVar
 from unittest.mock import patch
 
 from signers.errors import NodeError
@@ -47,13 +46,12 @@ from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 from wire.ceremonies.envelope import Envelope
 from wire.votes.approval import NodeApproval
 
-T = TypeVar("T")
 EVERYBODY = PEOPLE + SERVICE
 ALL_ROUNDS = 4
 _LACKS_ENTRIES = ("missing_entries", "source_not_certified", "target_not_certified")
 
 
-def back(items: Sequence[T], distance: int) -> T:
+def back[T](items: Sequence[T], distance: int) -> T:
     """Return the item that is this far from the last one."""
     return items[-1 - distance % len(items)]
 
@@ -110,7 +108,7 @@ class Scene:
 
     # What exists
 
-    def requests(self, kind: type[T] = Request) -> list[T]:
+    def requests[T](self, kind: type[T] = Request) -> list[T]:
         return [each for each in self.real.requests if isinstance(each, kind)]
 
     def latest(self, group: str) -> ShareSet:

@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
 
 from mpc.signing import Signature, SigningItem
 from signers.rooms.ceremonies import RoomCeremonies
@@ -18,7 +17,6 @@ from signers.store.engine.encryption import DataKey
 from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 
-T = TypeVar("T")
 SECP256K1, ED25519 = ("secp256k1",), ("ed25519",)
 
 
@@ -44,7 +42,7 @@ def holders(folder: Path, count: int) -> list[Holder]:
     return [Holder(folder / f"holder{number}") for number in range(count)]
 
 
-def run_concurrently(
+def run_concurrently[T](
     group: Sequence[Holder], keys: Sequence[RoomKey], act: Callable[[Holder, RoomKey], T]
 ) -> list[T | BaseException]:
     """Run `act` for all holders concurrently, and return what each returned or raised."""
@@ -53,7 +51,7 @@ def run_concurrently(
         return [future.exception() or future.result() for future in futures]
 
 
-def unwrap_results(results: list[T | BaseException]) -> list[T]:
+def unwrap_results[T](results: list[T | BaseException]) -> list[T]:
     """Return the results, or raise the first exception among them."""
     for result in results:
         if isinstance(result, BaseException):

@@ -41,7 +41,7 @@ class NodeHolder(Holder):
         self.keys = RoomKeyStore(connections, self.node.data_key, domain="local", holder=holder)
         self.ceremonies = RoomCeremonies(self.keys, now_ms)
 
-    def start_from(self, path: Path) -> "NodeHolder":
+    def start_from(self, path: Path) -> NodeHolder:
         """The folder is gone; the backup is left."""
         self.node.store.close()
         shutil.rmtree(self.folder)

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from copy import copy
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import urllib3
 
@@ -27,8 +27,6 @@ from signers.vertex_api.settings import VertexSettings
 from signers.workflow.node import create_node
 from tests.services.server import free_port
 from tests.signers.rooms.relays import TOKEN, running_relay
-
-T = TypeVar("T")
 
 
 class ApiRefusal(Exception):
@@ -198,7 +196,7 @@ def running_nodes(folder: Path, count: int, **settings: Any) -> Iterator[list[Ap
             processes.stop()
 
 
-def run_concurrently(parties: "Sequence[Party]", act: "Callable[[Party], T]") -> list[T]:
+def run_concurrently[T](parties: Sequence[Party], act: Callable[[Party], T]) -> list[T]:
     """Run `act` for all parties concurrently, as a ceremony requires, and return the results."""
     with ThreadPoolExecutor(len(parties)) as pool:
         return [future.result() for future in [pool.submit(act, party) for party in parties]]
@@ -216,7 +214,7 @@ class Party:
         """Send a request about this party's key."""
         return self.client.post(f"/{self.scheme}/{path}", key_id=self.key_id, **body)
 
-    def with_key(self, key_id: str) -> "Party":
+    def with_key(self, key_id: str) -> Party:
         """Return a copy of this party with another key id."""
         other = copy(self)
         other.key_id = key_id

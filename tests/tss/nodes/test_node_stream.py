@@ -131,7 +131,7 @@ def test_a_bad_item_in_concurrent_submissions_fails_only_for_its_sender(
 
     async def run() -> list[Any]:
         bodies = [canonical_bytes({"decisions": [each], "messages": []}) for each in said]
-        return await asyncio.gather(*map(post_as_node, coordinator.signers, [ITEMS] * 3, bodies))
+        return await asyncio.gather(*map(post_as_node, coordinator.signers, [ITEMS] * 3, bodies, strict=True))
 
     answers = asyncio.run(run())
     assert [status for status, _ in answers] == [204, 200, 204]

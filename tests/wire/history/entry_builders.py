@@ -54,15 +54,15 @@ class Built:
     intent: Intent
     manifest: Manifest
     policy: VaultPolicy
-    source: "Built | None" = None
+    source: Built | None = None
     new_policy: VaultPolicy | None = None
-    named: tuple["Built", ...] = ()
+    named: tuple[Built, ...] = ()
 
-    def but(self, **changes: Any) -> "Built":
+    def but(self, **changes: Any) -> Built:
         """Return a copy with changed intent fields."""
         return replace(self, intent=replace(self.intent, **changes))
 
-    def settling(self, *overruled: "Built", **changes: Any) -> "Built":
+    def settling(self, *overruled: Built, **changes: Any) -> Built:
         """Return a copy that is a settlement. `changes` override the fields of its link."""
         link = self.intent.history
         settles = tuple(each.digest for each in overruled) or (link.after,)

@@ -87,7 +87,7 @@ def handle_backchannel_logout(token: str) -> None:
 
 
 @transaction.atomic
-def _end(rows: "QuerySet[ProviderSession]") -> None:
+def _end(rows: QuerySet[ProviderSession]) -> None:
     for user in User.objects.filter(pk__in=rows.values("account__user")):
         changes.note("user.sessions", user)
     rows.delete()

@@ -78,7 +78,7 @@ def _decode(provider: Provider, token: str, keys: KeySet) -> Claims:
     registry = JWSRegistry(algorithms=_ALGORITHMS, strict_check_header=False)
     try:
         decoded = jwt.decode(token, keys, registry=registry)
-    except (InvalidKeyIdError, BadSignatureError):
+    except InvalidKeyIdError, BadSignatureError:
         raise _UnknownKey(
             "The token is not signed with a key that the identity provider publishes. Try again, or tell the "
             "identity provider's administrator."
@@ -88,7 +88,7 @@ def _decode(provider: Provider, token: str, keys: KeySet) -> Claims:
             "is not signed with a public-key algorithm",
             "Select one, such as RS256, in the identity provider.",
         ) from None
-    except (JoseError, ValueError, TypeError):
+    except JoseError, ValueError, TypeError:
         raise _invalid("is not a signed JWT", "Turn off token encryption in the identity provider.") from None
     if not provider.supports("id_token_signing_alg_values_supported", decoded.header["alg"]):
         raise _invalid(
@@ -139,7 +139,7 @@ def _fetch_keys(url: str) -> KeySet:
     document = fetch_json("key set", url)
     try:
         return KeySet.import_key_set(cast(Any, document))
-    except (JoseError, KeyError, TypeError, ValueError):
+    except JoseError, KeyError, TypeError, ValueError:
         raise ProviderUnavailable(
             "The identity provider publishes no usable key. Its administrator must select a signing key, "
             "for example for RS256."

@@ -7,7 +7,7 @@ or tokens, because only the complete logs can be compared with the block's bloom
 
 from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from mpc.message_hash import hash_message
 from quorate.deposits.evm.reading.blocks import BlockContents, Movement
@@ -15,8 +15,6 @@ from quorate.deposits.evm.reading.receipt_root import encode_receipt
 from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.evm.provider import RpcProvider, parse_hash, parse_quantity
 from quorate.payments.evm.receipts import TRANSFER_TOPIC, Receipt, TransferEvent, parse_event, parse_receipt
-
-T = TypeVar("T")
 
 # Some clients of Polygon leave a system transaction out of a block's receipts, but serve its own receipt.
 _MAX_SINGLE_RECEIPTS = 2
@@ -99,7 +97,7 @@ class LogReader:
                 return len(expected) == sum(each.transaction_hash == transaction_hash for each in events)
         return True
 
-    def _try(self, parse: Callable[[Any], T], method: str, parameter: Any) -> T | None:
+    def _try[T](self, parse: Callable[[Any], T], method: str, parameter: Any) -> T | None:
         try:
             return self._provider.read_if_offered(parse, method, parameter)
         except RateLimited:

@@ -32,7 +32,7 @@ def encode_receipt(fields: Any, logs: Sequence[Any], bloom: int) -> EncodedRecei
         )
         names = _DEPOSIT_FIELDS if fields.get("depositReceiptVersion") else ()
         extra = [rlp.encode_integer(parse_quantity(fields[name])) for name in names]
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         return None
     body = rlp.encode_integer(status), rlp.encode_integer(total), bloom.to_bytes(_BLOOM_SIZE), entries
     return EncodedReceipt(prefix + rlp.encode((*body, *extra)), used, total) if len(prefix) <= 1 else None

@@ -36,7 +36,12 @@ class Command(QuorateCommand):
         if not options["skip"]:
             cursor = cursor.exclude(final_number__lt=block - 1)
         # The new fence ends the pass of a worker that has the lease.
-        changes = {"final_number": block - 1, "final_hash": "", "recent": [], "leased_until": None}
+        changes: dict[str, Any] = {
+            "final_number": block - 1,
+            "final_hash": "",
+            "recent": [],
+            "leased_until": None,
+        }
         with transaction.atomic():
             # The search for differences must not report the deposits that are left out.
             if cursor.filter(final_number__lt=block - 1).update(

@@ -2,14 +2,12 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm import accounts, queue
 from quorate.payments.evm.provider import Block, RpcProvider
 from vaults.models import Vault
-
-T = TypeVar("T")
 
 
 class _Snapshot(RpcProvider):
@@ -22,13 +20,13 @@ class _Snapshot(RpcProvider):
     def latest_block(self) -> Block:
         return self._once("head", super().latest_block)
 
-    def read(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+    def read[T](self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
         return self._once(f"{method}{parameters}", partial(super().read, parse, method, *parameters))
 
-    def simulate(self, parse: Callable[[Any], T], method: str, call: dict[str, Any], *block: str) -> T:
+    def simulate[T](self, parse: Callable[[Any], T], method: str, call: dict[str, Any], *block: str) -> T:
         return self._once(f"{method}{call}{block}", partial(super().simulate, parse, method, call, *block))
 
-    def _once(self, key: str, request: Callable[[], T]) -> T:
+    def _once[T](self, key: str, request: Callable[[], T]) -> T:
         if key not in self._results:
             self._results[key] = request()
         return cast(T, self._results[key])

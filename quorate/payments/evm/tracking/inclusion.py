@@ -135,7 +135,7 @@ class BlockTracker:
                 concluded += 1
         return concluded == STEP_SIZE
 
-    def _included(self) -> "QuerySet[Transfer]":
+    def _included(self) -> QuerySet[Transfer]:
         return queue.open_transfers(self._account).exclude(outcome="")
 
     def _is_still_included(self, transfer: Transfer) -> bool:

@@ -96,7 +96,7 @@ def _read_settings(options: dict[str, Any]) -> dict[str, Any]:
     if options["headers_file"] is not None:
         try:
             values["headers"] = json.loads(Path(options["headers_file"]).read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             values["headers"] = None
         if not isinstance(values["headers"], dict):
             raise CommandError(

@@ -32,16 +32,16 @@ class State:
     main: str
     groups: Mapping[str, Shares]
     tip: str = ""
-    requests: tuple["Completed", ...] = field(default=(), repr=False)
+    requests: tuple[Completed, ...] = field(default=(), repr=False)
 
     @property
     def main_shares(self) -> Shares:
         return self.groups[self.main]
 
-    def without(self, group: str) -> "State":
+    def without(self, group: str) -> State:
         return replace(self, groups={name: each for name, each in self.groups.items() if name != group})
 
-    def with_shares(self, shares: Shares) -> "State":
+    def with_shares(self, shares: Shares) -> State:
         return replace(self, groups={**self.groups, shares.group: shares})
 
 

@@ -88,7 +88,7 @@ class StepKind:
     def __call__(self, scene: Scene, *arguments: Any) -> None:
         self.function(scene, *arguments)
 
-    def where(self, **arguments: st.SearchStrategy) -> "StepKind":
+    def where(self, **arguments: st.SearchStrategy) -> StepKind:
         """Return the same kind of step with other odds for some arguments."""
         return StepKind(self.function, self.arguments | arguments)
 
