@@ -6,7 +6,7 @@ from django.views.generic import RedirectView
 
 from config.views import event_stream, openapi, service_endpoints
 from quorate.accounts import node_api
-from quorate.payments.restore.node_api import signed_requests
+from quorate.restore.node_api import signed_requests
 from quorate.waas import signer_api
 
 urlpatterns = [

@@ -28,7 +28,7 @@ from foundation.events import renumbering
 from foundation.runtime import rate_limiter
 from mpc.session import PairSetup, pair_setup_for
 from product import VERSION
-from quorate.payments import restore_guard
+from quorate.restore import guard
 from signers.backups import file_format
 from signers.checks.share_sets import source_and_target
 from signers.store.engine import encryption
@@ -39,7 +39,7 @@ from tests.run_plugin import is_collected
 from tests.scheduling import Scheduling, sort_key
 from tests.services import migrated_database
 from tests.services.databases import temporary_database
-from vaults.withdrawals import record
+from vaults.revocations import record
 from wire.ceremonies import ceremony_context
 
 # pytest shows the values in a failed assert only for test files, unless a helper's package is listed here.
@@ -183,7 +183,7 @@ def _delete_rows(operations: Any, style: Any, tables: list[str], **options: Any)
 def isolated_restores(django_db_blocker: Any) -> Iterator[None]:
     """Undo what outlives a test's rows: the marks outside the database, and a jump of the event numbers."""
     with (
-        patch.object(restore_guard, "_NAME", secrets.token_hex(8)),
+        patch.object(guard, "_NAME", secrets.token_hex(8)),
         patch.object(record, "_NAME", f"withdrawn-{secrets.token_hex(8)}"),
         # The gate queries the database by the clock, which would disturb the tests that count queries.
         patch.object(access_gate, "_open_until", float("inf")),

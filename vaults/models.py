@@ -107,7 +107,7 @@ class ReadToken(models.Model):
 
 
 class AccessChange(models.Model):
-    """An entry of the record of withdrawn access that this database reflects (`vaults.withdrawals`)."""
+    """An entry of the record of withdrawn access that this database reflects (`vaults.revocations`)."""
 
     entry = models.CharField(max_length=200, unique=True)
     time = models.BigIntegerField(db_index=True)  # Unix microseconds

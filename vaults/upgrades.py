@@ -17,7 +17,7 @@ from product import VERSION
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import ReleaseUpgrade, Upgrade
-from vaults.withdrawals import changes
+from vaults.revocations import changes
 from wire.software_version import parse_version
 
 # This is the previous release's newest migration in each app. All later migrations only add.

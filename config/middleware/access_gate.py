@@ -9,7 +9,7 @@ from django.utils.decorators import async_only_middleware
 from config.middleware.api_fast_path import AsyncGetResponse
 from config.middleware.asgi_types import WALLETS_PREFIX
 from foundation.runtime.thread_pool import run_in_thread
-from quorate.payments.restore import access
+from quorate.restore import access
 from quorate.waas.api import errors as wallet_errors
 from quorate.waas.errors import WalletError
 from vaults.api import errors

@@ -6,7 +6,7 @@ from django.http.response import HttpResponseBase
 from django.utils.decorators import async_only_middleware
 
 from config.middleware.api_fast_path import AsyncGetResponse
-from vaults.withdrawals.changes import request_warnings
+from vaults.revocations.changes import request_warnings
 
 
 @async_only_middleware

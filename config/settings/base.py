@@ -34,6 +34,7 @@ INSTALLED_APPS = [
     "quorate.bitcoin",
     "quorate.cobo",
     "quorate.rpc",
+    "quorate.restore",
 ]
 
 # Every entry must be async-capable, so that long polls hold no thread.

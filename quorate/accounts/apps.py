@@ -9,7 +9,7 @@ class AccountsConfig(AppConfig):
 
     def ready(self) -> None:
         from quorate.accounts.services.invitations import revoke_all_links
-        from quorate.accounts.services.withdrawals import register_kinds
+        from quorate.accounts.services.revocations import register_kinds
         from vaults.signals import superuser_granted
 
         register_kinds()

@@ -17,7 +17,6 @@ from quorate.bitcoin import accounts
 from quorate.bitcoin.models import BitcoinAccount, BitcoinAddress
 from quorate.bitcoin.provider import configured_networks
 from quorate.bitcoin.scanning import rescans
-from quorate.payments import restore_guard
 from quorate.payments.allocation import (
     MAX_LABEL,
     AllocationState,
@@ -26,7 +25,7 @@ from quorate.payments.allocation import (
     judge_counter,
 )
 from quorate.payments.models import MAX_SKIPPED
-from quorate.payments.restore import detection, state
+from quorate.restore import detection, guard, state
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Curve, Vault
@@ -93,7 +92,7 @@ def select_allocated(account: BitcoinAccount) -> QuerySet[BitcoinAddress]:
 
 def read_state(account: BitcoinAccount) -> AllocationState:
     # The mark is read first, so that an allocation in between does not look like a restore.
-    mark = restore_guard.read_mark(account.pk)
+    mark = guard.read_mark(account.pk)
     return judge_counter(BitcoinAccount.objects.get(pk=account.pk), mark)
 
 
@@ -120,7 +119,7 @@ def allocate_address(
                 "vault.address_allocated", f"vault:{vault.pk}", detail, vault.organisation_id
             )
         # A repeated request raises the mark too, because the first one may have crashed after its commit.
-        transaction.on_commit(lambda: restore_guard.raise_mark(account.pk, account.next_index), robust=True)
+        transaction.on_commit(lambda: guard.raise_mark(account.pk, account.next_index), robust=True)
     return address
 
 
@@ -169,9 +168,9 @@ def state_first_free_index(*, actor: Actor, vault: Vault, network: str, index: i
         while account.next_index < index:
             account.watch_until(index)
             account.next_index = min(index, account.next_index + MAX_SKIPPED)
-        account.database_identity, account.counted_at = restore_guard.database_identity(), timezone.now()
+        account.database_identity, account.counted_at = guard.database_identity(), timezone.now()
         account.save()
-        transaction.on_commit(lambda: restore_guard.raise_mark(account.pk, index), robust=True)
+        transaction.on_commit(lambda: guard.raise_mark(account.pk, index), robust=True)
         actor.record_audit_event(
             "vault.first_free_index_stated",
             f"vault:{vault.pk}",
@@ -185,5 +184,5 @@ def resume_allocation(actor: Actor, **_: Any) -> None:
     started = BitcoinAccount.objects.filter(
         network__in=configured_networks(), vault__root_keys__curve=Curve.SECP256K1
     )
-    for each in started.exclude(database_identity__in=("", restore_guard.database_identity())):
+    for each in started.exclude(database_identity__in=("", guard.database_identity())):
         state_first_free_index(actor=actor, vault=each.vault, network=each.network, index=each.next_index)

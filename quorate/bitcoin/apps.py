@@ -11,7 +11,7 @@ class BitcoinConfig(AppConfig):
         from quorate.bitcoin.transfers import driver, signing
         from quorate.payments import allocation, drivers
         from tss.signals import keys_generated, psbt_uploaded, sign_request_ended
-        from vaults.withdrawals import kinds
+        from vaults.revocations import kinds
 
         drivers.register(driver.DRIVER)
         allocation.allocation_resumed.connect(addresses.resume_allocation)

@@ -11,8 +11,8 @@ from quorate.bitcoin.models import BitcoinAccount, FrozenCoin
 from vaults.actors import Actor
 from vaults.errors import invalid, not_found, wrong_state
 from vaults.models import Vault
+from vaults.revocations import changes, kinds
 from vaults.text_validation import check_text
-from vaults.withdrawals import changes, kinds
 
 MAX_REASON, WITHDRAWAL = 200, "coin"
 # No block has room for a million outputs.
@@ -53,7 +53,7 @@ def unfreeze_coin(actor: Actor, account: BitcoinAccount, outpoint: str) -> str:
 
 
 def freeze_again(subject: str, value: str) -> FrozenCoin | None:
-    """Apply a freeze that a restore of the database has lost (`vaults.withdrawals`)."""
+    """Apply a freeze that a restore of the database has lost (`vaults.revocations`)."""
     vault = Vault.objects.filter(pk=value).first() if value != kinds.GRANTED else None
     outpoint = subject.partition("@")[0]
     if vault is None or not _OUTPOINT.fullmatch(outpoint):

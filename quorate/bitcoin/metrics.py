@@ -10,8 +10,8 @@ from foundation.runtime import db_clock
 from quorate.bitcoin.models import BitcoinAccount, BitcoinTransfer, NetworkCursor
 from quorate.bitcoin.provider import configured_networks
 from quorate.bitcoin.scanning.rescans import load_header
-from quorate.payments import restore_guard
 from quorate.payments.models import OPEN_STATES
+from quorate.restore import guard
 
 # An hour without any block is common, so TRANSFER_STUCK_S would be too short.
 _STUCK_AFTER = timedelta(hours=6)
@@ -47,4 +47,4 @@ def _measure(cursor: NetworkCursor) -> Iterator[float]:
     yield unmined.filter(attempts__signed_at__lt=now - _STUCK_AFTER).values("pk").distinct().count()
     yield unmined.filter(held=True).count()
     used = BitcoinAccount.objects.filter(network=cursor.network, next_index__gt=FIRST_CUSTOMER_INDEX)
-    yield used.exclude(database_identity=restore_guard.database_identity()).count()
+    yield used.exclude(database_identity=guard.database_identity()).count()

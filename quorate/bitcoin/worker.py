@@ -16,7 +16,7 @@ from quorate.bitcoin.scanning import rescans, scanner
 from quorate.bitcoin.transfers import tracking
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.models import OPEN_STATES
-from quorate.payments.restore import state
+from quorate.restore import state
 from tss.errors import StaleRowError
 
 # On regtest, a person has just mined the block and waits for it.

@@ -11,7 +11,7 @@ class CoboConfig(AppConfig):
         from quorate.cobo import publishing, restore
         from quorate.deposits.changes import deposits_changed
         from quorate.payments.lifecycle import transfer_changed
-        from quorate.payments.restore.ending import restore_ending
+        from quorate.restore.ending import restore_ending
 
         deposits_changed.connect(publishing.publish_deposits)
         transfer_changed.connect(publishing.publish_transfer)

@@ -127,7 +127,7 @@ class Order(Leased):
     signed_call = models.JSONField(null=True, blank=True)
     callback_url = models.TextField(blank=True)
     callback_status = models.CharField(max_length=8, blank=True)
-    # This is `restore_guard.database_identity()` when the order began to wait for its callback, or else
+    # This is `guard.database_identity()` when the order began to wait for its callback, or else
     # `restore.HELD`.
     database_identity = models.CharField(max_length=100, blank=True)
     # A worker continues the order at this time. It is null if there is nothing left to do.

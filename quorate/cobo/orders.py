@@ -22,13 +22,13 @@ from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.networks.bitcoin import BITCOIN_NETWORKS
 from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output, describe_outputs
-from quorate.payments import restore_guard
 from quorate.payments.attempts import cancel_if_unsigned
 from quorate.payments.drivers import get_driver, list_drivers
 from quorate.payments.evm import fees, replacement
 from quorate.payments.models import AttemptState, Transfer
-from quorate.payments.restore.detection import count_on_commit
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore import guard
+from quorate.restore.detection import count_on_commit
+from quorate.restore.state import require_not_restored
 from tss.models import TssRequest
 from tss.services import cancel_request
 from vaults.actors import Actor
@@ -113,7 +113,7 @@ def submit(order: Order, draft: Draft) -> UUID:
                     publish_transfer(same)
             return same.pk
         order.signed_call = draft.signed_call.to_json() if order.callback_url else None
-        order.database_identity = restore_guard.database_identity() if order.callback_url else ""
+        order.database_identity = guard.database_identity() if order.callback_url else ""
         order.look_at = db_clock.now() if order.callback_url or not draft.payment else None
         entry.save(force_insert=True)
         _save(order, entry)

@@ -12,12 +12,12 @@ from foundation.runtime import db_clock
 from quorate.cobo import callbacks, statuses
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
-from quorate.payments import restore_guard
 from quorate.payments.drivers import list_drivers
 from quorate.payments.errors import VaultRestored
 from quorate.payments.models import VaultRestore
-from quorate.payments.restore.held import release_repeated
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore import guard
+from quorate.restore.held import release_repeated
+from quorate.restore.state import require_not_restored
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Organisation
@@ -81,7 +81,7 @@ def release(repeated: Order, description: str, signed_call: SignedHttpRequest, e
         if is_held and not unknown.exists():
             order.api_key, order.signed_call = repeated.api_key, signed_call.to_json()
             order.callback_url = callbacks.find_url(repeated.api_key) or order.callback_url
-            order.callback_status, order.database_identity = "", restore_guard.database_identity()
+            order.callback_status, order.database_identity = "", guard.database_identity()
             order.created_at = order.look_at = db_clock.now()
             order.save()
             publish(entry, statuses.AWAITING_CALLBACK)

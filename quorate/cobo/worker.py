@@ -21,9 +21,9 @@ from quorate.cobo.publishing import publish
 from quorate.payments.attempts import will_be_retried
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.lifecycle import ACTOR
-from quorate.payments.restore import access
-from quorate.payments.restore.state import require_not_restored
-from quorate.payments.restore_guard import copy_identity
+from quorate.restore import access
+from quorate.restore.guard import copy_identity
+from quorate.restore.state import require_not_restored
 from tss.models import OPEN_STATES, State
 from vaults.actors import Actor
 from vaults.api.authentication import check_not_disabled

@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from foundation.events import outbox
 from quorate.deposits.models import BaseDeposit, DepositState
-from quorate.payments.restore.detection import count_on_commit
+from quorate.restore.detection import count_on_commit
 from tss.requests.writes import batched_request_writes
 
 ROWS_PER_WRITE = 500

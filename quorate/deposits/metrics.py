@@ -8,9 +8,9 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from foundation.runtime import db_clock
 from quorate.deposits.evm.selectors import followed_chains, select_cursors
 from quorate.deposits.models import AddressBalance, BalanceReading
-from quorate.payments import restore_guard
 from quorate.payments.evm import addresses
 from quorate.payments.models import AddressCounter
+from quorate.restore import guard
 
 
 def collect() -> Iterator[Metric]:
@@ -64,7 +64,7 @@ def collect() -> Iterator[Metric]:
     yield GaugeMetricFamily(
         "quorate_vaults_allocation_stopped",
         "Vaults that have allocated addresses, and have stopped after a restore or failover of the database.",
-        value=used.exclude(database_identity=restore_guard.database_identity()).count(),
+        value=used.exclude(database_identity=guard.database_identity()).count(),
     )
 
 

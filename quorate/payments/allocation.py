@@ -8,8 +8,8 @@ from django.db.models import QuerySet
 from django.dispatch import Signal
 
 from mpc.session import MAX_PAIRED
-from quorate.payments import restore_guard
 from quorate.payments.models import BaseCounter, RestoreCause, VaultRestore
+from quorate.restore import guard
 from tss.nodes import key_risk
 from vaults.errors import wrong_state
 from vaults.models import Vault
@@ -42,15 +42,15 @@ def check_can_be_spent(vault: Vault) -> None:
 def choose_first_identity(vault_id: UUID) -> str:
     """Return the identity for the counter of a new key, or "" if an administrator must state its index."""
     # A backup may have all messages of a KeyGen, which then succeeds a second time with a key that is in use.
-    return "" if VaultRestore.objects.filter(vault=vault_id).exists() else restore_guard.database_identity()
+    return "" if VaultRestore.objects.filter(vault=vault_id).exists() else guard.database_identity()
 
 
 def judge_counter(counter: BaseCounter, mark: int) -> AllocationState:
-    """Return the state of a counter, which was read after its mark (`restore_guard`)."""
+    """Return the state of a counter, which was read after its mark (`guard`)."""
     lowest = max(mark, counter.next_index)
     if not counter.database_identity:
         return AllocationState(lowest, "The coordinator does not know which addresses were given out before.")
-    if mark > counter.next_index or counter.database_identity != restore_guard.database_identity():
+    if mark > counter.next_index or counter.database_identity != guard.database_identity():
         return AllocationState(
             lowest, "The database was restored or moved, and may lack the newest addresses."
         )
@@ -64,5 +64,5 @@ def stop_after_restore(counters: QuerySet[Any], cause: RestoreCause) -> None:
         if cause != RestoreCause.MOVED:
             counter.database_identity = ""
         # A payment from a lost address must not look like a deposit from outside.
-        counter.watch_until(restore_guard.read_mark(counter.pk))
+        counter.watch_until(guard.read_mark(counter.pk))
         counter.save()

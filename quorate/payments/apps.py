@@ -9,7 +9,7 @@ class PaymentsConfig(AppConfig):
         from quorate.payments import drivers
         from quorate.payments.evm import addresses, token_decimals, wakeups
         from quorate.payments.evm.driver import DRIVER
-        from quorate.payments.restore import state
+        from quorate.restore import state
         from tss.signals import (
             keys_generated,
             lost_commit_proved,

@@ -12,7 +12,7 @@ from django.utils import timezone
 from quorate.payments import lifecycle
 from quorate.payments.drivers import Driver, get_driver
 from quorate.payments.models import OPEN_STATES, AttemptState, BaseAttempt, BaseTransfer, TransferState
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore.state import require_not_restored
 from tss.ceremonies import signatures
 from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import State, TssRequest

@@ -15,8 +15,8 @@ from foundation.events import outbox
 from foundation.runtime import pubsub
 from quorate.payments.drivers import get_driver
 from quorate.payments.models import BaseAttempt, BaseTransfer, TransferState
-from quorate.payments.restore import detection
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore import detection
+from quorate.restore.state import require_not_restored
 from tss.errors import StaleRowError
 from tss.requests.writes import batched_request_writes
 from vaults.actors import Actor

@@ -10,7 +10,7 @@ from foundation.runtime import db_clock
 from quorate.payments.evm import selectors
 from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import OPEN_STATES, Account, Transfer
-from quorate.payments.restore.state import select_open
+from quorate.restore.state import select_open
 
 
 def collect() -> Iterator[Metric]:

@@ -48,7 +48,7 @@ class BaseCounter(models.Model):
     """The columns by which addresses are allocated, on any kind of network."""
 
     next_index = models.BigIntegerField()
-    # `next_index` holds only in the database with this identity (`quorate.payments.restore_guard`). It is ""
+    # `next_index` holds only in the database with this identity (`quorate.restore.guard`). It is ""
     # until an administrator has stated the first free index.
     database_identity = models.CharField(max_length=100, blank=True)
     # This lists the ranges [start, end) of indexes that a worker must still add to the watched addresses.
@@ -505,7 +505,7 @@ class CommitCounter(models.Model):
     # Commits since `counted_at` were not counted, because the mark could not be read.
     is_behind = models.BooleanField(default=False, db_default=False)
     counted_at = models.DateTimeField()
-    database_identity = models.CharField(max_length=100)  # See `restore_guard.copy_identity`.
+    database_identity = models.CharField(max_length=100)  # See `guard.copy_identity`.
     # This is when all vaults last entered the state Restored.
     restored_at = models.DateTimeField(null=True, blank=True)
 
@@ -534,7 +534,7 @@ class RestoreCause(models.TextChoices):
 
 
 class VaultRestore(models.Model):
-    """A period in which a vault is in the state Restored (`quorate.payments.restore`)."""
+    """A period in which a vault is in the state Restored (`quorate.restore`)."""
 
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="restores")
     cause = models.CharField(max_length=16, choices=RestoreCause.choices)

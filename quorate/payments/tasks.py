@@ -8,7 +8,7 @@ from quorate.payments.evm import balance_cache
 from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.evm.tracking import worker
 from quorate.payments.evm.wakeups import TRACK
-from quorate.payments.restore import access, detection, ending, state
+from quorate.restore import access, detection, ending, state
 
 # Importing a job registers it.
 __all__ = ["ending", "sweep_worker"]

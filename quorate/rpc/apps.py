@@ -9,7 +9,7 @@ class RpcConfig(AppConfig):
         from quorate.payments.evm.restore.rebuild import transfer_rebuilt
         from quorate.rpc.deduplication import record_rebuilt_payment
         from quorate.rpc.models import RpcKey
-        from vaults.withdrawals import kinds
+        from vaults.revocations import kinds
 
         transfer_rebuilt.connect(record_rebuilt_payment)
         kinds.register_key("rpc_key", RpcKey.objects.all(), "vault__name")

@@ -15,7 +15,7 @@ from quorate.payments.evm.preparation import prepare_transfers
 from quorate.payments.evm.provider import RpcProvider
 from quorate.payments.evm.representation import find_delay
 from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore.state import require_not_restored
 from quorate.rpc import deduplication, named_nonces, transactions, waiting
 from quorate.rpc.context import (
     RETRY_HINT,

@@ -19,9 +19,9 @@ from quorate.rpc.models import RpcKey
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import GroupType, Member, Role, Vault
+from vaults.revocations import changes
 from vaults.selectors import parse_id
 from vaults.text_validation import validate_name
-from vaults.withdrawals import changes
 
 _SECRET_BYTES = 32
 

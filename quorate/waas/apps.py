@@ -7,7 +7,7 @@ class WaasConfig(AppConfig):
 
     def ready(self) -> None:
         from quorate.waas.services.environments import remove_issuer_again
-        from vaults.withdrawals import kinds
+        from vaults.revocations import kinds
 
         kinds.APPLY["issuer_key"] = remove_issuer_again
         keys = self.get_model("IssuerKey")._default_manager

@@ -17,7 +17,7 @@ from quorate.deposits.models import ChainCursor, Deposit
 from quorate.emails import approver_emails
 from quorate.payments.evm import balance_cache
 from quorate.payments.models import BalanceSnapshot, NodeAnswer, RestoreCause
-from quorate.payments.restore import state
+from quorate.restore import state
 from quorate.webhooks import services as webhooks
 from tests.due_jobs import run_due
 from tests.quorate.bitcoin.conftest import BTC

@@ -9,7 +9,7 @@ from secrets import token_hex
 from typing import Any
 
 from product import VERSION
-from quorate.payments.restore.node_api import handle_signed
+from quorate.restore.node_api import handle_signed
 from signers.coordinator.responses import (
     HistoryDocuments,
     NodeSyncResponse,

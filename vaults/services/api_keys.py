@@ -15,9 +15,9 @@ from foundation.app_settings import app_settings
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
+from vaults.revocations import changes
 from vaults.scopes import ALL_SCOPES
 from vaults.text_validation import validate_name
-from vaults.withdrawals import changes
 
 _MAX_VALID_IPS = 100
 _HEX_DIGITS = {64: KeyCurve.ED25519, 66: KeyCurve.SECP256K1}

@@ -11,8 +11,8 @@ from foundation.events import outbox
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Node, NodeKind, Organisation
+from vaults.revocations import changes
 from vaults.text_validation import validate_name
-from vaults.withdrawals import changes
 from wire.codec.canonical_json import Json
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard

@@ -13,11 +13,11 @@ from django.db import IntegrityError, transaction
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import Member, Organisation, Role
+from vaults.revocations import changes, kinds
 from vaults.services.nodes import expire_enrolment_codes
 from vaults.signals import superuser_granted
 from vaults.text_validation import validate_name
 from vaults.time_zones import check_time_zone
-from vaults.withdrawals import changes, kinds
 
 
 class GeneratedPassword:

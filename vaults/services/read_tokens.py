@@ -12,8 +12,8 @@ from django.utils import timezone
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Member, ReadToken, Vault
+from vaults.revocations import changes
 from vaults.text_validation import validate_name
-from vaults.withdrawals import changes
 
 DEFAULT_DAYS, MAX_DAYS = 90, 365
 

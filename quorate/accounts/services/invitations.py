@@ -21,9 +21,9 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
 from vaults.models import EnrolmentCode, Member, Organisation
+from vaults.revocations import changes
 from vaults.scopes import VOTING_ROLES
 from vaults.services.nodes import expire_enrolment_codes
-from vaults.withdrawals import changes
 
 LIFETIME = timedelta(days=7)
 _NODE_FIELD = "node="

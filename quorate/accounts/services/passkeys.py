@@ -12,7 +12,7 @@ from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import challenges, webauthn
 from quorate.accounts.services.audit_events import record_account_event
-from vaults.withdrawals import changes, kinds
+from vaults.revocations import changes, kinds
 from wire.codec.canonical_json import Json
 
 MAX_PASSKEYS = 10

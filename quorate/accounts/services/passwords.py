@@ -10,7 +10,7 @@ from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.services import lockout
 from quorate.accounts.services.audit_events import record_account_event
 from vaults.actors import Actor
-from vaults.withdrawals import changes
+from vaults.revocations import changes
 
 
 def validate_new_password(user: User, password: str) -> None:

@@ -18,7 +18,7 @@ from quorate.accounts.models import Invitation, OneTimeCodes, Passkey, ProviderA
 from quorate.accounts.services import lockout, passwords
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from vaults.actors import Actor
-from vaults.withdrawals import changes, kinds
+from vaults.revocations import changes, kinds
 
 LIFETIME = timedelta(hours=1)
 

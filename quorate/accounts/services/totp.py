@@ -16,7 +16,7 @@ from foundation.runtime import encryption
 from quorate.accounts.errors import field_error
 from quorate.accounts.models import OneTimeCodes
 from quorate.accounts.services.audit_events import record_account_event
-from vaults.withdrawals import changes
+from vaults.revocations import changes
 
 _STEP_S = 30
 _SEPARATORS = re.compile(r"[\W_]+")

@@ -21,7 +21,7 @@ from quorate.accounts.views.base import (
     require_login,
     safe_next_url,
 )
-from vaults.withdrawals import changes
+from vaults.revocations import changes
 
 
 @html_view

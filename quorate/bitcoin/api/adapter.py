@@ -20,7 +20,7 @@ from quorate.networks.reader import Rows
 from quorate.payments.api import query
 from quorate.payments.api.schemas import FROM_INDEX_PARAMETER
 from quorate.payments.errors import ProviderUnavailable
-from quorate.payments.restore.state import refusals_postponed
+from quorate.restore.state import refusals_postponed
 from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults.api.pagination import CREATION_ORDER, paginate_without_total

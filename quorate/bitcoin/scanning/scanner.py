@@ -21,7 +21,7 @@ from quorate.bitcoin.scanning.deep_reorgs import (
 )
 from quorate.bitcoin.scanning.rescans import load_header, rescan_lost_key, rescan_since
 from quorate.payments.errors import ProviderUnavailable
-from quorate.payments.restore import state
+from quorate.restore import state
 from vaults.models import Curve, Vault
 
 logger = logging.getLogger(__name__)

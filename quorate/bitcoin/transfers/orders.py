@@ -11,8 +11,8 @@ from quorate.bitcoin.representation import format_rate
 from quorate.bitcoin.transfers import mempool_fees, output_ids, signing
 from quorate.bitcoin.transfers.funding import CoinSelector, Funding, InsufficientCoins, encode_psbt
 from quorate.payments import external_ids, lifecycle
-from quorate.payments.restore.held import release_repeated
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore.held import release_repeated
+from quorate.restore.state import require_not_restored
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Vault

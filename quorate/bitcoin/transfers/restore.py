@@ -1,4 +1,4 @@
-"""Bitcoin's part of the state Restored (`quorate.payments.restore`)."""
+"""Bitcoin's part of the state Restored (`quorate.restore`)."""
 
 from collections.abc import Sequence
 from uuid import UUID, uuid5
@@ -22,7 +22,7 @@ from quorate.payments import external_ids, lifecycle
 from quorate.payments.allocation import stop_after_restore
 from quorate.payments.attempts import usable_group_id
 from quorate.payments.models import AttemptState, RestoreCause, RestoreFinding, VaultRestore
-from quorate.payments.restore import held, rebuild, state
+from quorate.restore import held, rebuild, state
 from tss.models import State, TssRequest
 from tss.notes import is_bitcoin_transfer
 from vaults.actors import Actor

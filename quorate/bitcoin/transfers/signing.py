@@ -14,7 +14,7 @@ from quorate.bitcoin import accounts, coins
 from quorate.bitcoin.blocks import format_outpoint
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
 from quorate.payments import lifecycle
-from quorate.payments.restore import detection
+from quorate.restore import detection
 from tss.builders import RequestParams
 from tss.builders.params import NATIVE
 from tss.documents import parse_intent

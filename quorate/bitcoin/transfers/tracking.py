@@ -26,7 +26,7 @@ from quorate.payments import attempts, lifecycle
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.failover import BROADCASTS
 from quorate.payments.models import OPEN_STATES, AttemptState, RestoreCause, RestoreFinding, TransferState
-from quorate.payments.restore import state
+from quorate.restore import state
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults.errors import ServiceError

@@ -18,8 +18,8 @@ from quorate.console.payments.transfer_pages import get_transfer_or_404
 from quorate.console.permissions import get_viewer
 from quorate.networks.reader import list_readers
 from quorate.payments.drivers import get_driver
-from quorate.payments.restore import access, ending, progress, rebuild
-from quorate.payments.restore.held import can_be_released
+from quorate.restore import access, ending, progress, rebuild
+from quorate.restore.held import can_be_released
 from vaults import policies
 from vaults.errors import wrong_state
 from vaults.models import Role, Vault

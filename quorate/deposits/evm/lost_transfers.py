@@ -8,7 +8,7 @@ from foundation.runtime import db_clock
 from quorate.deposits.models import Deposit, HoldReason
 from quorate.deposits.representation import find_transfer
 from quorate.payments.models import OPEN_STATES, RestoreFinding, Transfer, TransferState, VaultRestore
-from quorate.payments.restore.state import is_restored
+from quorate.restore.state import is_restored
 
 
 def awaits_transfer(deposit: Deposit) -> bool:

@@ -22,7 +22,7 @@ from quorate.deposits.models import (
 )
 from quorate.deposits.representation import format_signed
 from quorate.payments.evm.settlement import require_administrator
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore.state import require_not_restored
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 

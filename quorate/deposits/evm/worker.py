@@ -22,7 +22,7 @@ from quorate.deposits.statements import upkeep
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm import addresses
 from quorate.payments.models import WatchedAddress
-from quorate.payments.restore.state import notice_evidence
+from quorate.restore.state import notice_evidence
 from vaults.models import Curve, RootKey
 
 _PAUSE, _MAX_PAUSE = timedelta(seconds=1), timedelta(seconds=10)

@@ -22,7 +22,7 @@ from quorate.payments.api.schemas import (
 )
 from quorate.payments.drivers import get_driver
 from quorate.payments.models import BaseTransfer, TransferState
-from quorate.payments.restore.state import refusals_postponed
+from quorate.restore.state import refusals_postponed
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import UUID, ApiOperation, QueryParameter

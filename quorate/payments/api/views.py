@@ -5,7 +5,7 @@ from quorate.payments.api import bodies
 from quorate.payments.api.schemas import FROM_INDEX_PARAMETER, NEW_BATCH
 from quorate.payments.evm.orders import OrderedTransfers, Plan
 from quorate.payments.evm.representation import serialize_transfer
-from quorate.payments.restore.state import refusals_postponed
+from quorate.restore.state import refusals_postponed
 from vaults.api.base import ApiRequest, PreparingApiView
 from vaults.api.operations import ApiOperation
 from vaults.api.views import require_vault

@@ -8,7 +8,6 @@ from django.db import IntegrityError, transaction
 from django.db.models import QuerySet, prefetch_related_objects
 
 from mpc.xpub import HARDENED
-from quorate.payments import restore_guard
 from quorate.payments.allocation import (
     MAX_LABEL,
     AllocationState,
@@ -18,7 +17,7 @@ from quorate.payments.allocation import (
 )
 from quorate.payments.evm import accounts
 from quorate.payments.models import AddressCounter, WatchedAddress
-from quorate.payments.restore import detection, state
+from quorate.restore import detection, guard, state
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Curve, Vault
@@ -49,7 +48,7 @@ def select_allocated(vault: Vault) -> QuerySet[WatchedAddress]:
 
 def read_state(vault: Vault) -> AllocationState:
     # The mark is read first, so that an allocation in between does not look like a restore.
-    mark = restore_guard.read_mark(vault.pk)
+    mark = guard.read_mark(vault.pk)
     counter = AddressCounter.objects.filter(vault=vault).first() or AddressCounter(next_index=FIRST_INDEX)
     return judge_counter(counter, mark)
 
@@ -79,7 +78,7 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
             "vault.address_allocated", f"vault:{vault.pk}", detail, vault.organisation_id
         )
     # A repeated request raises the mark too, because the first one may have crashed after its commit.
-    transaction.on_commit(lambda: restore_guard.raise_mark(vault.pk, counter.next_index), robust=True)
+    transaction.on_commit(lambda: guard.raise_mark(vault.pk, counter.next_index), robust=True)
     return address
 
 
@@ -111,9 +110,9 @@ def state_first_free_index(*, actor: Actor, vault: Vault, index: int) -> None:
     if not lowest <= index < HARDENED:
         raise invalid("index", f"must be from {lowest} to {HARDENED - 1}, because lower indexes are in use")
     counter.watch_until(index)
-    counter.next_index, counter.database_identity = index, restore_guard.database_identity()
+    counter.next_index, counter.database_identity = index, guard.database_identity()
     counter.save()
-    transaction.on_commit(lambda: restore_guard.raise_mark(vault.pk, index), robust=True)
+    transaction.on_commit(lambda: guard.raise_mark(vault.pk, index), robust=True)
     actor.record_audit_event(
         "vault.first_free_index_stated", f"vault:{vault.pk}", {"index": index}, vault.organisation_id
     )

@@ -8,7 +8,7 @@ from quorate.payments.evm.accounts import Sender
 from quorate.payments.evm.preparation import PreparedTransfers, TransferOrder, prepare_transfers
 from quorate.payments.evm.whole_balance import resolve_amount
 from quorate.payments.models import Transfer
-from quorate.payments.restore.held import release_repeated
+from quorate.restore.held import release_repeated
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Vault

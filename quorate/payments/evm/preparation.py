@@ -21,7 +21,7 @@ from quorate.payments.evm.l1_fee import read_l1_reserve
 from quorate.payments.evm.node_fee_limit import NodeFeeLimit
 from quorate.payments.evm.provider import Block, RpcProvider, has_provider, parse_quantity
 from quorate.payments.evm.token_decimals import NoContract, check_paid_coin, check_paid_token
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore.state import require_not_restored
 from vaults import policies
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from django.db.models import Exists, OuterRef, Q, QuerySet, prefetch_related_objects
 
-from quorate.payments.restore.state import select_open
+from quorate.restore.state import select_open
 from quorate.status import vault_health
 from quorate.status.api import responses
 from quorate.status.nodes import describe_nodes, select_nodes

@@ -8,9 +8,9 @@ from quorate.waas.models import Environment, IssuerKey
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node, Organisation
+from vaults.revocations import changes, kinds
 from vaults.selectors import parse_id, retired_nodes
 from vaults.text_validation import validate_name
-from vaults.withdrawals import changes, kinds
 from wire.wallets.user_token import Issuer, TokenError
 
 
@@ -74,7 +74,7 @@ def remove_issuer(*, actor: Actor, key: IssuerKey) -> None:
 
 
 def remove_issuer_again(subject: str, value: str) -> IssuerKey | None:
-    """Delete an issuer key that a restore of the database has brought back (`vaults.withdrawals`)."""
+    """Delete an issuer key that a restore of the database has brought back (`vaults.revocations`)."""
     keys = _find_issuer_keys(subject) if value != kinds.GRANTED else []
     IssuerKey.objects.filter(pk__in=[each.pk for each in keys]).delete()
     return next(iter(keys), None)

@@ -12,7 +12,7 @@ from quorate.bitcoin.models import BitcoinAttempt
 from quorate.payments.failover import NotAllowed
 from tests.bitcoin_nodes import _FAUCET, _OP_TRUE, Knots, start_node
 from tests.quorate.bitcoin.conftest import Bitcoin
-from tests.quorate.payments.restore.conftest import site  # noqa: F401
+from tests.quorate.restore.conftest import site  # noqa: F401
 
 pytestmark = [pytest.mark.paired, pytest.mark.campaign]
 RULES = """

@@ -12,7 +12,7 @@ from tests.live.bitcoind.watch_only import read_wallet_balance
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin, consolidation, outside_address
 from tests.quorate.console.browsing import hidden_fields, words
 from tests.quorate.console.conftest import recently_logged_in
-from tests.quorate.payments.restore.conftest import site  # noqa: F401
+from tests.quorate.restore.conftest import site  # noqa: F401
 from tests.tss.request_helpers import create_member
 
 RULES = """

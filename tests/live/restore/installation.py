@@ -26,16 +26,16 @@ from quorate.cobo.tasks import advance_orders
 from quorate.deposits import tasks as deposit_tasks  # noqa: F401 (It adds the scan to `poll_due_chains`.)
 from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow
-from quorate.payments import restore_guard
 from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
 from quorate.payments.tasks import poll_due_chains
+from quorate.restore import guard
 from quorate.webhooks.representation import event_fields
 from signers.checks.governance import seen_policies
 from signers.store.tables.requests import ASK
 from tests.due_jobs import run_lane
 from tests.provider_notes import forget_providers
-from tests.quorate.payments.restore.dumps import load
+from tests.quorate.restore.dumps import load
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -47,8 +47,8 @@ from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.nodes import handlers
 from vaults.models import Node, Vault
 from vaults.policies import current_policy
+from vaults.revocations import record
 from vaults.services import set_first_policy
-from vaults.withdrawals import record
 
 OWN_ADDRESSES = 3
 SERVICE = "Service"
@@ -170,7 +170,7 @@ class Installation:
         dump, self._delivered = self._backup
         _forget_process_state()
         if loses_redis:
-            for module in (restore_guard, record):
+            for module in (guard, record):
                 self._patch.setattr(module, "_NAME", secrets.token_hex(8))
         if not runs_command:
             run_client(

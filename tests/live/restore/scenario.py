@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from quorate.payments.evm.addresses import FIRST_INDEX
 from quorate.payments.models import Sweep
-from quorate.payments.restore.state import is_restored
+from quorate.restore.state import is_restored
 from tests.live.restore import oracle
 from tests.live.restore.backend import FINAL_STATES, Backend
 from tests.live.restore.books import REFUNDED

@@ -4,7 +4,7 @@ import pytest
 
 from config.environment import InvalidSetting, read_bitcoin_confirmations, read_bitcoin_nodes
 from quorate.payments.models import AddressCounter, RestoreCause
-from quorate.payments.restore import state
+from quorate.restore import state
 from tests.quorate.bitcoin.conftest import NETWORK, connect_network
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.tss.simulation import SYSTEM

@@ -27,9 +27,9 @@ from quorate.bitcoin.models import (
     NetworkCursor,
 )
 from quorate.bitcoin.scanning import scanner
-from quorate.payments import failover, restore_guard
+from quorate.payments import failover
 from quorate.payments.models import RestoreCause
-from quorate.payments.restore import state
+from quorate.restore import guard, state
 from tests.bitcoin_nodes import RpcError
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
@@ -122,14 +122,14 @@ def test_no_index_is_given_out_twice_and_skipped_addresses_are_rescanned(bitcoin
         == bitcoin.read("addresses/allocated", f"address={first['address']}")
     )
     monkeypatch.setattr(
-        restore_guard,
+        guard,
         "database_identity",
-        lambda old=restore_guard.database_identity: old().replace("/", "/9", 1),
+        lambda old=guard.database_identity: old().replace("/", "/9", 1),
     )
     assert "first free index" in bitcoin.allocate("bob").json["error_message"]
     call_command("address_allocation", "resume")
     assert bitcoin.allocate("bob").json["index"] == 1001
-    restore_guard.raise_mark(bitcoin.account.pk, 1040)
+    guard.raise_mark(bitcoin.account.pk, 1040)
     assert bitcoin.allocate("eve").json["error_code"] == 2029
     bitcoin.node.pay({bitcoin.address(1039): BTC, bitcoin.address(1049): BTC})
     bitcoin.mine()

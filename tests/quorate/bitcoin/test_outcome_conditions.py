@@ -9,7 +9,7 @@ from quorate.bitcoin.models import BitcoinTransfer, MinedTransaction
 from quorate.bitcoin.transfers.restore import release_transfers
 from quorate.bitcoin.transfers.tracking import _pays
 from quorate.payments.models import AttemptState, RestoreCause, RestoreFinding
-from quorate.payments.restore import state
+from quorate.restore import state
 from tests.tss.simulation import SYSTEM
 from wire.intents.sign_batch import MAX_PSBT_BYTES
 

@@ -13,7 +13,7 @@ from quorate.bitcoin.transfers.output_ids import MAX_TOTAL_LENGTH
 from quorate.payments import external_ids
 from tests.quorate.bitcoin.conftest import NETWORK, PAYEE, RULES, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
-from tests.quorate.payments.restore.conftest import site  # noqa: F401
+from tests.quorate.restore.conftest import site  # noqa: F401
 from tss.notes import seal_note
 from wire.node_api.node_api_limits import MAX_NOTE
 from wire.signing.bitcoin_request import BitcoinTransferRequest

@@ -7,7 +7,7 @@ from quorate.bitcoin import addresses, worker
 from quorate.bitcoin.models import BitcoinAccount, Coin
 from quorate.bitcoin.scanning import rescans
 from quorate.payments.models import RestoreCause
-from quorate.payments.restore import state
+from quorate.restore import state
 from tests.bitcoin_nodes import RpcError
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode

@@ -7,12 +7,11 @@ from django.utils import timezone
 from quorate.bitcoin import addresses
 from quorate.bitcoin.models import BitcoinAccount, BitcoinTransfer
 from quorate.bitcoin.transfers.restore import explain_unknown_spends
-from quorate.payments import restore_guard
-from quorate.payments.restore import state
+from quorate.restore import guard, state
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, RULES, Bitcoin, consolidation
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
-from tests.quorate.payments.restore.conftest import site  # noqa: F401
-from tests.quorate.payments.restore.dumps import lose_redis, manage
+from tests.quorate.restore.conftest import site  # noqa: F401
+from tests.quorate.restore.dumps import lose_redis, manage
 from tests.signers.world import DEMO_POLICY
 from tests.tss.real_vaults import upload_history
 from tests.tss.simulation import SYSTEM
@@ -97,7 +96,7 @@ def test_late_proof_of_a_loss_stops_allocation_until_the_first_free_index_is_sta
     bitcoin.site.back_up()
     lost_at, lost = timezone.now(), bitcoin.allocate("lost").json
     bitcoin.site.restore(command=False, keeps_mark=False)
-    monkeypatch.setattr(restore_guard, "database_identity", lambda: "another/1/5/7")
+    monkeypatch.setattr(guard, "database_identity", lambda: "another/1/5/7")
     answer(bitcoin)
     call_command("address_allocation", "resume")
     assert not bitcoin.site.is_restored

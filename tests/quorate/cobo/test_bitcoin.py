@@ -11,7 +11,7 @@ from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, RULES, Bitcoin, 
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.cobo.backend import Backend, adopt, succeeded
 from tests.quorate.cobo.guide import CHAIN
-from tests.quorate.payments.restore.conftest import site  # noqa: F401
+from tests.quorate.restore.conftest import site  # noqa: F401
 from tests.tss.simulation import SYSTEM
 from tests.wire.cobo_bodies import output, source
 

@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from quorate.cobo import worker
 from quorate.cobo.models import Order
-from quorate.payments.restore import access
+from quorate.restore import access
 from tests.quorate.cobo.backend import KINDS, succeeded
 from tests.quorate.deposits.sweeping import Customers
 from tests.quorate.payments.conftest import RECIPIENT
@@ -149,8 +149,8 @@ def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypa
     if is_snapshot:
         call_command("cobo", "hold-orders")
     else:
-        monkeypatch.setattr("quorate.payments.restore_guard.database_identity", lambda: "restored")
-        monkeypatch.setattr("quorate.payments.restore_guard._NAME", "another Redis")
+        monkeypatch.setattr("quorate.restore.guard.database_identity", lambda: "restored")
+        monkeypatch.setattr("quorate.restore.guard._NAME", "another Redis")
     backend.work()
     assert backend.post().status == backend.api.post(f"/transactions/{old}/cancel").status == 503
     call_command("restored", "end", "--vault", backend.vault.pk, "--reason", "The nodes are too old.")

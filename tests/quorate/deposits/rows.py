@@ -11,7 +11,7 @@ from quorate.deposits.models import AddressBalance, Adjustment, BalanceReading, 
 from quorate.payments.evm.provider import Block
 from quorate.payments.evm.queue import COIN
 from quorate.payments.models import RestoreCause, WatchedAddress
-from quorate.payments.restore import state
+from quorate.restore import state
 from vaults.models import Organisation, Vault
 from vaults.policies import initial_policy
 

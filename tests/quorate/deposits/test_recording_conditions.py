@@ -8,7 +8,7 @@ from quorate.deposits.evm.reading.blocks import BlockContents
 from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import AddressBalance, BalanceReading, Outflow
 from quorate.payments.evm.queue import COIN
-from quorate.payments.restore.detection import load_counter
+from quorate.restore.detection import load_counter
 from tests.quorate.deposits.rows import CHAIN, ORPHANED, block_hash, events, header, outcomes, stored
 from tests.quorate.payments.fake_chain import TOKEN
 

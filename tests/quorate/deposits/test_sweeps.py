@@ -14,7 +14,7 @@ from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import AddressBalance
 from quorate.payments.evm.sweeps import batches, creation, planning, worker
 from quorate.payments.models import AddressCounter, Attempt, Sweep, Transfer, WatchedAddress
-from quorate.payments.restore import access
+from quorate.restore import access
 from tests.quorate.deposits.recorded import allocate, deposit, record_block
 from tests.quorate.deposits.sweeping import Customers, advance
 from tests.quorate.payments.conftest import RECIPIENT

@@ -230,7 +230,7 @@ def test_the_advice_follows_the_cause_of_a_failure(coordinator, settings, monkey
     ("source", "reason", "code"),
     [
         ("tss/ceremonies/startup.py", "request 01AB went ahead without waiting for A", "overtaken"),
-        ("quorate/payments/restore/state.py", "the database was restored", "database_restored"),
+        ("quorate/restore/state.py", "the database was restored", "database_restored"),
         (
             "tss/ceremonies/blame.py",
             "the nodes' messages do not produce a valid result: x (y)",

@@ -14,7 +14,7 @@ from quorate.accounts.services import recovery
 from quorate.accounts.services.audit_events import record_account_event
 from quorate.accounts.services.oidc.emails import USE_A_LINK
 from quorate.accounts.services.oidc.transport import quoted
-from vaults.withdrawals import changes, kinds
+from vaults.revocations import changes, kinds
 from wire.user_input import normalize
 
 

@@ -17,7 +17,7 @@ from quorate.accounts.models import ProviderAccount, ProviderSession
 from quorate.accounts.services.oidc import endpoints, tokens
 from quorate.accounts.services.oidc.discovery import current_provider
 from quorate.accounts.services.oidc.transport import ProviderRefusal, ProviderUnavailable
-from vaults.withdrawals import changes
+from vaults.revocations import changes
 
 logger = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from quorate.cobo.models import Callback
 from quorate.cobo.networks.adapter import choose_adapter, list_adapters
 from quorate.cobo.restore import select_waiting
 from quorate.payments.models import RestoreCause
-from quorate.payments.restore.state import enter_all
+from quorate.restore.state import enter_all
 from tss.nodes import key_risk
 from vaults.management import command_helpers as helpers
 from vaults.models import Organisation, Vault

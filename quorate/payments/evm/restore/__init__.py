@@ -1,1 +1,1 @@
-"""The EVM transfers of a restored vault (`quorate.payments.restore`)."""
+"""The EVM transfers of a restored vault (`quorate.restore`)."""

@@ -18,7 +18,7 @@ from quorate.payments.evm.provider import RpcProvider, configured_chains, parse_
 from quorate.payments.evm.tracking.inclusion import nonce_sought
 from quorate.payments.models import Account, VaultRestore
 from quorate.payments.pacing import Pacer
-from quorate.payments.restore.rebuild import select_reported
+from quorate.restore.rebuild import select_reported
 from tss.documents import parse_intent
 from tss.models import State
 from vaults.models import Curve

@@ -20,8 +20,8 @@ from quorate.payments.models import (
     SweepSender,
     Transfer,
 )
-from quorate.payments.restore.rebuild import describe_duplicate, stop_rival, undo_repetition
-from quorate.payments.restore.state import ACTOR
+from quorate.restore.rebuild import describe_duplicate, stop_rival, undo_repetition
+from quorate.restore.state import ACTOR
 from tss.documents import parse_intent
 from tss.models import TssRequest
 from vaults import policies

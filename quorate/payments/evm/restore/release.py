@@ -8,8 +8,8 @@ from quorate.payments.evm import replacement, services
 from quorate.payments.evm.accounts import sender_of
 from quorate.payments.evm.wakeups import wake_account
 from quorate.payments.models import Transfer
-from quorate.payments.restore import state
-from quorate.payments.restore.held import can_be_released, load_newest
+from quorate.restore import state
+from quorate.restore.held import can_be_released, load_newest
 from vaults.actors import Actor
 from wire.signing.signed_request import SignedHttpRequest
 

@@ -13,7 +13,7 @@ from quorate.payments.evm import accounts, addresses, fees, services
 from quorate.payments.evm.accounts import Sender
 from quorate.payments.evm.provider import has_provider
 from quorate.payments.models import RestoreFinding, Sweep, SweepSender, WatchedAddress
-from quorate.payments.restore.state import require_not_restored
+from quorate.restore.state import require_not_restored
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Vault

@@ -16,8 +16,8 @@ from quorate.payments.evm.provider import has_provider
 from quorate.payments.evm.queue import ENDED_UNSIGNED
 from quorate.payments.evm.sweeps.batches import Batch
 from quorate.payments.models import OPEN_STATES, Attempt, Sweep, SweepSender
-from quorate.payments.restore import access
-from quorate.payments.restore.state import is_restored
+from quorate.restore import access
+from quorate.restore.state import is_restored
 from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import TssRequest
 

@@ -9,7 +9,7 @@ from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from quorate.payments.errors import VaultRestored
 from quorate.payments.models import OPEN_STATES, Account, Attempt, AttemptState, RestoreCause, RestoreFinding
-from quorate.payments.restore import state
+from quorate.restore import state
 from vaults.models import Vault
 from wire.signing.transfer_request import EvmCall
 

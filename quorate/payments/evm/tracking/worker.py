@@ -21,7 +21,7 @@ from quorate.payments.evm.provider import RpcProvider, has_provider
 from quorate.payments.evm.tracking import broadcast, gaps, outcomes, signing
 from quorate.payments.evm.tracking.inclusion import STEP_SIZE, BlockTracker
 from quorate.payments.models import Account, AttemptState, TransferState
-from quorate.payments.restore import state
+from quorate.restore import state
 from tss.errors import StaleRowError
 
 # These are the pauses between passes: while a transaction is expected in the next blocks, while it only waits

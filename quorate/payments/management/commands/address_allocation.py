@@ -7,11 +7,10 @@ from django.db import transaction
 
 from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
-from quorate.payments import restore_guard
 from quorate.payments.allocation import allocation_resumed
 from quorate.payments.evm import addresses
 from quorate.payments.models import AddressCounter, RestoreCause
-from quorate.payments.restore import ending, state
+from quorate.restore import ending, guard, state
 from vaults.management.command_helpers import (
     as_command_errors,
     find_by_id,
@@ -48,7 +47,7 @@ class Command(QuorateCommand):
             with transaction.atomic():
                 # Proof of a loss that arrives meanwhile must stop the counters before or after this block.
                 state.lock_counter()
-                self._resume(list(started.exclude(database_identity=restore_guard.database_identity())))
+                self._resume(list(started.exclude(database_identity=guard.database_identity())))
         else:
             for counter in started:
                 addresses.stop_allocation(actor=shell_actor(), vault=counter.vault)
@@ -63,7 +62,7 @@ class Command(QuorateCommand):
 
     def _resume(self, counters: list[AddressCounter]) -> None:
         for counter in counters:
-            if restore_guard.read_mark(counter.vault_id) > counter.next_index:
+            if guard.read_mark(counter.vault_id) > counter.next_index:
                 raise CommandError(
                     f"The database has lost addresses of the vault {counter.vault_id}, so nothing was"
                     " resumed. State the first free index of each vault with the action start."

@@ -30,7 +30,7 @@ from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.console.browsing import hidden_fields, page, preview_and_submit, submit_form, words
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.console.payments.paying import exported, olga
-from tests.quorate.payments.restore.conftest import site
+from tests.quorate.restore.conftest import site
 from tests.tss.request_helpers import create_member, overwrite_policy
 from tests.tss.simulation import SYSTEM
 

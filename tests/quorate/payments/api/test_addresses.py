@@ -6,9 +6,9 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.db import connection
 
-from quorate.payments import restore_guard
 from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import AddressCounter, WatchedAddress
+from quorate.restore import guard
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.tss.simulation import SYSTEM
 from vaults.errors import ServiceError
@@ -90,7 +90,7 @@ def test_an_older_copy_of_the_database_allocates_nothing_until_a_higher_index_is
 
 @pytest.mark.core
 def test_another_database_allocates_nothing_until_the_operator_resumes(pipeline, monkeypatch):
-    monkeypatch.setattr(restore_guard, "database_identity", lambda: "a promoted standby")
+    monkeypatch.setattr(guard, "database_identity", lambda: "a promoted standby")
     assert allocate(pipeline).error[:2] == (400, 2029)
     call_command("address_allocation", "resume")
     assert allocate(pipeline).json["index"] == 100
@@ -131,5 +131,5 @@ def test_an_address_can_pay_by_its_index_and_is_then_skipped_by_allocation(pipel
 
 
 def test_a_copy_is_identified_by_everything_but_its_timeline(monkeypatch):
-    monkeypatch.setattr(restore_guard, "database_identity", lambda: "cluster/2/table")
-    assert restore_guard.copy_identity() == restore_guard.copy_identity("cluster/1/table") == "cluster/table"
+    monkeypatch.setattr(guard, "database_identity", lambda: "cluster/2/table")
+    assert guard.copy_identity() == guard.copy_identity("cluster/1/table") == "cluster/table"

@@ -18,21 +18,21 @@ from quorate.accounts.models import OneTimeCodes, Passkey, ProviderAccount, Prov
 from quorate.accounts.services import invitations, passkeys, passwords, recovery, totp
 from quorate.accounts.services.oidc import linking, provider_sessions
 from quorate.payments.models import AccessCheck, CommitCounter
-from quorate.payments.restore import access, detection
+from quorate.restore import access, detection
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment, IssuerKey
 from quorate.waas.services import environments
 from tests import fixture_cache
 from tests.quorate.console.conftest import recently_logged_in
-from tests.quorate.payments.restore.dumps import lose_redis, manage
+from tests.quorate.restore.dumps import lose_redis, manage
 from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client
 from vaults import services
 from vaults.models import AccessChange, ApiKey, EnrolmentCode, Member, Node, ReadToken, ReleaseUpgrade
+from vaults.revocations import changes, kinds, record
 from vaults.scopes import ALL_SCOPES
 from vaults.services.nodes import expire_enrolment_codes
-from vaults.withdrawals import changes, kinds, record
 
 pytestmark = [pytest.mark.security, pytest.mark.embedded]
 PASSWORD, ISSUER = "correct horse battery", "https://sso.example.com"

@@ -10,7 +10,6 @@ from django.utils import timezone
 from foundation.runtime.jobs import Job
 from foundation.runtime.leases import Lease
 from foundation.runtime.task_queue import Queue
-from quorate.payments import restore_guard
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import (
     CommitCounter,
@@ -20,7 +19,7 @@ from quorate.payments.models import (
     SweepSender,
     VaultRestore,
 )
-from quorate.payments.restore import detection, progress, rebuild, state
+from quorate.restore import detection, guard, progress, rebuild, state
 from tss.errors import StaleRowError
 from tss.representation import milliseconds
 from vaults.actors import Actor
@@ -75,7 +74,7 @@ def dismiss_move(actor: Actor) -> None:
         raise wrong_state(
             "The database has lost commits, so state the first free index of each vault instead."
         )
-    CommitCounter.objects.update(database_identity=restore_guard.copy_identity())
+    CommitCounter.objects.update(database_identity=guard.copy_identity())
     for restore in state.select_open().filter(cause=RestoreCause.MOVED):
         lock_vault(restore.vault)
         if rebuild.select_reported(restore.vault).exists():

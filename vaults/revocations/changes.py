@@ -14,11 +14,11 @@ from django.db.models import Max
 
 from vaults.actors import Actor
 from vaults.models import AccessChange
-from vaults.withdrawals import kinds, record
+from vaults.revocations import kinds, record
 
 logger = logging.getLogger(__name__)
 
-# Entries with this prefix show since when the record is complete (`quorate.payments.restore.access`).
+# Entries with this prefix show since when the record is complete (`quorate.restore.access`).
 MARKER = "marker "
 UNRECORDED = (
     "The change of access is in force, but it could not be recorded outside the database. Ask the operator to"

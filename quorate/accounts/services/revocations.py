@@ -1,4 +1,4 @@
-"""How a user's replaced credentials are withdrawn again after a restore (`vaults.withdrawals`)."""
+"""How a user's replaced credentials are withdrawn again after a restore (`vaults.revocations`)."""
 
 from django.contrib.auth import SESSION_KEY
 from django.contrib.auth.hashers import make_password
@@ -7,7 +7,7 @@ from django.contrib.sessions.models import Session
 from django.utils import timezone
 
 from quorate.accounts.models import OneTimeCodes, Passkey, RecoveryCode
-from vaults.withdrawals import kinds
+from vaults.revocations import kinds
 
 
 def register_kinds() -> None:

@@ -22,7 +22,7 @@ from django.db import DatabaseError, connection, transaction
 from django.db.migrations import CreateModel
 from django.db.migrations.loader import MigrationLoader
 
-from quorate.payments.restore_guard import PREVIOUS_SCHEMA, is_loading
+from quorate.restore.guard import PREVIOUS_SCHEMA, is_loading
 from vaults.errors import wrong_state
 
 _FUNCTION = "five_digits(text)"

@@ -12,17 +12,17 @@ import psycopg
 from django.core.management import call_command
 from django.db import connection
 
-from quorate.payments import restore_guard
+from quorate.restore import guard
 from quorate.setup.database import create_database, plan_database
 from tests.services.migrated_database import client_environment, run_client
-from vaults.withdrawals import record
+from vaults.revocations import record
 
 # This program is killed when it calls a function, or when pg_restore has written its script.
 KILLED_LOAD = """
 import os, pkgutil, signal, sys, django
 django.setup()
 from config.command_line import main
-from quorate.payments.restore import postgres_dump
+from quorate.restore import postgres_dump
 module, _, name = sys.argv[1].rpartition(".")
 original = postgres_dump._run_pg_restore
 def die(*arguments, **options):
@@ -48,7 +48,7 @@ def load(file, dump, *options):
 
 
 def lose_redis(monkeypatch):
-    for module in (restore_guard, record):
+    for module in (guard, record):
         monkeypatch.setattr(module, "_NAME", secrets.token_hex(8))
 
 

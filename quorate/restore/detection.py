@@ -10,8 +10,8 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.utils import timezone
 
-from quorate.payments import restore_guard
 from quorate.payments.models import CommitCounter, RestoreCause
+from quorate.restore import guard
 from tss.models import TssRequest
 
 _INTERVAL = timedelta(minutes=1)
@@ -22,7 +22,7 @@ def load_counter() -> CommitCounter:
         return counter
     # This may be the backup of an older release, which is known to be complete only up to its last request.
     newest = TssRequest.objects.order_by("-pk").values_list("updated_at", flat=True).first()
-    identity = "" if restore_guard.is_loading() else restore_guard.copy_identity()
+    identity = "" if guard.is_loading() else guard.copy_identity()
     values = {"counted_at": newest or timezone.now(), "database_identity": identity}
     return CommitCounter.objects.get_or_create(pk=1, defaults=values)[0]
 
@@ -30,12 +30,12 @@ def load_counter() -> CommitCounter:
 def find_evidence() -> RestoreCause | None:
     """Return why the database must be an older copy, or None. A failover alone is no evidence."""
     counter = load_counter()
-    mark = restore_guard.read_mark(counter.key)
+    mark = guard.read_mark(counter.key)
     # The row is read again, so that a commit since the first reading does not look like a restore.
     if mark > counter.count and mark > load_counter().count:
         return RestoreCause.LOST_COMMITS
-    if counter.database_identity != (identity := restore_guard.copy_identity()):
-        if not mark or mark < counter.count or counter.is_behind or restore_guard.is_loading():
+    if counter.database_identity != (identity := guard.copy_identity()):
+        if not mark or mark < counter.count or counter.is_behind or guard.is_loading():
             return RestoreCause.MOVED
         CommitCounter.objects.update(database_identity=identity)
     return None
@@ -52,9 +52,9 @@ def select_due_counter() -> QuerySet[CommitCounter]:
 
 def _count() -> None:
     # While the mark cannot be read, a restored counter could overtake it.
-    if restore_guard.try_read_mark(load_counter().key) is None:
+    if guard.try_read_mark(load_counter().key) is None:
         CommitCounter.objects.update(is_behind=True)
     elif find_evidence() is None:
         CommitCounter.objects.update(count=F("count") + 1, counted_at=timezone.now(), is_behind=False)
         counter = load_counter()
-        restore_guard.raise_mark(counter.key, counter.count)
+        guard.raise_mark(counter.key, counter.count)

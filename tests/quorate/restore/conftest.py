@@ -9,9 +9,8 @@ from django.utils import timezone
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import polling
-from quorate.payments import restore_guard
 from quorate.payments.models import Transfer
-from quorate.payments.restore import access, detection, ending, state
+from quorate.restore import access, detection, ending, guard, state
 from quorate.webhooks.representation import event_fields
 from tests import fixture_cache
 from tests.due_jobs import run_due
@@ -68,7 +67,7 @@ class Site:
         fixture_cache.load_rows(self._dump)
         throttle.reset()
         if not keeps_mark:
-            restore_guard._NAME = secrets.token_hex(8)
+            guard._NAME = secrets.token_hex(8)
         if command:
             call_command("restored", "enter")
 

@@ -5,7 +5,7 @@ import subprocess
 import psycopg
 import pytest
 
-from quorate.payments.restore_guard import _IDENTITY
+from quorate.restore.guard import _IDENTITY
 from tests.services import programs, provide_postgres
 
 pytestmark = pytest.mark.story

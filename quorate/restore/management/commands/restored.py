@@ -9,9 +9,8 @@ from django.core.management.base import CommandError, CommandParser
 
 from foundation.runtime.commands import QuorateCommand
 from product import VERSION
-from quorate.payments import restore_guard
 from quorate.payments.models import AccessCheck, RestoreCause, VaultRestore
-from quorate.payments.restore import access, ending, loading, postgres_dump, progress, state
+from quorate.restore import access, ending, guard, loading, postgres_dump, progress, state
 from vaults import upgrades
 from vaults.management.command_helpers import (
     as_command_errors,
@@ -21,7 +20,7 @@ from vaults.management.command_helpers import (
     shell_actor,
 )
 from vaults.models import Vault
-from vaults.withdrawals import kinds
+from vaults.revocations import kinds
 
 _REVIEW = (
     "The record of withdrawn access is incomplete, so the coordinator serves no request yet. Compare `access`"
@@ -74,12 +73,12 @@ class Command(QuorateCommand):
         if action == "load":
             self._load(options["file"], options["move"], options["ignore_sessions"])
         elif action == "undo":
-            if not restore_guard.is_loading():
+            if not guard.is_loading():
                 raise CommandError("No load is unfinished, so there is nothing to undo.")
             with postgres_dump.exclusive_use(ignores_sessions=options["ignore_sessions"]):
                 postgres_dump.undo()
             print_json(self.stdout, undone=True)
-        elif restore_guard.is_loading():
+        elif guard.is_loading():
             raise CommandError(access.UNFINISHED)
         elif action == "access":
             self._review(options["reviewed"], options["confirm"])

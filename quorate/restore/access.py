@@ -12,14 +12,13 @@ from uuid import uuid4
 from django.db import ProgrammingError, connection, transaction
 from django.db.models import QuerySet
 
-from quorate.payments import restore_guard
 from quorate.payments.models import AccessCheck, VaultRestore
-from quorate.payments.restore import detection
+from quorate.restore import detection, guard
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import AccessChange, Organisation
-from vaults.withdrawals import changes, record
+from vaults.revocations import changes, record
 
 _ACTOR = Actor.system("restore")
 # Every restore changes the first column: a dump creates new tables, and restored files need a start of the
@@ -27,7 +26,7 @@ _ACTOR = Actor.system("restore")
 _INSTANCE = f"""concat_ws(
     '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
     'payments_accesscheck'::regclass::oid
-), to_regnamespace('{restore_guard.PREVIOUS_SCHEMA}') IS NOT NULL"""
+), to_regnamespace('{guard.PREVIOUS_SCHEMA}') IS NOT NULL"""
 _STATUS = """
 SELECT {}, (SELECT instance FROM payments_accesscheck), (SELECT awaits_operator FROM payments_accesscheck),
     count(*), coalesce(max(time), 0)
@@ -47,7 +46,7 @@ def find_obstacle() -> str:
         instance, is_loading, compared, awaits_operator, *summary = _read_status()
     except ProgrammingError:
         # The dump of an older release lacks the tables until it is migrated.
-        if not restore_guard.is_loading():
+        if not guard.is_loading():
             raise
         return UNFINISHED
     if is_loading:
@@ -72,7 +71,7 @@ def catch_up(*, is_copy: bool = False) -> list[str]:
     may_be_outdated = is_copy or compared not in (None, instance)
     if _was_interrupted(server, recorded):
         counter = detection.load_counter()
-        has_gap = is_unknown or may_be_outdated or restore_guard.read_mark(counter.key) > counter.count
+        has_gap = is_unknown or may_be_outdated or guard.read_mark(counter.key) > counter.count
     else:
         # A record that is refilled from a backup must not count as complete for that backup.
         has_gap = is_unknown and may_be_outdated
@@ -89,7 +88,7 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
         changes.mark_gap()
         return [], False
     # Only the commit mark can show that the record has not gone back together with the database's files.
-    is_current = restore_guard.read_mark(counter.key) >= counter.count + (not is_copy and not _is_copy())
+    is_current = guard.read_mark(counter.key) >= counter.count + (not is_copy and not _is_copy())
     since = _find_marker_time(recorded)
     covers_backup = since is not None and since <= counter.counted_at.timestamp() * 10**6
     # Releases before 0.7.0 record nothing, and an interrupted `migrate` has not marked that gap yet.
@@ -125,7 +124,7 @@ def _was_interrupted(server: str, recorded: dict[str, int]) -> bool:
 
 
 def _is_copy() -> bool:
-    return detection.load_counter().database_identity != restore_guard.copy_identity()
+    return detection.load_counter().database_identity != guard.copy_identity()
 
 
 @transaction.atomic

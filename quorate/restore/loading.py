@@ -11,13 +11,12 @@ from django.core.management import call_command
 from django.db import DatabaseError, connection, transaction
 from django.db.migrations.loader import MigrationLoader
 
-from quorate.payments import restore_guard
 from quorate.payments.models import AccessCheck, BaseCounter, CommitCounter, RestoreCause
-from quorate.payments.restore import access, detection, postgres_dump, sqlite_dump, state
+from quorate.restore import access, detection, guard, postgres_dump, sqlite_dump, state
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import Organisation
-from vaults.withdrawals import kinds, record
+from vaults.revocations import kinds, record
 
 
 @dataclass
@@ -57,7 +56,7 @@ def load(*, actor: Actor, file: Path, is_move: bool, ignores_sessions: bool) -> 
 
 def _save_evidence() -> None:
     """Copy what the previous data proves to the places outside it, as far as that data is readable."""
-    if not restore_guard.is_loading():
+    if not guard.is_loading():
         for step in (access.catch_up, _raise_marks):
             with suppress(DatabaseError):
                 step()
@@ -65,7 +64,7 @@ def _save_evidence() -> None:
 
 def _raise_marks() -> None:
     for key, count in _list_counts():
-        restore_guard.raise_mark(key, count)
+        guard.raise_mark(key, count)
 
 
 def _list_counts() -> list[tuple[Any, int]]:
@@ -108,13 +107,11 @@ def _finish_move() -> None:
         if model is not CommitCounter and hasattr(model, "database_identity"):
             rows = model._default_manager.filter(database_identity__contains="/")
             found = rows.order_by().values_list("database_identity", flat=True).distinct()
-            valid = [each for each in found if source in (None, restore_guard.copy_identity(each))]
-            rows.filter(database_identity__in=valid).update(
-                database_identity=restore_guard.database_identity()
-            )
+            valid = [each for each in found if source in (None, guard.copy_identity(each))]
+            rows.filter(database_identity__in=valid).update(database_identity=guard.database_identity())
     detection.load_counter()
-    CommitCounter.objects.update(database_identity=restore_guard.copy_identity())
+    CommitCounter.objects.update(database_identity=guard.copy_identity())
     is_revived = access.catch_up(is_copy=True)
-    if is_revived or any(restore_guard.read_mark(key) > count for key, count in _list_counts()):
+    if is_revived or any(guard.read_mark(key) > count for key, count in _list_counts()):
         raise wrong_state("The dump lacks commits that the coordinator has made. Load it without --move.")
     transaction.on_commit(lambda: _raise_marks(), robust=True)

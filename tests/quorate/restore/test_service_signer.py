@@ -8,7 +8,7 @@ from django.core.management import call_command
 from django.urls import reverse
 
 from quorate.payments.models import NodeAnswer, RestoreCause
-from quorate.payments.restore import state
+from quorate.restore import state
 from tests.quorate.console.conftest import recently_logged_in
 from tests.tss.request_helpers import create_member
 from tests.tss.restore.helpers import add_nodes, copy_node_folder, deal_group, reshare, sync

@@ -7,7 +7,7 @@ from quorate.payments import lifecycle
 from quorate.payments.attempts import find_newest
 from quorate.payments.drivers import get_driver
 from quorate.payments.models import BaseTransfer, TransferState
-from quorate.payments.restore import state
+from quorate.restore import state
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from wire.signing.signed_request import SignedHttpRequest

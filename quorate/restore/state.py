@@ -14,11 +14,10 @@ from django.utils import timezone
 from foundation.app_settings import app_settings
 from foundation.events import renumbering
 from foundation.runtime import db_clock
-from quorate.payments import restore_guard
 from quorate.payments.drivers import list_drivers
 from quorate.payments.errors import VaultRestored
 from quorate.payments.models import CommitCounter, RestoreCause, VaultRestore
-from quorate.payments.restore import access, detection
+from quorate.restore import access, detection, guard
 from tss.ceremonies.supervisor import fail_ceremony
 from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.representation import milliseconds
@@ -76,7 +75,7 @@ def notice_evidence() -> None:
     Raises ServiceError 2029 while a load is unfinished, because its next attempt deletes this data.
     """
     if detection.find_evidence():
-        if restore_guard.is_loading():
+        if guard.is_loading():
             raise wrong_state(access.UNFINISHED)
         with transaction.atomic():
             lock_counter()
@@ -135,9 +134,9 @@ def enter_all(actor: Actor, cause: RestoreCause, *, needs_review: bool | None = 
         needs_review = not access.catch_up_after_restore()[1]
     count = enter(actor, cause, Vault.objects.all(), counter.counted_at, needs_review=needs_review)
     # The new key starts a new mark. The old mark stays as evidence against all older backups.
-    restore_guard.raise_mark(counter.key, counter.count + 1)
+    guard.raise_mark(counter.key, counter.count + 1)
     counter.key, counter.count = uuid4(), 0
-    counter.database_identity, counter.restored_at = restore_guard.copy_identity(), timezone.now()
+    counter.database_identity, counter.restored_at = guard.copy_identity(), timezone.now()
     counter.save()
     ask_nodes(Node.objects.all())
     return count

@@ -10,7 +10,7 @@ from django.db.models import Q
 from foundation.runtime import db_clock
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, NodeAnswer, ReportedRequest, RestoreFinding
-from quorate.payments.restore import rebuild, state
+from quorate.restore import rebuild, state
 from tss import notes
 from tss.documents import parse_intent
 from tss.errors import ITEM_ERRORS

@@ -6,12 +6,11 @@ import pytest
 from django.core.management import CommandError
 from django.utils import timezone
 
-from quorate.payments import restore_guard
 from quorate.payments.evm import addresses
 from quorate.payments.models import RestoreCause, VaultRestore
-from quorate.payments.restore import access, state
+from quorate.restore import access, guard, state
 from quorate.status import vault_health
-from tests.quorate.payments.restore.dumps import lose_redis, manage
+from tests.quorate.restore.dumps import lose_redis, manage
 from tests.tss.simulation import SYSTEM
 from vaults.errors import ServiceError
 
@@ -22,7 +21,7 @@ def move(site, monkeypatch):
     """Put the backup onto a new server, without any command."""
     site.restore(command=False)
     lose_redis(monkeypatch)
-    monkeypatch.setattr(restore_guard, "database_identity", lambda: "another/1/5/7")
+    monkeypatch.setattr(guard, "database_identity", lambda: "another/1/5/7")
     state.notice_evidence()
     assert VaultRestore.objects.get().cause == RestoreCause.MOVED
 

@@ -13,11 +13,10 @@ from foundation.audit.models import AuditRow
 from foundation.events import event_feed
 from foundation.events.models import NodePresence, OutboxEvent
 from foundation.events.renumbering import FIRST_RENUMBERED
-from quorate.payments import restore_guard
 from quorate.payments.errors import VaultRestored
 from quorate.payments.evm import addresses
 from quorate.payments.models import VaultRestore
-from quorate.payments.restore import detection, state
+from quorate.restore import detection, guard, state
 from quorate.webhooks.tasks import poll_due_deliveries
 from signers.store.store import RECORDS_LOST_AT, clock
 from signers.store.tables.spending import DAY_MS
@@ -97,7 +96,7 @@ def test_later_commits_do_not_hide_lost_ones_and_streams_cross_the_gap(site):
     site.cancel(site.pipeline.create())
     seen = event_feed.newest_sequence()
     site.restore(command=False)
-    with patch.object(restore_guard, "try_read_mark", return_value=None):
+    with patch.object(guard, "try_read_mark", return_value=None):
         detection.count_on_commit()
     detection.count_on_commit()
     assert site.is_restored
@@ -126,14 +125,14 @@ def test_a_worker_for_deliveries_reuses_no_lost_number_while_the_queue_chains_ha
 @pytest.mark.core
 def test_a_failover_is_no_evidence_and_a_move_is_unless_the_mark_agrees(site, monkeypatch):
     def becomes(identity):
-        monkeypatch.setattr(restore_guard, "database_identity", lambda: identity)
+        monkeypatch.setattr(guard, "database_identity", lambda: identity)
         state.notice_evidence()
         return site.is_restored
 
     site.pipeline.create(external_id="open")
     detection.count_on_commit()
     assert not becomes("moved/1/5/7")
-    monkeypatch.setattr(restore_guard, "_NAME", "another Redis")
+    monkeypatch.setattr(guard, "_NAME", "another Redis")
     assert not becomes("moved/2/5/7")
     assert becomes("moved/2/5/8")
     call_command("address_allocation", "resume")

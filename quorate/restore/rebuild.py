@@ -20,7 +20,7 @@ from quorate.payments.models import (
     RestoreFinding,
     TransferState,
 )
-from quorate.payments.restore.state import ACTOR
+from quorate.restore.state import ACTOR
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, transition
 from tss.restore.records import SIGNED_REASON

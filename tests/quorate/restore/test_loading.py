@@ -17,11 +17,10 @@ from django.db import ProgrammingError, connection
 
 from foundation.events import event_feed, renumbering
 from quickstart.processes import ROOT
-from quorate.payments import restore_guard
 from quorate.payments.evm import addresses
 from quorate.payments.models import AccessCheck, AddressCounter, CommitCounter, VaultRestore
-from quorate.payments.restore import access, detection, loading, state
-from tests.quorate.payments.restore.dumps import (
+from quorate.restore import access, detection, guard, loading, state
+from tests.quorate.restore.dumps import (
     KILLED_LOAD,
     disconnect,
     load,
@@ -35,7 +34,7 @@ from tests.waiting import wait_for
 from vaults import services, upgrades
 from vaults.errors import ServiceError
 from vaults.models import ApiKey, Organisation, ReleaseUpgrade
-from vaults.withdrawals import record
+from vaults.revocations import record
 
 
 class Database:
@@ -94,7 +93,7 @@ def test_a_dump_replaces_the_data_and_revives_no_key_although_redis_is_empty(dat
     assert ApiKey.objects.get().revoked_at
     assert state.is_restored(database.vault.pk)
     assert addresses.read_state(database.vault).lowest_free == 140
-    assert (access.find_obstacle(), restore_guard.is_loading()) == ("", False)
+    assert (access.find_obstacle(), guard.is_loading()) == ("", False)
 
 
 @pytest.mark.security
@@ -264,7 +263,7 @@ def test_a_newer_pg_restore_loads_into_an_older_server(database, tmp_path):
 def test_a_partial_dump_does_not_replace_the_data(database, reason, options):
     with pytest.raises(CommandError, match=reason):
         load(database.file, run_client("pg_dump", "--format=custom", *options, database.url))
-    assert (names(), restore_guard.is_loading()) == (["After", "Before"], False)
+    assert (names(), guard.is_loading()) == (["After", "Before"], False)
 
 
 @pytest.mark.security
@@ -280,7 +279,7 @@ def test_a_refused_load_says_why_and_changes_nothing(database, monkeypatch):
     def refuses(reason, dump=database.dump):
         with pytest.raises(CommandError, match=reason):
             load(database.file, dump)
-        assert (names(), restore_guard.is_loading()) == (["After", "Before"], False)
+        assert (names(), guard.is_loading()) == (["After", "Before"], False)
 
     refuses("no readable dump", b"-- PostgreSQL database dump\n")
     refuses("no readable dump", database.dump[:-200])
@@ -350,18 +349,18 @@ def test_a_command_that_is_killed_at_any_step_keeps_the_previous_data_and_can_be
     disconnect()
     for step, schema in (
         ("postgres_dump._run_pg_restore", "public"),
-        ("loading._migrate", restore_guard.PREVIOUS_SCHEMA),
-        ("postgres_dump._run_pg_restore", restore_guard.PREVIOUS_SCHEMA),
-        ("state.ask_nodes", restore_guard.PREVIOUS_SCHEMA),
-        ("postgres_dump.discard_previous", restore_guard.PREVIOUS_SCHEMA),
+        ("loading._migrate", guard.PREVIOUS_SCHEMA),
+        ("postgres_dump._run_pg_restore", guard.PREVIOUS_SCHEMA),
+        ("state.ask_nodes", guard.PREVIOUS_SCHEMA),
+        ("postgres_dump.discard_previous", guard.PREVIOUS_SCHEMA),
     ):
-        command = [sys.executable, "-c", KILLED_LOAD, f"quorate.payments.restore.{step}", database.file]
+        command = [sys.executable, "-c", KILLED_LOAD, f"quorate.restore.{step}", database.file]
         done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
         assert done.returncode == -9, done.stderr
         wait_for(lambda: not database.run(others), "the end of the killed command's sessions")
         query = f"SET search_path = {schema}; TABLE vaults_organisation"
         assert b"After" in run_client("psql", "-c", query, database.url)
-    assert (database.load()["restored"], names(), restore_guard.is_loading()) == (1, ["Before"], False)
+    assert (database.load()["restored"], names(), guard.is_loading()) == (1, ["Before"], False)
 
 
 @pytest.mark.security
@@ -384,5 +383,5 @@ def test_missing_tables_mean_an_unfinished_load_only_beside_the_previous_data(da
     database.run("DROP TABLE payments_accesscheck")
     with pytest.raises(ProgrammingError):
         access.find_obstacle()
-    database.run(f"CREATE SCHEMA {restore_guard.PREVIOUS_SCHEMA}")
+    database.run(f"CREATE SCHEMA {guard.PREVIOUS_SCHEMA}")
     assert access.find_obstacle() == access.UNFINISHED

@@ -11,7 +11,7 @@ from quorate.deposits.evm import lost_transfers
 from quorate.payments.evm.receipts import Receipt
 from quorate.payments.evm.tracking.evidence import Verdict, judge
 from quorate.payments.models import ReportedRequest, RestoreCause, RestoreFinding, Transfer, VaultRestore
-from quorate.payments.restore import ending, held, progress, rebuild, state
+from quorate.restore import ending, held, progress, rebuild, state
 from tests.due_jobs import run_due
 from tests.tss.simulation import SYSTEM
 from tss.errors import StaleRowError
