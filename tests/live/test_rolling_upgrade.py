@@ -11,12 +11,10 @@ import pytest
 
 from config.celery import app
 from product import PREVIOUS_VERSION
-from quickstart.processes import ROOT
 from tests.campaigns.releases import (
     TODAY,
-    Program,
     ReleaseUnavailable,
-    extract_release,
+    checkout_release,
     production_installation,
 )
 from tests.campaigns.upgrade import Upgrade
@@ -30,25 +28,21 @@ HOLDERS = ("alice", "bob")
 UNSENT_TASKS = {"payments.tasks.advance_sweeps", "tss.tasks.run_job"}
 
 
-def released(version, tmp_path):
-    """Return the release's own code. It uses today's packages, which saves their installation."""
-    folder = tmp_path / "release"
+def released(version):
     try:
-        extract_release(version, folder)
+        return checkout_release(version)
     except ReleaseUnavailable as error:
         pytest.skip(str(error))
-    (folder / ".venv").symlink_to(ROOT / ".venv")
-    return Program(version, folder)
 
 
-def test_only_the_migrations_of_the_previous_release_need_downtime(tmp_path):
-    previous = released(PREVIOUS_VERSION, tmp_path)
+def test_only_the_migrations_of_the_previous_release_need_downtime():
+    previous = released(PREVIOUS_VERSION)
     assert {key for key in TODAY.migrations() if needs_downtime(*key)} == previous.migrations()
 
 
-def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sends(tmp_path):
+def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sends():
     app.loader.import_default_modules()
-    snapshot = released(PREVIOUS_VERSION, tmp_path).root / "tests/interface/snapshot.txt"
+    snapshot = released(PREVIOUS_VERSION).root / "tests/interface/snapshot.txt"
     known = set(re.findall(r"^task (\S+)$", snapshot.read_text(), re.MULTILINE))
     ours = {name for name in app.tasks if not name.startswith(("celery.", "tests."))}
     assert ours <= known
@@ -57,14 +51,14 @@ def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sen
 
 def test_an_older_release_is_stopped_and_migrated_and_its_nodes_can_only_say_no(tmp_path):
     with production_installation(tmp_path) as at:
-        upgrade = Upgrade(released("0.6.0", tmp_path), at, print)
+        upgrade = Upgrade(released("0.6.0"), at, print)
         upgrade.everything_is_released()
         upgrade.older_nodes_can_only_say_no()
         upgrade.everything_is_upgraded()
 
 
 def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_a_rollback(tmp_path):
-    previous, addresses = released(PREVIOUS_VERSION, tmp_path), []
+    previous, addresses = released(PREVIOUS_VERSION), []
 
     def confirmed():
         return [each["to"] for each in at.api.get("/deposits", state="Confirmed", limit="50")["data"]]
@@ -121,7 +115,7 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
 
 
 def test_a_recovery_succeeds_from_a_group_that_0_7_0_has_deleted(tmp_path):
-    previous, board = released("0.7.0", tmp_path), ("carol", "dave")
+    previous, board = released("0.7.0"), ("carol", "dave")
     with production_installation(tmp_path) as at:
         at.make_coordinator(previous)
         at.start_coordinator(previous)
