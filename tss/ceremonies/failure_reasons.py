@@ -48,7 +48,7 @@ class FailureCode(StrEnum):
 # A node chooses its own code, and must not pass off an accusation as a proof. Only bans come from nodes.
 _OWN_FINDINGS = frozenset(FailureCode) - {FailureCode.PEER_BANNED}
 _BY_REASON = {
-    r".*, who went offline$": FailureCode.NODE_OFFLINE,
+    r".*(, who went offline|while no node could reach the coordinator)$": FailureCode.NODE_OFFLINE,
     r"the ceremony .* while waiting for |the coordinator is still waiting for ": FailureCode.TIMED_OUT,
     r"the (ceremony .* its|nodes') messages do not produce a valid ": FailureCode.INVALID_RESULT,
     r"request \w+ went ahead without ": FailureCode.OVERTAKEN,

@@ -20,7 +20,7 @@ from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import EXPORT, KEY_PROOF, RoundDelivery, Signature
 from tss import job_queue
 from tss.approval_cache import get_voters
-from tss.ceremonies import attempts, blame, certificates, presence, publish, rounds, signatures
+from tss.ceremonies import attempts, blame, certificates, outages, presence, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.failure_reasons import STALLED_PREFIX
 from tss.ceremonies.startup import get_next_check_time, restart_timeouts
@@ -41,6 +41,7 @@ from wire.history.entry import EntryError
 logger = logging.getLogger(__name__)
 
 _DRIVER = Actor.system("driver")
+_UNREACHABLE = "the ceremony reached its deadline while no node could reach the coordinator"
 # A worker tries this many times to handle an overdue ceremony that raises errors, and then fails it.
 _MAX_TRIES = 5
 # A request can be in these states when its certificate arrives. Failed and Approved occur when the last
@@ -100,10 +101,34 @@ def _supervise(ceremony: Ceremony) -> datetime | None:
         return restart_timeouts(ceremony, now)
     if verdict is None and now < ceremony.deadline and blame.have_all_prepared(ceremony):
         return ceremony.deadline
+    if verdict is None and outages.is_unreachable():
+        return _wait_out_outage(ceremony, now)
     if verdict is None:
         return _time_out(ceremony, now)
     fail_with_verdict(ceremony, verdict, actor=_DRIVER)
     return None
+
+
+def _wait_out_outage(ceremony: Ceremony, now: datetime) -> datetime | None:
+    """Return when to look again, or fail the ceremony without blame once the nodes have given it up."""
+    if now < ceremony.deadline:
+        return min(ceremony.deadline, now + timedelta(seconds=app_settings.ROUND_TIMEOUT_S))
+    fail_ceremony(ceremony, actor=_DRIVER, reason=_UNREACHABLE, blamed=[], offline=True)
+    return None
+
+
+def resume_after_outage() -> None:
+    """Give every open ceremony a whole round again, if this is the first call of a node after an outage.
+
+    The call must be recorded afterwards, or a worker could blame the nodes that have yet to reconnect.
+    """
+    if not outages.is_unreachable():
+        return
+    now, running = db_clock.now(), Ceremony.objects.filter(state=CeremonyState.OPEN)
+    running.update(progress_at=now)
+    # The deadline cannot move, because the nodes have their own.
+    for ceremony in running.filter(deadline__lt=now + timedelta(seconds=app_settings.ROUND_TIMEOUT_S)):
+        fail_ceremony(ceremony, actor=_DRIVER, reason=_UNREACHABLE, blamed=[], offline=True)
 
 
 def _time_out(ceremony: Ceremony, now: datetime) -> datetime | None:

@@ -9,9 +9,10 @@ from django.utils import timezone
 from foundation.runtime import db_clock
 from product import PREVIOUS_VERSION
 from tss import job_queue
+from tss.ceremonies import outages, supervisor
 from tss.models import PolicyStatement
 from vaults.errors import wrong_state
-from vaults.models import Node
+from vaults.models import Node, NodeKind
 from vaults.representation import is_online, is_outdated
 
 _LAST_SEEN_INTERVAL = timedelta(seconds=5)
@@ -34,6 +35,8 @@ def update_last_seen(node: Node, software: str) -> None:
     seen = node.last_seen_at
     if is_outdated(node) or (seen and abs(timezone.now() - seen) < _LAST_SEEN_INTERVAL):
         return
+    if node.kind != NodeKind.SERVICE and not (seen and timezone.now() - seen < outages.SILENCE):
+        supervisor.resume_after_outage()
     stale = Q(last_seen_at__isnull=True) | Q(last_seen_at__lt=db_clock.now_for_write() - _LAST_SEEN_INTERVAL)
     Node.objects.filter(stale, pk=node.pk).update(last_seen_at=db_clock.now_for_write())
     if seen and not is_online(node):
