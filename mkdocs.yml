@@ -67,6 +67,7 @@ nav:
       - operators/alerts.md
       - operators/failures.md
       - operators/replacing-a-node.md
+      - operators/backups.md
       - operators/restore.md
       - operators/after-a-restore.md
       - operators/compromised-coordinator.md

@@ -34,7 +34,7 @@ from config.middleware.cors import CorsMiddleware  # noqa: E402
 from config.middleware.request_ids import RequestIdMiddleware  # noqa: E402
 from config.middleware.response_signing import ResponseSigningMiddleware  # noqa: E402
 from foundation.app_settings import app_settings  # noqa: E402
-from foundation.runtime import shutdown  # noqa: E402
+from foundation.runtime import heartbeats, shutdown  # noqa: E402
 
 
 class CoordinatorApp:
@@ -69,9 +69,15 @@ async def _warm_up_readiness() -> None:
         await readiness.warm_up()
 
 
+async def _write_heartbeats() -> None:
+    while app_settings.WAKEUPS == "redis" and apps.is_installed("tss"):
+        await asyncio.to_thread(heartbeats.record, heartbeats.WEB)
+        await asyncio.sleep(heartbeats.INTERVAL_S)
+
+
 async def _lifespan(receive: Receive, send: Send) -> None:
     """Handle the ASGI lifespan protocol, and start and stop the embedded worker if it is enabled."""
-    embedded = app_settings.EMBEDDED_WORKER
+    embedded, beating = app_settings.EMBEDDED_WORKER, asyncio.create_task(_write_heartbeats())
     while True:
         message = await receive()
         if message["type"] == "lifespan.startup":
@@ -90,6 +96,7 @@ async def _lifespan(receive: Receive, send: Send) -> None:
                 raise
             await send({"type": "lifespan.startup.complete"})
         elif message["type"] == "lifespan.shutdown":
+            beating.cancel()
             if embedded:
                 from config import embedded_worker
 

@@ -71,6 +71,8 @@ _SERVER_URL = re.compile(
     r"(?:\?(?P<options>\w+=[^&#]*(?:&\w+=[^&#]*)*)?)?"
 )
 _HOST_AND_PORT = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>\d{1,5}))?")
+# Both redis-py and Kombu accept these options.
+_REDIS_OPTIONS = ("socket_timeout", "socket_connect_timeout", "health_check_interval")
 _SENTINEL_FORM = "redis+sentinel://:password@host:port,host:port/number?master=NAME"
 
 
@@ -140,6 +142,16 @@ def parse_redis_url(text: str) -> ServerUrl:
             "REDIS_URL must name one server, in the form redis://:password@host:port/number, or Sentinels, in"
             f" the form {_SENTINEL_FORM}."
         )
+    known = (
+        *_REDIS_OPTIONS,
+        *(("ssl_cert_reqs", *redis_sentinel.TLS_OPTIONS) if address.scheme == "rediss" else ()),
+    )
+    _check_redis_options(address, known)
+    if "ssl_cert_reqs" in address.options:
+        # Celery asks for the spelling CERT_REQUIRED, which redis-py refuses.
+        address.options["ssl_cert_reqs"] = address.options["ssl_cert_reqs"].lower().removeprefix("cert_")
+        if address.options["ssl_cert_reqs"] not in ("required", "optional", "none"):
+            raise InvalidSetting("REDIS_URL must set ssl_cert_reqs to required, optional or none.")
     return address
 
 
@@ -163,10 +175,14 @@ def _parse_sentinel_url(text: str) -> ServerUrl:
         )
     uses_tls = address.scheme == redis_sentinel.TLS_SCHEME
     known = (*redis_sentinel.OPTIONS, *(redis_sentinel.TLS_OPTIONS if uses_tls else ()))
+    _check_redis_options(address, known)
+    return address
+
+
+def _check_redis_options(address: ServerUrl, known: tuple[str, ...]) -> None:
     if not address.options.keys() <= set(known):
         raise InvalidSetting(
             f"REDIS_URL has an unknown query parameter. A {address.scheme}:// URL accepts {', '.join(known)}."
         )
     if address.options.get("ssl_check_hostname", "true") not in ("true", "false"):
         raise InvalidSetting("REDIS_URL must set ssl_check_hostname to true or false.")
-    return address

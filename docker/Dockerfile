@@ -1,7 +1,7 @@
 # One image for the coordinator, the service signer and the demo's nodes. Only the command differs (compose.yaml).
 # Build it from the checkout: docker build --file docker/Dockerfile --tag quorate:0.8.0 .
 # docs/operators/containers.md explains how to pin the base image by its digest, and how to configure pip.
-ARG PYTHON_IMAGE=python:3.14.8-slim-bookworm
+ARG PYTHON_IMAGE=python:3.14.8-slim-trixie
 
 FROM ${PYTHON_IMAGE} AS packages
 WORKDIR /opt/quorate
@@ -18,7 +18,7 @@ RUN QUORATE_DISTRIBUTION=1 .venv-package/bin/python -m hatchling build -t wheel 
     && .venv/bin/python -m compileall -q .venv/lib
 
 FROM ${PYTHON_IMAGE}
-# `quorate manage restored load` runs pg_restore and psql. Debian's archive keeps only a package's newest version.
+# Backups and restores run pg_dump and pg_restore. Debian's archive keeps only a package's newest version.
 # hadolint ignore=DL3008
 RUN command -v pg_restore || { apt-get update \
     && apt-get install --yes --no-install-recommends postgresql-client && rm -rf /var/lib/apt/lists/*; }

@@ -58,7 +58,7 @@ services:
 
   redis:
     image: ${REDIS_IMAGE:-redis:7.0.15-bookworm}
-    # Redis only wakes processes up, and lost notifications are sent again (docs/development/architecture.md).
+    # Redis needs no disk, but keep it running during a restore: it knows which keys were revoked after the backup.
     command: ["redis-server", "/run/secrets/redis_conf"]
     user: "999:999"
     read_only: true
@@ -80,7 +80,7 @@ services:
       context: ..
       dockerfile: docker/Dockerfile
       args:
-        PYTHON_IMAGE: ${PYTHON_IMAGE:-python:3.14.8-slim-bookworm}
+        PYTHON_IMAGE: ${PYTHON_IMAGE:-python:3.14.8-slim-trixie}
     command: ["quorate", "manage", "migrate", "--no-input"]
     restart: "no"
     depends_on:
@@ -121,6 +121,13 @@ services:
   sweeper:
     <<: *coordinator
     command: ["quorate", "beat"]
+
+  # This makes one backup of the database a day. Copy the volume to another machine.
+  backup:
+    <<: *coordinator
+    command: ["sh", "-c", "while :; do quorate manage backup make --daily /var/backups/quorate; sleep 3600; done"]
+    init: true
+    volumes: ["backups:/var/backups/quorate"]
 
   # A node uses plain HTTP only on loopback, so this container forwards the service signer's 127.0.0.1 to `site`. The
   # signer cannot share the network of `site`, because Docker removes that network whenever `site` restarts.
@@ -215,6 +222,7 @@ networks:
 
 volumes:
   postgres: {}
+  backups: {}
   service_signer: {}
   service_signer_backups: {}
   demo: {}

@@ -67,5 +67,6 @@ register_table(models.HistoryEntry, "vault__organisation", ("vault", "digest", "
 register_table(
     models.UnconfirmedUpload, "vault__organisation", ("vault", "digest", "node", "reason", "accepted")
 )
+register_table(models.OfferedKey, "node__organisation", ("vault_id", "node", "entry_id"))
 register_table(models.SharedText, SUPERUSERS_ONLY, ("key",))
 register_table(models.CompactionProgress, SUPERUSERS_ONLY, ("id", "last_request_id"))

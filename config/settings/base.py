@@ -104,6 +104,9 @@ MAX_BODY_BYTES = 8 * 1024 * 1024
 MAX_API_BODY_BYTES = 256 * 1024
 DATA_UPLOAD_MAX_MEMORY_SIZE = MAX_BODY_BYTES
 
+# Backups and restores use these settings instead of the default database's, to bypass a pooler.
+DIRECT_DATABASE: dict[str, Any] = {}
+
 # A first run has no mail server, so e-mails to approvers are written to the coordinator's log.
 MAILERS: dict[str, dict[str, Any]] = {
     "default": {"BACKEND": "django.core.mail.backends.console.EmailBackend"}

@@ -112,6 +112,8 @@ OIDC = {
 if OIDC["ISSUER"] and not (OIDC["ISSUER"].startswith("https://") and OIDC["CLIENT_ID"]):
     raise InvalidSetting("OIDC_ISSUER must begin with https://, and OIDC_CLIENT_ID must also be set.")
 DATABASES = {"default": postgres_settings(require_text("DATABASE_URL"))}
+if _direct_url := read_text("DIRECT_DATABASE_URL"):
+    DIRECT_DATABASE = postgres_settings(_direct_url, "DIRECT_DATABASE_URL")
 
 REDIS_URL = normalize_redis_url(require_text("REDIS_URL"))
 CELERY_BROKER_URL, CELERY_BROKER_TRANSPORT_OPTIONS, CELERY_BROKER_USE_SSL = broker_settings(

@@ -21,7 +21,7 @@ class _AppMetricsCollector:
     """A Prometheus collector for readiness, jobs and `collect()` in each app's `metrics` module."""
 
     def collect(self) -> Iterator[Metric]:
-        yield _collect_readiness()
+        yield from _collect_readiness()
         yield from _collect_jobs()
         for config in apps.get_app_configs():
             name = f"{config.name}.metrics"
@@ -30,15 +30,21 @@ class _AppMetricsCollector:
                 yield from collect()
 
 
-def _collect_readiness() -> Metric:
+def _collect_readiness() -> Iterator[Metric]:
     gauge = GaugeMetricFamily(
         "quorate_check_failed",
         "1 if this check of /readyz has failed in the web process that was scraped, otherwise 0.",
         labels=["check"],
     )
-    for name, result in check_readiness_blocking().checks.items():
+    checks = check_readiness_blocking().checks
+    for name, result in checks.items():
         gauge.add_metric([name], result == "failed")
-    return gauge
+    yield gauge
+    yield GaugeMetricFamily(
+        "quorate_access_gate_closed",
+        "1 if no request is served, because a restore may have brought withdrawn access back.",
+        value=checks.get("access") == "closed",
+    )
 
 
 def _collect_jobs() -> Iterator[Metric]:

@@ -1,4 +1,4 @@
-"""The readiness checks behind /readyz: database, migrations, audit log, jobs, clock, Redis and workers.
+"""The readiness checks behind /readyz: the servers, migrations, audit log, jobs, clock, gate and workers.
 
 The checks run in threads of their own, so the response needs none of the threads that serve requests. A check
 that has not finished in time counts as failed, and no second run starts until it has ended.
@@ -8,7 +8,7 @@ import asyncio
 import logging
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent import futures
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -20,7 +20,8 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from foundation.app_settings import app_settings
 from foundation.audit import services as audit
-from foundation.runtime import db_clock, heartbeats
+from foundation.runtime import db_clock, heartbeats, server_requirements
+from quorate.restore import access
 from tss import job_queue
 
 logger = logging.getLogger(__name__)
@@ -37,14 +38,16 @@ _DATABASE_CHECKS = ("database", "migrations", "audit", "jobs")
 class Readiness:
     """The result of the readiness checks.
 
-    `checks` maps the name of each check to "ok", "late", "missing", "off" or "failed". `oldest_due_job_s` is
-    how long the oldest due job has waited, or None if no job is waiting. `last_sweep_s` is the time since the
-    last sweep ended, or None if no sweep is known.
+    `checks` maps the name of each check to "ok", "late", "missing", "off", "closed" or "failed".
+    `oldest_due_job_s` is how long the oldest due job has waited, or None if no job is waiting. `last_sweep_s`
+    is the time since the last sweep ended, or None if no sweep is known. `problems` names unmet requirements,
+    and the reason for a closed gate.
     """
 
     checks: dict[str, str]
     oldest_due_job_s: float | None
     last_sweep_s: float | None
+    problems: Sequence[str] = ()
 
     @property
     def ready(self) -> bool:
@@ -63,8 +66,15 @@ class _Run:
 
     checks: dict[str, str]
     age_s: float | None = None
+    problems: list[str] = field(default_factory=list)
     started_at: float = field(default_factory=time.monotonic)
     finished: futures.Future[None] = field(default_factory=futures.Future)
+
+    def judge(self, problems: Iterable[server_requirements.Problem]) -> str:
+        """Keep the problems for the report, and return the result of their check."""
+        found = list(problems)
+        self.problems += (each.text for each in found)
+        return "failed" if any(each.is_fatal for each in found) else "ok"
 
 
 class _CheckGroup:
@@ -142,7 +152,7 @@ def _summarise(database: _Run, redis: _Run) -> Readiness:
     checks = database.checks | redis.checks
     if app_settings.WAKEUPS != "redis":
         del checks["redis"]
-    return Readiness(checks, database.age_s, redis.age_s)
+    return Readiness(checks, database.age_s, redis.age_s, database.problems + redis.problems)
 
 
 def _check_database(run: _Run) -> None:
@@ -151,27 +161,36 @@ def _check_database(run: _Run) -> None:
         run.checks["clock"] = "off" if abs(offset_s) > db_clock.MAX_SKEW_S else "ok"
         return "late" if (run.age_s or 0) > app_settings.LATE_JOB_S else "ok"
 
+    def read_gate() -> str:
+        run.problems += filter(None, [obstacle := access.find_obstacle()])
+        return "closed" if obstacle else "ok"
+
     run.checks["clock"] = "ok"
-    run.checks["database"] = _run_probe("database", _probe_database)
+    run.checks["database"] = _run_probe("database", lambda: run.judge(_check_server()))
     # If the database is down, each of these probes would wait in vain for a connection.
     if run.checks["database"] == "ok":
         probes = {"migrations": _probe_migrations, "jobs": read_jobs, "audit": _probe_audit_log}
         for name, probe in probes.items():
             run.checks[name] = _run_probe(name, _in_transaction(probe))
+        # This comes last, because it may wait for Redis. A closed gate must not cut off the nodes' freezes,
+        # so it does not make the process unready.
+        run.checks["access"] = _run_probe("access", read_gate)
 
 
 def _check_redis(run: _Run) -> None:
     def read_heartbeats() -> str:
+        client = heartbeats.shared_redis()
+        result = run.judge(server_requirements.check_redis(client) if client else ())
         ages = heartbeats.read_ages()
         run.age_s = ages[heartbeats.SWEEP]
         alive = heartbeats.check_alive(ages)
         run.checks.update({part: "ok" if is_alive else "missing" for part, is_alive in alive.items()})
-        return "ok"
+        return result
 
     run.checks["redis"] = _run_probe("redis", read_heartbeats)
 
 
-_database = _CheckGroup(_DATABASE_CHECKS, _check_database)
+_database = _CheckGroup((*_DATABASE_CHECKS, "access"), _check_database)
 _redis = _CheckGroup(("redis",), _check_redis)
 
 
@@ -198,10 +217,12 @@ def _in_transaction(probe: Callable[[], str]) -> Callable[[], str]:
     return limited
 
 
-def _probe_database() -> str:
+def _check_server() -> list[server_requirements.Problem]:
     with connection.cursor() as cursor:
+        if connection.vendor == "postgresql":
+            return list(server_requirements.check_postgres(cursor))
         cursor.execute("SELECT 1")
-    return "ok"
+    return []
 
 
 def _probe_migrations() -> str:

@@ -46,6 +46,7 @@ async def readyz(request: HttpRequest) -> JsonResponse:
         "checks": result.checks,
         "oldest_due_job_s": result.oldest_due_job_s,
         "last_sweep_s": result.last_sweep_s,
+        "problems": result.problems,
     }
     return JsonResponse(body, status=200 if is_ready else 503)
 

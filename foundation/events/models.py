@@ -104,6 +104,8 @@ class WebhookEndpoint(Leased):
     sealed_headers = models.JSONField(default=dict, db_default={}, editable=False)
     status = models.CharField(max_length=16, choices=EndpointStatus.choices, default=EndpointStatus.ACTIVE)
     secret_generation = models.PositiveIntegerField(default=1)
+    # If this is null, the previous generation is the number before the current one.
+    previous_generation = models.PositiveIntegerField(null=True, blank=True)
     previous_secret_until = models.DateTimeField(null=True, blank=True)
     failing_since = models.DateTimeField(null=True, blank=True)
     # Cobo's headers are sent in both spellings at once. That ends with the first refusal, and is never so for

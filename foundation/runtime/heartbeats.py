@@ -14,6 +14,8 @@ from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
 
 WORKER, BEAT, SWEEP = "worker", "beat", "sweep"
+# Only `is_anything_running` reads the heartbeat of the web processes.
+WEB = "web"
 INTERVAL_S = 3.0
 # An older heartbeat is stale. The sweeper gets more time, because a sweep waits in the queue behind other
 # tasks.
@@ -84,6 +86,23 @@ def check_alive(known_ages: dict[str, float | None] | None = None) -> dict[str, 
         component: age is not None and age < MAX_AGE_S.get(component, MAX_AGE_S[WORKER])
         for component, age in (known_ages or read_ages()).items()
     }
+
+
+def is_anything_running() -> bool:
+    """Return whether a process of a coordinator uses this Redis. Raises RedisError.
+
+    The last heartbeat of a stopped process stays fresh for a while, so this waits for another one.
+    """
+    if not (client := shared_redis()):
+        return False
+    keys = [f"{_PREFIX}{each}" for each in (WEB, *list_components())]
+    previous_s = 0.0
+    while 0 <= (age_s := _TTL_S - max(map(client.pttl, keys)) / 1000) < MAX_AGE_S[WORKER]:
+        if age_s < previous_s:
+            return True
+        previous_s = age_s
+        time.sleep(0.2)
+    return False
 
 
 def shared_redis() -> Any:

@@ -80,6 +80,8 @@ class FailFastRedis(redis.Redis):
 @cache
 def redis_client(url: str, timeout_s: float) -> redis.Redis:
     """Return the client that the threads of this process share for this URL and timeout."""
+    if not url:
+        raise redis.ConnectionError("this process must not use Redis")
     if (address := SentinelAddress.parse(url)) is None:
         return FailFastRedis.from_url(url, **socket_options(timeout_s))
     sentinel_class: Any = redis.Sentinel

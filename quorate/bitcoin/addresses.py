@@ -129,7 +129,7 @@ def _find_free_index(account: BitcoinAccount) -> int:
             f"{problem} An administrator must state the first free index for {account.network} on the"
             " vault's Receive tab."
         )
-    state.require_not_restored(account.vault_id)
+    state.require_not_restored(account.vault_id, to_allocate=True)
     # The first scan begins at the newest blocks, so it would miss a deposit that came before it.
     accounts.get_cursor(account.network)
     check_can_be_spent(account.vault)

@@ -283,8 +283,6 @@ def _read_spenders(outpoints: Sequence[str], url: str) -> set[str]:
         for start in range(0, len(coins), _OUTPOINTS_PER_REQUEST):
             page = coins[start : start + _OUTPOINTS_PER_REQUEST]
             found |= parse_result(parse, _post(url, "gettxspendingprevout", page))
-    except NotAllowed:
-        pass
     except ProviderRefusal as error:
         raise explain_error(error, "gettxspendingprevout") from None
     return found

@@ -8,11 +8,15 @@ class CoboConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        from quorate.cobo import publishing, restore
+        from quorate.cobo import callbacks, publishing, restore
+        from quorate.cobo.models import Callback
         from quorate.deposits.changes import deposits_changed
         from quorate.payments.lifecycle import transfer_changed
         from quorate.restore.ending import restore_ending
+        from vaults.revocations import kinds
 
         deposits_changed.connect(publishing.publish_deposits)
         transfer_changed.connect(publishing.publish_transfer)
         restore_ending.connect(restore.hold_orders)
+        kinds.APPLY["cobo_callback"] = callbacks.stop_changed
+        kinds.LIST["cobo_callbacks"] = lambda: Callback.objects.values("organisation__name", "url")

@@ -18,10 +18,15 @@ from quorate.webhooks.signing import cobo_headers
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, Organisation
+from vaults.revocations import changes, kinds
 from vaults.scopes import has_scope
 
 # This scope requests signatures through the native API, which has no callback.
 NATIVE_SCOPE = "mpc_key_group.create"
+_LOST = (
+    "A restore of the database has lost a change of the callback. The operator must set or remove it with"
+    " `quorate manage cobo callback`."
+)
 RESULTS = {"Approved": "ok", "Denied": "deny"}
 
 
@@ -33,6 +38,7 @@ class NoDecision(Exception):
 def set_url(*, actor: Actor, organisation: Organisation, url: str | None) -> None:
     """Set the URL for new orders, or remove the callback with None. Raises ServiceError 2006."""
     subject = f"organisation:{organisation.pk}"
+    changes.note("cobo_callback", organisation.pk, kinds.NOTHING if url is None else kinds.fingerprint(url))
     if url is None:
         Callback.objects.filter(organisation=organisation).delete()
         actor.record_audit_event("organisation.callback_removed", subject, {}, organisation.pk)
@@ -46,9 +52,26 @@ def set_url(*, actor: Actor, organisation: Organisation, url: str | None) -> Non
     actor.record_audit_event("organisation.callback_set", subject, detail, organisation.pk)
 
 
+def stop_changed(organisation_id: str, allowed: str) -> Callback | None:
+    """Stop new orders if a restore has lost a change of the callback (`vaults.revocations`).
+
+    The record has no URL, and must not be able to remove a callback. So the row stays, without its URL.
+    """
+    organisation = Organisation.objects.filter(pk=organisation_id).first()
+    current = Callback.objects.filter(organisation=organisation).first()
+    if organisation is None or allowed == (kinds.fingerprint(current.url) if current else kinds.NOTHING):
+        return None
+    return Callback.objects.update_or_create(organisation=organisation, defaults={"url": ""})[0]
+
+
 def find_url(api_key: ApiKey) -> str:
-    """Return the URL for the key's orders, or "". Raises ServiceError 2025 if a thief could avoid it."""
+    """Return the URL for the key's orders, or "". Raises ServiceError 2025 if a thief could avoid it.
+
+    Raises ServiceError 90001 while the URL is lost, because a refusal could make the client refund a payment.
+    """
     callback = Callback.objects.filter(organisation=api_key.organisation_id).first()
+    if callback and not callback.url:
+        raise ServiceError(ErrorCode.PROVIDER_UNAVAILABLE, _LOST)
     if callback and has_scope(api_key, NATIVE_SCOPE):
         raise ServiceError(
             ErrorCode.FORBIDDEN,
@@ -60,6 +83,8 @@ def find_url(api_key: ApiKey) -> str:
 
 def ask(order: Order) -> str:
     """Send the order's transaction to the callback, and return a key of `RESULTS`. Raises `NoDecision`."""
+    if Callback.objects.filter(organisation=order.organisation_id, url="").exists():
+        raise NoDecision(_LOST)
     body = json.dumps(serialize_entry(order.entry), ensure_ascii=False, separators=(",", ":")).encode()
     headers = cobo_headers(SigningKey(app_settings.RESPONSE_SIGNING_KEY), body, timezone.now())
     try:

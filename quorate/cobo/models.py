@@ -154,7 +154,7 @@ class Callback(models.Model):
     organisation = models.OneToOneField(
         Organisation, on_delete=models.PROTECT, primary_key=True, related_name="+"
     )
-    url = models.TextField()
+    url = models.TextField()  # This is "" if a restore has lost the current URL.
 
     def __str__(self) -> str:
         return str(self.pk)

@@ -7,6 +7,12 @@ class DashboardConfig(AppConfig):
     verbose_name = "E-mails, drafts and search"
     default_auto_field = "django.db.models.BigAutoField"
 
+    def ready(self) -> None:
+        from quorate.vault_setup import key_plans
+        from vaults.revocations import kinds
+
+        kinds.APPLY["key_plan"] = key_plans.cancel_again
+
 
 class QuorateAdminConfig(AdminConfig):
     """The replacement for `django.contrib.admin` that installs Quorate's own admin site."""

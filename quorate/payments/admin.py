@@ -13,6 +13,7 @@ from quorate.payments.models import (
     CommitCounter,
     NodeAnswer,
     ReportedRequest,
+    RestartWait,
     Sweep,
     SweepSender,
     Transfer,
@@ -68,5 +69,6 @@ register_table(SweepSender, "sweep__vault__organisation", ("address", "sweep", "
 register_table(AccessCheck, SUPERUSERS_ONLY, ("instance", "awaits_operator"))
 register_table(CommitCounter, SUPERUSERS_ONLY, ("count", "counted_at", "restored_at"))
 register_table(VaultRestore, "vault__organisation", ("vault", "cause", "entered_at", "ended_at", "waits_for"))
+register_table(RestartWait, "vault__organisation", ("vault", "entered_at", "stops_signing"))
 register_table(NodeAnswer, "node__organisation", ("node", "question", "complete_since"))
 register_table(ReportedRequest, "request__organisation", ("request",))

@@ -26,12 +26,22 @@ class VaultRestored(ProviderUnavailable):
     refusal.
     """
 
+    _MESSAGE = (
+        "The database was restored, and the vault waits until its nodes have said what they signed. A"
+        " transfer may have been paid even if it is missing. Try again later, with the same id."
+    )
+
     def __init__(self) -> None:
-        message = (
-            "The database was restored, and the vault waits until its nodes have said what they signed. A"
-            " transfer may have been paid even if it is missing. Try again later, with the same id."
-        )
-        ServiceError.__init__(self, ErrorCode.PROVIDER_UNAVAILABLE, message)
+        ServiceError.__init__(self, ErrorCode.PROVIDER_UNAVAILABLE, self._MESSAGE)
+
+
+class DatabaseRestarted(VaultRestored):
+    """The vault waits for evidence that a restart of the database was no restore."""
+
+    _MESSAGE = (
+        "The database has restarted or failed over, and the vault waits until a holder's node has confirmed"
+        " that nothing was lost. Try again later, with the same id."
+    )
 
 
 class NoProvider(ServiceError):

@@ -10,7 +10,6 @@ from foundation.runtime import db_clock
 from quorate.payments.evm import selectors
 from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import OPEN_STATES, Account, Transfer
-from quorate.restore.state import select_open
 
 
 def collect() -> Iterator[Metric]:
@@ -38,11 +37,6 @@ def collect() -> Iterator[Metric]:
     )
     held = _count_by_chain(open_rows.filter(held=True))
     yield _by_chain("quorate_transfers_held", "Transfers that wait for a decision after a restore.", held)
-    yield GaugeMetricFamily(
-        "quorate_vaults_restored",
-        "Vaults that wait for their nodes after a restore.",
-        value=select_open().count(),
-    )
     failing = Account.objects.filter(look_at__isnull=False, failures__gt=0)
     yield _by_chain(
         "quorate_accounts_provider_failing",

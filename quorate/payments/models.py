@@ -508,6 +508,9 @@ class CommitCounter(models.Model):
     database_identity = models.CharField(max_length=100)  # See `guard.copy_identity`.
     # This is when all vaults last entered the state Restored.
     restored_at = models.DateTimeField(null=True, blank=True)
+    # This identifies the SECRET_KEY under which the coordinator last ran. Releases before 0.8.0 store none.
+    secret_fingerprint = models.CharField(max_length=32, blank=True, default="", db_default="")
+    backed_up_at = models.DateTimeField(null=True, blank=True)
 
     def __str__(self) -> str:
         return str(self.count)
@@ -518,6 +521,8 @@ class AccessCheck(models.Model):
 
     # This names the running database that was last compared with the record of withdrawn access.
     instance = models.CharField(max_length=200, blank=True)
+    # This is `guard.database_identity()` at that comparison, by which a failover differs from a restart.
+    database_identity = models.CharField(max_length=100, blank=True, default="", db_default="")
     # No request is served until the operator has reviewed access.
     awaits_operator = models.BooleanField(default=False)
 
@@ -547,13 +552,27 @@ class VaultRestore(models.Model):
     ended_at = models.DateTimeField(null=True, blank=True)
     # An administrator has ended the state, so transfers may still be missing.
     is_incomplete = models.BooleanField(default=False)
-    # The record of withdrawn access was lost too, and no administrator has confirmed a review yet.
+    # Only release 0.7.0 uses this column.
     needs_access_review = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         constraints: ClassVar = [
             models.UniqueConstraint(fields=["vault"], condition=Q(ended_at=None), name="one_open_restore")
         ]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} since {self.entered_at}"
+
+
+class RestartWait(models.Model):
+    """A vault that waits for evidence that the database is not behind (`quorate.restore.restarts`)."""
+
+    vault = models.OneToOneField(Vault, on_delete=models.CASCADE, primary_key=True, related_name="+")
+    # This is the time of the last counted commit before the restart.
+    complete_until = models.DateTimeField()
+    entered_at = models.DateTimeField()
+    # After a failover, only the allocation of addresses waits.
+    stops_signing = models.BooleanField()
 
     def __str__(self) -> str:
         return f"{self.vault_id} since {self.entered_at}"

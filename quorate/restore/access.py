@@ -1,37 +1,31 @@
-"""The comparison of the database with the record of withdrawn access, and the review if that is lost.
+"""The comparison of the database with the record of withdrawn access, and the gate before the review.
 
 The record gets a marker when it begins, and after each gap. It is complete for a backup that has its newest
 marker. A Redis that has restarted may have missed or forgotten entries. That is a gap, unless a database that
 has lost nothing refills the record first, and adds an entry for the new server.
 """
 
-from contextlib import suppress
 from typing import Any
 from uuid import uuid4
 
 from django.db import ProgrammingError, connection, transaction
 from django.db.models import QuerySet
 
-from quorate.payments.models import AccessCheck, VaultRestore
-from quorate.restore import detection, guard
+from quorate.payments.models import AccessCheck
+from quorate.restore import detection, guard, restarts
 from vaults import upgrades
 from vaults.actors import Actor
-from vaults.errors import wrong_state
-from vaults.models import AccessChange, Organisation
-from vaults.revocations import changes, record
+from vaults.models import AccessChange
+from vaults.revocations import changes, kinds, record
 
 _ACTOR = Actor.system("restore")
-# Every restore changes the first column: a dump creates new tables, and restored files need a start of the
-# server. The second column says whether a load is unfinished.
-_INSTANCE = f"""concat_ws(
-    '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
-    'payments_accesscheck'::regclass::oid
-), to_regnamespace('{guard.PREVIOUS_SCHEMA}') IS NOT NULL"""
 _STATUS = """
-SELECT {}, (SELECT instance FROM payments_accesscheck), (SELECT awaits_operator FROM payments_accesscheck),
+SELECT {}, {}, (SELECT instance FROM payments_accesscheck),
+    (SELECT awaits_operator FROM payments_accesscheck), (SELECT database_identity FROM payments_accesscheck),
     count(*), coalesce(max(time), 0)
 FROM vaults_accesschange
 """
+_IS_LOADING = f"to_regnamespace('{guard.PREVIOUS_SCHEMA}') IS NOT NULL"
 UNFINISHED = "A restore of the database is unfinished. The operator must repeat `restored load`, or undo it."
 UNREVIEWED = "The database was restored. The operator must review access with `restored access` first."
 UNREADABLE = (
@@ -43,7 +37,7 @@ UNREADABLE = (
 def find_obstacle() -> str:
     """Apply the withdrawals that the database lacks, and return why no request may be served, or ""."""
     try:
-        instance, is_loading, compared, awaits_operator, *summary = _read_status()
+        instance, is_loading, compared, awaits_operator, identity, *summary = _read_status()
     except ProgrammingError:
         # The dump of an older release lacks the tables until it is migrated.
         if not guard.is_loading():
@@ -53,8 +47,9 @@ def find_obstacle() -> str:
         return UNFINISHED
     try:
         is_equal = instance == compared and tuple(summary) == record.summarise()
-        if not is_equal or not record.has(record.name_server()):
+        if not (is_equal and identity and record.has(record.name_server())):
             catch_up()
+            awaits_operator = is_gate_closed()
     except record.RecordUnavailable:
         # A database without the row is new, and one that has run since the last comparison has lost nothing.
         if compared not in (None, instance) and not awaits_operator:
@@ -62,10 +57,13 @@ def find_obstacle() -> str:
     return UNREVIEWED if awaits_operator else ""
 
 
-def catch_up(*, is_copy: bool = False) -> list[str]:
-    """Apply the withdrawals that the database lacks, and describe them. Raises RecordUnavailable."""
+def catch_up(*, is_stated: bool = False) -> list[str]:
+    """Apply the withdrawals that the database lacks, and describe them. Raises RecordUnavailable.
+
+    `is_stated` means that the operator has moved the database here, and has lost no commit.
+    """
     server, recorded = record.name_server(), record.read()
-    is_unknown, is_copy = _find_marker_time(recorded) is None, is_copy or _is_copy()
+    is_unknown, is_copy = _find_marker_time(recorded) is None, is_stated or _is_copy()
     # After a restart, the files may be from a snapshot. Only a Redis that has kept running would show that.
     instance, _, compared, *_ = _read_status()
     may_be_outdated = is_copy or compared not in (None, instance)
@@ -75,7 +73,12 @@ def catch_up(*, is_copy: bool = False) -> list[str]:
     else:
         # A record that is refilled from a backup must not count as complete for that backup.
         has_gap = is_unknown and may_be_outdated
-    return _catch_up(server, recorded, has_gap=has_gap)
+    with transaction.atomic():
+        withdrawn = _catch_up(server, recorded, has_gap=has_gap, is_announced=is_stated)
+        # No request may be served until a worker has seen the evidence.
+        if has_gap and not is_stated and detection.find_evidence():
+            close_gate()
+    return withdrawn
 
 
 def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
@@ -94,13 +97,13 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
     # Releases before 0.7.0 record nothing, and an interrupted `migrate` has not marked that gap yet.
     is_complete = is_current and covers_backup and not upgrades.list_skipped()
     is_complete = is_complete and not _was_interrupted(server, recorded)
-    return _catch_up(server, recorded, has_gap=not is_complete), is_complete
+    return _catch_up(server, recorded, has_gap=not is_complete, is_announced=True), is_complete
 
 
 @transaction.atomic
-def _catch_up(server: str, recorded: dict[str, int], *, has_gap: bool) -> list[str]:
+def _catch_up(server: str, recorded: dict[str, int], *, has_gap: bool, is_announced: bool) -> list[str]:
     # The migration creates the row in a database whose earlier withdrawals were not recorded.
-    _, is_new = AccessCheck.objects.select_for_update().get_or_create(pk=1)
+    check, is_new = AccessCheck.objects.select_for_update().get_or_create(pk=1)
     if is_new and not has_gap and not _select_markers().exists():
         changes.store({f"{changes.MARKER}{uuid4()} -": 1})
     elif has_gap or not _select_markers().exists():
@@ -108,8 +111,17 @@ def _catch_up(server: str, recorded: dict[str, int], *, has_gap: bool) -> list[s
     # This reaches the record in one step with the entries that the record has missed.
     changes.store({server: 1})
     withdrawn = changes.catch_up(_ACTOR, recorded)
-    AccessCheck.objects.update(instance=_read_status()[0])
+    is_unbroken = server in recorded and not _was_interrupted(server, recorded)
+    _note_instance(check, is_redis_unbroken=is_unbroken, is_announced=is_announced)
     return withdrawn
+
+
+def _note_instance(check: AccessCheck, *, is_redis_unbroken: bool, is_announced: bool = False) -> None:
+    """Store which database runs now, and judge its restart. The caller has locked the row."""
+    instance = _read_status()[0]
+    if check.instance not in ("", instance) and not is_announced:
+        restarts.judge_restart(check.database_identity, is_redis_unbroken=is_redis_unbroken)
+    AccessCheck.objects.update(instance=instance, database_identity=guard.database_identity())
 
 
 def _find_marker_time(recorded: dict[str, int]) -> int | None:
@@ -120,6 +132,9 @@ def _find_marker_time(recorded: dict[str, int]) -> int | None:
 
 
 def _was_interrupted(server: str, recorded: dict[str, int]) -> bool:
+    """Return whether Redis may have restarted or failed over since the last comparison."""
+    if server == record.UNKNOWN_SERVER:
+        return True
     return server not in recorded and any(entry.startswith(record.SERVER) for entry in recorded)
 
 
@@ -127,26 +142,33 @@ def _is_copy() -> bool:
     return detection.load_counter().database_identity != guard.copy_identity()
 
 
+def close_gate() -> None:
+    """End all sessions, and serve no request until the operator has reviewed access."""
+    AccessCheck.objects.update_or_create(pk=1, defaults={"awaits_operator": True})
+    for end in kinds.END:
+        end()
+
+
+def is_gate_closed() -> bool:
+    return AccessCheck.objects.filter(awaits_operator=True).exists()
+
+
+def has_restarted() -> bool:
+    """Return whether the running database is another than the one that was last compared."""
+    instance, _, compared, *_ = _read_status()
+    return compared not in (None, "", instance)
+
+
 @transaction.atomic
 def record_operator_review(actor: Actor) -> None:
     """Let the coordinator serve requests, on the operator's word that no withdrawn access is back."""
-    with suppress(record.RecordUnavailable):
+    try:
         catch_up()
-    values = {"awaits_operator": False, "instance": _read_status()[0]}
-    AccessCheck.objects.update_or_create(pk=1, defaults=values)
+    except record.RecordUnavailable:
+        check, _ = AccessCheck.objects.select_for_update().get_or_create(pk=1)
+        _note_instance(check, is_redis_unbroken=False)
+    AccessCheck.objects.update(awaits_operator=False)
     actor.record_audit_event("access.reviewed", "coordinator", {})
-
-
-@transaction.atomic
-def confirm_review(*, actor: Actor, organisation: Organisation) -> None:
-    """Close the review. The actor must be an administrator. Raises ServiceError 2029 if none is open."""
-    if not select_unreviewed().filter(vault__organisation=organisation).update(needs_access_review=False):
-        raise wrong_state("The organisation has no open review of access.")
-    actor.record_audit_event("access.reviewed", f"organisation:{organisation.pk}", {}, organisation.pk)
-
-
-def select_unreviewed() -> QuerySet[VaultRestore]:
-    return VaultRestore.objects.filter(needs_access_review=True)
 
 
 def _select_markers() -> QuerySet[AccessChange]:
@@ -155,5 +177,6 @@ def _select_markers() -> QuerySet[AccessChange]:
 
 def _read_status() -> tuple[Any, ...]:
     with connection.cursor() as cursor:
-        cursor.execute(_STATUS.format(_INSTANCE if connection.vendor == "postgresql" else "'sqlite', 0"))
+        is_loading = _IS_LOADING if connection.vendor == "postgresql" else "0"
+        cursor.execute(_STATUS.format(restarts.name_instance(), is_loading))
         return tuple(cursor.fetchone())

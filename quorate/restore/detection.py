@@ -6,10 +6,13 @@ behind its mark, so that later commits cannot hide a restore.
 
 from datetime import timedelta
 
+from django.conf import settings
 from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.utils import timezone
+from django.utils.encoding import force_bytes
 
+from mpc.encoding import tagged_hash
 from quorate.payments.models import CommitCounter, RestoreCause
 from quorate.restore import guard
 from tss.models import TssRequest
@@ -23,8 +26,16 @@ def load_counter() -> CommitCounter:
     # This may be the backup of an older release, which is known to be complete only up to its last request.
     newest = TssRequest.objects.order_by("-pk").values_list("updated_at", flat=True).first()
     identity = "" if guard.is_loading() else guard.copy_identity()
-    values = {"counted_at": newest or timezone.now(), "database_identity": identity}
+    values = {
+        "counted_at": newest or timezone.now(),
+        "database_identity": identity,
+        "secret_fingerprint": fingerprint_secret_key(),
+    }
     return CommitCounter.objects.get_or_create(pk=1, defaults=values)[0]
+
+
+def fingerprint_secret_key() -> str:
+    return tagged_hash("quorate/secret-key-fingerprint/v1", force_bytes(settings.SECRET_KEY)).hex()[:32]
 
 
 def find_evidence() -> RestoreCause | None:
@@ -55,6 +66,11 @@ def _count() -> None:
     if guard.try_read_mark(load_counter().key) is None:
         CommitCounter.objects.update(is_behind=True)
     elif find_evidence() is None:
-        CommitCounter.objects.update(count=F("count") + 1, counted_at=timezone.now(), is_behind=False)
+        CommitCounter.objects.update(
+            count=F("count") + 1,
+            counted_at=timezone.now(),
+            is_behind=False,
+            secret_fingerprint=fingerprint_secret_key(),
+        )
         counter = load_counter()
         guard.raise_mark(counter.key, counter.count)

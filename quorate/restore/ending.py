@@ -13,13 +13,14 @@ from foundation.runtime.task_queue import Queue
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import (
     CommitCounter,
+    RestartWait,
     RestoreCause,
     RestoreFinding,
     Sweep,
     SweepSender,
     VaultRestore,
 )
-from quorate.restore import detection, guard, progress, rebuild, state
+from quorate.restore import access, detection, guard, progress, rebuild, state
 from tss.errors import StaleRowError
 from tss.representation import milliseconds
 from vaults.actors import Actor
@@ -40,7 +41,7 @@ def _advance(lease: Lease[VaultRestore]) -> timedelta:
     quorums = progress.list_quorums(restore)
     # A service signer is asked too, because its reports bring transfers back.
     silent = Node.objects.filter(pk__in=[node_id for each in quorums for node_id in each.unanswered])
-    state.ask_nodes(silent.filter(restore_question__lt=milliseconds(restore.entered_at)))
+    progress.ask_nodes(silent.filter(restore_question__lt=milliseconds(restore.entered_at)))
     try:
         waits_for = progress.explain_silence(restore, quorums) or progress.explain_unknown(restore)
         if not waits_for:
@@ -68,7 +69,7 @@ def end_by_hand(*, actor: Actor, restore: VaultRestore, reason: str) -> None:
 
 @transaction.atomic
 def dismiss_move(actor: Actor) -> None:
-    """Record the operator's word that a move of the database has lost no commit. Raises ServiceError 2029."""
+    """Record the operator's word that a move or a restart has lost no commit. Raises ServiceError 2029."""
     proved = state.select_open().filter(cause=RestoreCause.LOST_COMMITS)
     if detection.find_evidence() == RestoreCause.LOST_COMMITS or proved.exists():
         raise wrong_state(
@@ -81,7 +82,10 @@ def dismiss_move(actor: Actor) -> None:
             raise wrong_state(f"The database has lost signatures of the vault {restore.vault_id}.")
         CommitCounter.objects.update(restored_at=None)
         _close(actor, restore, "The move of the database has lost no commit.")
-    VaultRestore.objects.filter(cause=RestoreCause.MOVED).update(needs_access_review=False)
+    # A restart that nobody has judged yet would begin its waits afterwards.
+    access.find_obstacle()
+    if RestartWait.objects.all().delete()[0]:
+        actor.record_audit_event("database.restart_dismissed", "coordinator", {})
 
 
 def _end(actor: Actor, restore: VaultRestore, finding: RestoreFinding, reason: str = "") -> None:

@@ -6,12 +6,13 @@
 """
 
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Any
 from uuid import UUID
 
 import redis
-from django.db import connection
+from django.db import DatabaseError, connection, transaction
 
 from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
@@ -19,6 +20,8 @@ from quorate.payments.models import AddressCounter
 
 # `restored load` keeps the previous tables in this schema until it has succeeded.
 PREVIOUS_SCHEMA = "quorate_before_restore"
+# These errors say that a function is not supported, not permitted, missing, or needs another `wal_level`.
+_REFUSALS = ("0A000", "42501", "42883", "55000")
 _NAME, _TIMEOUT_S = "next-address-index", 1.0
 _RAISE = """
 if tonumber(redis.call('HGET', KEYS[1], ARGV[1]) or 0) < tonumber(ARGV[2]) then
@@ -26,10 +29,10 @@ if tonumber(redis.call('HGET', KEYS[1], ARGV[1]) or 0) < tonumber(ARGV[2]) then
 end
 """
 # The name of a WAL file begins with its timeline. The control file has that only after the next checkpoint.
+_TIMELINE = "left(pg_walfile_name(pg_current_wal_lsn()), 8)"
+_UNKNOWN_TIMELINE = "?"
 _IDENTITY = """
-SELECT concat_ws(
-    '/', system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8), oid, %s::regclass::oid
-)
+SELECT concat_ws('/', system_identifier, {}, oid, %s::regclass::oid)
 FROM pg_control_system(), pg_database WHERE datname = current_database()
 """
 
@@ -38,9 +41,29 @@ def database_identity() -> str:
     """Return the ids of the cluster, its timeline, the database and the table of counters."""
     if connection.vendor != "postgresql":
         return connection.vendor
+    timeline = _TIMELINE if _tells_timeline() else f"'{_UNKNOWN_TIMELINE}'"
     with connection.cursor() as cursor:
-        cursor.execute(_IDENTITY, [AddressCounter._meta.db_table])
+        cursor.execute(_IDENTITY.format(timeline), [AddressCounter._meta.db_table])
         return str(cursor.fetchone()[0])
+
+
+@cache
+def _tells_timeline() -> bool:
+    """Return whether Postgres tells its position in the write-ahead log, which Amazon Aurora refuses."""
+    try:
+        with transaction.atomic(), connection.cursor() as cursor:
+            # A standby refuses too, but only until it is promoted.
+            cursor.execute(f"SELECT CASE WHEN NOT pg_is_in_recovery() THEN {_TIMELINE} END")
+    except DatabaseError as error:
+        if getattr(error.__cause__, "sqlstate", None) not in _REFUSALS:
+            raise
+        return False
+    return True
+
+
+def read_timeline(identity: str) -> str:
+    """Return the timeline in an identity, or "" if that is unknown."""
+    return "".join(identity.split("/")[1:2]).replace(_UNKNOWN_TIMELINE, "")
 
 
 def copy_identity(identity: str = "") -> str:

@@ -2,25 +2,29 @@
 
 import logging
 from collections.abc import Collection
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple, Self
 
 from django.db import transaction
 from django.db.models import Q
+from django.utils import timezone
 
 from foundation.runtime import db_clock
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, NodeAnswer, ReportedRequest, RestoreFinding
-from quorate.restore import rebuild, state
+from quorate.restore import rebuild, restarts, state
 from tss import notes
 from tss.documents import parse_intent
 from tss.errors import ITEM_ERRORS
 from tss.models import State, TssRequest
+from tss.nodes.audit_witness import notice_if_lost
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.http_views import make_threaded_view
 from tss.restore.records import record_sign
 from vaults.actors import Actor
 from vaults.models import Node, Vault
 from vaults.services import lock_vault
+from wire.audit_checkpoint import Checkpoint
 from wire.codec.canonical_json import CanonicalError, Json
 from wire.codec.fields import FieldReader
 from wire.intents.intent import intent_digest
@@ -29,18 +33,36 @@ from wire.node_api.node_api_limits import MAX_DIGESTS
 logger = logging.getLogger(__name__)
 
 _TEXTS = ("intent", "manifest", "source_manifest", "policy", "note")
+_MAX_RUNNING_MS = 2**40
+
+
+class _Witness(NamedTuple):
+    """A node's word on how long it has run without a break, and its newest checkpoint of the audit log."""
+
+    question: int
+    running_ms: int
+    checkpoint: Checkpoint | None
+
+    @classmethod
+    def parse(cls, fields: FieldReader) -> Self:
+        seen = Checkpoint.from_json(fields.take("checkpoint")) if fields.has("checkpoint") else None
+        witness = cls(fields.integer("question"), fields.integer("running_ms", high=_MAX_RUNNING_MS), seen)
+        fields.end()
+        return witness
 
 
 def handle_signed(request: NodeRequest) -> dict[str, Json]:
     """Record that the node signed `digests`, and return those whose `request` it must upload.
 
-    The node's last call has `question` and `complete_since`. Raises ServiceError like `handle_sync`.
+    The node's last calls have `witness`, and then `question` and `complete_since`. Raises ServiceError like
+    `handle_sync`.
     """
     node = authenticate(request)
     with read_body(request) as fields:
         digests = [each.hex() for each in fields.hex_list("digests", 32, max_length=MAX_DIGESTS)]
         texts = _read_texts(fields.object("request"), len(request.body)) if fields.has("request") else None
         answer = fields.has("question") and (fields.integer("question"), fields.integer("complete_since"))
+        witness = _Witness.parse(fields.object("witness")) if fields.has("witness") else None
     state.notice_evidence()
     known = set(TssRequest.objects.filter(digest__in=digests).values_list("digest", flat=True))
     _record_known(node, known)
@@ -49,8 +71,11 @@ def handle_signed(request: NodeRequest) -> dict[str, Json]:
             known.add(_record_lost(node, texts))
         except (*ITEM_ERRORS, CanonicalError) as error:
             logger.warning("a signed request that node %s uploaded was not restored: %s", node.pk, error)
+    if witness:
+        _record_witness(node, witness)
     if answer:
         _record_answer(node, *answer)
+        restarts.end_answered(node)
     return {"lacking": [each for each in digests if each not in known]}
 
 
@@ -100,6 +125,16 @@ def _queue(request: TssRequest) -> None:
     ReportedRequest.objects.get_or_create(request=request)
     if not state.select_open().filter(vault=request.vault_id).exists():
         rebuild.apply_reports(request.vault)
+
+
+def _record_witness(node: Node, witness: _Witness) -> None:
+    # A node whose checkpoint an earlier restore has lost accepts no later one, so it has seen nothing since.
+    if witness.checkpoint and notice_if_lost(witness.checkpoint):
+        return
+    if witness.question and witness.question == node.restore_question:
+        asked_before = datetime.fromtimestamp((witness.question + 1) / 1000, UTC)
+        running_since = timezone.now() - timedelta(milliseconds=witness.running_ms)
+        restarts.accept_witness(node, asked_before, running_since)
 
 
 @transaction.atomic

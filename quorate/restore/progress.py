@@ -2,13 +2,15 @@
 
 from dataclasses import dataclass
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
+from django.utils import timezone
 
 from quorate.payments.drivers import list_drivers
-from quorate.payments.models import NodeAnswer, VaultRestore
+from quorate.payments.models import NodeAnswer, RestartWait, VaultRestore
 from tss.documents import parse_manifest
 from tss.models import ShareSet
 from tss.representation import milliseconds
+from tss.sync.notify_nodes import wake_nodes
 from tss.vault_snapshot import select_epochs_ahead
 from vaults.models import GroupType, Node
 from vaults.representation import is_outdated
@@ -46,7 +48,14 @@ class Quorum:
         return [(node, self.problems.get(node.pk, "")) for node in self.nodes]
 
 
-def list_quorums(restore: VaultRestore) -> list[Quorum]:
+def ask_nodes(nodes: QuerySet[Node]) -> None:
+    """Ask the nodes what they have signed."""
+    ids = list(nodes.values_list("pk", flat=True))
+    nodes.update(restore_question=milliseconds(timezone.now()))
+    wake_nodes(ids)
+
+
+def list_quorums(restore: VaultRestore | RestartWait) -> list[Quorum]:
     """Return the rosters that may have signed since the backup.
 
     The Main group always counts, because it may have created a Signing group that the database lacks.
@@ -62,7 +71,7 @@ def list_quorums(restore: VaultRestore) -> list[Quorum]:
     return [_load_quorum(restore, each) for each in distinct.values()]
 
 
-def _load_quorum(restore: VaultRestore, roster: Manifest) -> Quorum:
+def _load_quorum(restore: VaultRestore | RestartWait, roster: Manifest) -> Quorum:
     nodes, answers = Node.objects.in_bulk(roster.node_ids), NodeAnswer.objects.in_bulk(roster.node_ids)
     problems = {}
     for node_id in roster.node_ids:
@@ -77,7 +86,7 @@ def _load_quorum(restore: VaultRestore, roster: Manifest) -> Quorum:
     return Quorum(roster.role, roster.threshold, sorted(nodes.values(), key=str), problems, services)
 
 
-def explain_silence(restore: VaultRestore, quorums: list[Quorum]) -> str:
+def explain_silence(restore: VaultRestore | RestartWait, quorums: list[Quorum]) -> str:
     """Return why the nodes' answers may lack a signature, or "" if they cover every signing quorum."""
     if any(each.missing_answers for each in quorums):
         return "Too few nodes have said what they signed."

@@ -4,10 +4,13 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
+from uuid import UUID
 
 from django.db import connection
 
+from quorate.restore.dump_reader import Skipped
 from vaults.errors import wrong_state
+from vaults.models import RootKey
 
 
 @contextmanager
@@ -30,7 +33,7 @@ def exclusive_use(*, ignores_sessions: bool) -> Iterator[None]:
 
 
 @contextmanager
-def replacing_data(file: Path) -> Iterator[list[str]]:
+def replacing_data(file: Path) -> Iterator[Skipped]:
     """Let the block work on a copy of the file, which then replaces the data. Raises ServiceError 2029."""
     current = connection.settings_dict["NAME"]
     # The marks and the record of withdrawn access are found beside the database.
@@ -40,13 +43,28 @@ def replacing_data(file: Path) -> Iterator[list[str]]:
         draft.touch(mode=0o600)
         _copy(file, draft)
         connection.settings_dict["NAME"] = draft
-        yield []
+        yield Skipped()
         connection.close()
         _copy(draft, Path(current))
     finally:
         connection.close()
         connection.settings_dict["NAME"] = current
         _delete(draft)
+
+
+def list_keyed_vaults() -> dict[UUID, str]:
+    """Return the names of the vaults with a key in the data that a load would delete."""
+    if RootKey._meta.db_table not in connection.introspection.table_names():
+        return {}
+    return dict(RootKey.objects.values_list("vault", "vault__name"))
+
+
+def write_dump(file: Path) -> None:
+    """Copy the database into a file. Raises ServiceError 2029."""
+    _copy(Path(connection.settings_dict["NAME"]), file)
+    # Otherwise reading the backup would create two more files beside it.
+    with closing(sqlite3.connect(file)) as copy:
+        copy.execute("PRAGMA journal_mode=DELETE")
 
 
 def discard_previous() -> None:

@@ -15,13 +15,11 @@ from foundation.app_settings import app_settings
 from foundation.events import renumbering
 from foundation.runtime import db_clock
 from quorate.payments.drivers import list_drivers
-from quorate.payments.errors import VaultRestored
-from quorate.payments.models import CommitCounter, RestoreCause, VaultRestore
-from quorate.restore import access, detection, guard
+from quorate.payments.errors import DatabaseRestarted, VaultRestored
+from quorate.payments.models import CommitCounter, RestartWait, RestoreCause, VaultRestore
+from quorate.restore import access, cancellations, detection, guard, progress, restarts
 from tss.ceremonies.supervisor import fail_ceremony
 from tss.models import Ceremony, CeremonyState, TssRequest
-from tss.representation import milliseconds
-from tss.sync.notify_nodes import wake_nodes
 from vaults.actors import Actor
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Node, Vault
@@ -37,14 +35,22 @@ def select_open() -> QuerySet[VaultRestore]:
 
 
 def is_restored(vault_id: UUID) -> bool:
-    """Return whether the vault is in the state, or will be as soon as a worker has seen the evidence."""
+    """Return whether the vault is in the state, or may enter it once the evidence has been seen."""
+    # The wait comes first, because entering the state ends it.
+    return restarts.is_waiting(vault_id) or _has_lost_commits(vault_id)
+
+
+def require_not_restored(vault_id: UUID, *, to_allocate: bool = False) -> None:
+    is_waiting = restarts.is_waiting(vault_id, to_allocate=to_allocate)
+    if _has_lost_commits(vault_id):
+        raise VaultRestored
+    if is_waiting:
+        raise DatabaseRestarted
+
+
+def _has_lost_commits(vault_id: UUID) -> bool:
     # The evidence comes first, because entering the state removes it.
     return detection.find_evidence() is not None or select_open().filter(vault=vault_id).exists()
-
-
-def require_not_restored(vault_id: UUID) -> None:
-    if is_restored(vault_id):
-        raise VaultRestored
 
 
 @contextmanager
@@ -61,11 +67,12 @@ def refusals_postponed(vault: Vault) -> Iterator[None]:
 
 
 def must_wait(request: TssRequest, **_: Any) -> bool:
-    """Return whether the request would sign a transfer of a restored vault. This receives a Django signal."""
-    return any(
+    """Return whether a Sign request must wait for the nodes' answers. This receives a Django signal."""
+    # Until the nodes have answered, a key that was revoked after a snapshot could request any signature.
+    return restarts.is_waiting(request.vault_id) or any(
         each.attempts.filter(request__in=[request.pk, request.replaces_id]).exists()
         for each in list_drivers()
-        if each.may_sign(request) and is_restored(request.vault_id)
+        if each.may_sign(request) and _has_lost_commits(request.vault_id)
     )
 
 
@@ -81,6 +88,8 @@ def notice_evidence() -> None:
             lock_counter()
             if cause := detection.find_evidence():
                 enter_all(ACTOR, cause)
+    elif access.has_restarted():
+        access.find_obstacle()
 
 
 def notice_evidence_on_any_queue(**_: Any) -> None:
@@ -108,7 +117,7 @@ def notice_lost_commit(time: datetime, **_: Any) -> None:
 
 
 @transaction.atomic
-def apply_cause(restores: QuerySet[VaultRestore], cause: RestoreCause, *, needs_review: bool = True) -> None:
+def apply_cause(restores: QuerySet[VaultRestore], cause: RestoreCause) -> None:
     """Give open or ended restores a cause, with all its effects. Nothing else may change a cause.
 
     A move is the weakest cause, and the only one that is replaced or that the operator can dismiss. Any other
@@ -117,28 +126,31 @@ def apply_cause(restores: QuerySet[VaultRestore], cause: RestoreCause, *, needs_
     lock_counter()
     rows = VaultRestore.objects.filter(pk__in=list(restores.values_list("pk", flat=True)))
     rows.filter(cause=RestoreCause.MOVED).update(cause=cause)
-    if needs_review:
-        rows.update(needs_access_review=True)
     for driver in list_drivers():
         driver.stop_allocation(Vault.objects.filter(pk__in=rows.values("vault")), cause)
 
 
 @transaction.atomic
-def enter_all(actor: Actor, cause: RestoreCause, *, needs_review: bool | None = None) -> int:
+def enter_all(actor: Actor, cause: RestoreCause, *, is_record_complete: bool | None = None) -> int:
     """Put all vaults into the state, and return their number.
 
-    A caller that passes `needs_review` has applied the record of withdrawn access itself.
+    A caller that passes `is_record_complete` has applied the record of withdrawn access itself.
     """
     counter = lock_counter()
-    if needs_review is None:
-        needs_review = not access.catch_up_after_restore()[1]
-    count = enter(actor, cause, Vault.objects.all(), counter.counted_at, needs_review=needs_review)
+    if is_record_complete is None:
+        is_record_complete = access.catch_up_after_restore()[1]
+    # A Redis that was full or cut off cannot know what it has missed, so the operator always looks.
+    if cause == RestoreCause.COMMAND:
+        access.close_gate()
+    count = enter(
+        actor, cause, Vault.objects.all(), counter.counted_at, is_record_complete=is_record_complete
+    )
     # The new key starts a new mark. The old mark stays as evidence against all older backups.
     guard.raise_mark(counter.key, counter.count + 1)
     counter.key, counter.count = uuid4(), 0
     counter.database_identity, counter.restored_at = guard.copy_identity(), timezone.now()
     counter.save()
-    ask_nodes(Node.objects.all())
+    progress.ask_nodes(Node.objects.all())
     return count
 
 
@@ -149,30 +161,34 @@ def enter(
     vaults: QuerySet[Vault],
     complete_until: datetime,
     *,
-    needs_review: bool = True,
+    is_record_complete: bool = False,
 ) -> int:
     """Put these vaults into the state, and return their number. Earlier answers of nodes no longer count."""
     lock_counter()
     renumbering.skip_lost_numbers()
     values = {"entered_at": timezone.now(), "look_at": db_clock.now()}
+    # The counter has gone on while these vaults waited.
+    waits = RestartWait.objects.filter(vault__in=vaults)
+    earlier = dict(waits.values_list("vault", "complete_until"))
+    waits.delete()
     for vault in (rows := list(vaults.order_by("pk"))):
         if not select_open().filter(vault=vault).update(**values):
-            VaultRestore.objects.create(vault=vault, cause=cause, complete_until=complete_until, **values)
+            until = min(complete_until, earlier.get(vault.pk, complete_until))
+            VaultRestore.objects.create(vault=vault, cause=cause, complete_until=until, **values)
         actor.record_audit_event(
             "vault.restored", f"vault:{vault.pk}", {"cause": cause.value}, vault.organisation_id
         )
-    apply_cause(select_open().filter(vault__in=vaults), cause, needs_review=needs_review)
+    apply_cause(select_open().filter(vault__in=vaults), cause)
+    if not is_record_complete:
+        access.close_gate()
+        # A move has probably lost nothing, and must leave the requests alone.
+        if cause != RestoreCause.MOVED:
+            cancellations.cancel_open_requests(vaults)
     transaction.on_commit(lambda: _stop_ceremonies(), robust=True)
     logger.warning(
         "%d vaults are Restored, and their transfers wait for the nodes. %s", len(rows), cause.label
     )
     return len(rows)
-
-
-def ask_nodes(nodes: QuerySet[Node]) -> None:
-    ids = list(nodes.values_list("pk", flat=True))
-    nodes.update(restore_question=milliseconds(timezone.now()))
-    wake_nodes(ids)
 
 
 def lock_counter() -> CommitCounter:

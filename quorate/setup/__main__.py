@@ -287,6 +287,7 @@ def _apply_plan(plan: SetupPlan, options: SetupOptions) -> None:
     click.echo("database    ready")
     systemd_units.write_units(options.units, options.environment, plan.port)
     click.echo(f"units       {options.units / systemd_units.TARGET} and its services")
+    click.echo(f"backups     daily in {systemd_units.BACKUP_FOLDER}; copy them to another machine")
     examples = [options.environment.parent / name for name in proxies.NAMES]
     proxies.write_configs(options.environment.parent, plan.url, plan.port)
     if options.caddy:

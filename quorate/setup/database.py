@@ -16,15 +16,16 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from config.environment import InvalidSetting
 from config.url_parsing import parse_server_url
+from foundation.runtime.server_requirements import check_postgres
 from quorate.setup.errors import SetupError
 
 # On Debian, the system user `postgres` can log in without a password through the sockets in this folder.
 _SOCKETS = Path("/var/run/postgresql")
 LOCAL_ADMINISTRATOR = f"postgresql:///postgres?host={_SOCKETS}&user=postgres"
-_MIN_POSTGRES_VERSION = 14
-# Migrations create these extensions. They ship with Postgres, but some systems package them separately.
-_EXTENSIONS = ("btree_gin", "pg_trgm")
 _CONNECT_TIMEOUT_S = 5
+_IS_DEFAULT_UTF8 = (
+    "SELECT pg_encoding_to_char(encoding) = 'UTF8' FROM pg_database WHERE datname = 'template0'"
+)
 
 
 @dataclass(frozen=True)
@@ -53,7 +54,7 @@ def plan_database(administrator: str, name: str) -> DatabasePlan:
                     f"Postgres already has a {kind} named {name}. Choose another --database-name, or set"
                     " DATABASE_URL to the URL of the coordinator's database."
                 )
-        _check_server(connection)
+        _check_server(connection, checks_encoding=False)
         may_create = (
             "SELECT rolsuper OR (rolcreaterole AND rolcreatedb) FROM pg_roles WHERE rolname = current_user"
         )
@@ -104,8 +105,19 @@ def create_database(database_plan: DatabasePlan) -> None:
                 # On managed Postgres the administrator is no superuser, and can give a database only to a
                 # role of which it is a member.
                 connection.execute(sql.SQL("GRANT {} TO CURRENT_USER").format(sql.Identifier(role)))
-            statement = sql.SQL("CREATE DATABASE {} OWNER {}")
-            connection.execute(statement.format(sql.Identifier(database), sql.Identifier(role)))
+            statement = sql.SQL("CREATE DATABASE {} OWNER {} TEMPLATE template0 ENCODING 'UTF8' {}")
+            # A server's default locale may fit only its default encoding.
+            is_utf8 = _fetch_value(connection, _IS_DEFAULT_UTF8)
+            locale = sql.SQL("" if is_utf8 else "LOCALE 'C'")
+            connection.execute(statement.format(sql.Identifier(database), sql.Identifier(role), locale))
+
+
+def drop_database(database_plan: DatabasePlan) -> None:
+    """Delete the planned database and role, if they exist. Raises SetupError."""
+    name = sql.Identifier(str(conninfo_to_dict(database_plan.url)["dbname"]))
+    with _connect(database_plan.administrator) as connection:
+        connection.execute(sql.SQL("DROP DATABASE IF EXISTS {} WITH (FORCE)").format(name))
+        connection.execute(sql.SQL("DROP ROLE IF EXISTS {}").format(name))
 
 
 def local_admin_url() -> str:
@@ -138,19 +150,11 @@ def _tls_query(connection: psycopg.Connection[Any]) -> str:
     return f"?{'&'.join(options)}" if options else ""
 
 
-def _check_server(connection: psycopg.Connection[Any]) -> None:
-    """Raise SetupError unless Postgres is recent enough and has the required extensions."""
-    if connection.info.server_version < _MIN_POSTGRES_VERSION * 10_000:
-        raise SetupError(
-            f"Postgres {_MIN_POSTGRES_VERSION} or later is required, but this server has version"
-            f" {connection.info.server_version // 10_000}."
-        )
-    available = {name for (name,) in connection.execute("SELECT name FROM pg_available_extensions")}
-    if missing := [name for name in _EXTENSIONS if name not in available]:
-        raise SetupError(
-            f"These Postgres extensions are missing: {', '.join(missing)}. Install the package"
-            " postgresql-contrib."
-        )
+def _check_server(connection: psycopg.Connection[Any], *, checks_encoding: bool = True) -> None:
+    """Raise SetupError if Quorate cannot run on this server. `migrate` shows the other problems."""
+    for problem in check_postgres(connection.cursor(), checks_encoding=checks_encoding):
+        if problem.is_fatal:
+            raise SetupError(problem.text)
 
 
 def _fetch_value(connection: psycopg.Connection[Any], query: LiteralString) -> Any:
@@ -176,6 +180,7 @@ def _connect(url: str) -> Iterator[psycopg.Connection[Any]]:
             connection = psycopg.connect(
                 make_conninfo(url, connect_timeout=parameters.get("connect_timeout", _CONNECT_TIMEOUT_S)),
                 autocommit=True,
+                client_encoding="UTF8",
             )
     except psycopg.OperationalError as error:
         cause = str(error).strip().splitlines()[-1].removeprefix("connection failed: ")

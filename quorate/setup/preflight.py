@@ -15,6 +15,7 @@ from redis.sentinel import MasterNotFoundError
 
 from config import url_parsing
 from config.environment import InvalidSetting
+from foundation.runtime import server_requirements
 from foundation.runtime.redis_client import redis_client
 from quorate.setup import smoke_test, systemd_units
 from quorate.setup.errors import SetupError
@@ -63,7 +64,7 @@ def validate_public_url(url: str) -> str:
 
 
 def check_redis(url: str, *, on_command_line: bool) -> None:
-    """Check that Redis responds, and that its password was not given on the command line."""
+    """Check that Redis meets the requirements, and that its password was not given on the command line."""
     try:
         parts = url_parsing.parse_redis_url(url)
         normalized_url = url_parsing.normalize_redis_url(url)
@@ -81,6 +82,9 @@ def check_redis(url: str, *, on_command_line: bool) -> None:
     try:
         with redis_client(normalized_url, 3.0) as client:
             client.ping()
+            for problem in server_requirements.check_redis(client):
+                if problem.is_fatal:
+                    raise SetupError(problem.text)
     except MasterNotFoundError:
         raise SetupError(
             f"No Sentinel ({', '.join(parts.hosts)}) reports a working master named {master}. Check the"

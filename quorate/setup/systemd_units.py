@@ -8,7 +8,8 @@ from quorate.setup.environment_file import write
 from signers.platforms import systemd_quoting
 
 FOLDER = Path("/etc/systemd/system")
-TARGET = "quorate.target"
+TARGET, BACKUP_TIMER = "quorate.target", "quorate-backup.timer"
+BACKUP_FOLDER = "/var/lib/quorate-backups"
 PROCESSES = {
     "web": "API, web console and node API",
     "worker": "ceremonies, webhooks and e-mails",
@@ -21,7 +22,7 @@ _TARGET = f"""\
 # Written by `quorate setup`.
 [Unit]
 Description=Quorate: web, worker and beat
-Wants={" ".join(f"quorate-{name}.service" for name in PROCESSES)}
+Wants={" ".join(f"quorate-{name}.service" for name in PROCESSES)} {BACKUP_TIMER}
 
 [Install]
 WantedBy=multi-user.target
@@ -40,8 +41,7 @@ After=network-online.target postgresql.service redis-server.service
 [Service]
 EnvironmentFile={environment}
 ExecStart={command}
-Restart=always
-RestartSec=2
+{run}
 TimeoutStopSec=45
 DynamicUser=yes
 LimitCORE=0
@@ -64,9 +64,19 @@ SystemCallArchitectures=native
 SystemCallErrorNumber=EPERM
 SystemCallFilter=@system-service
 SystemCallFilter=~@privileged
+"""
+_PROCESS = "Restart=always\nRestartSec=2"
+_INSTALL = "\n[Install]\nWantedBy=quorate.target\n"
+_BACKUP = f"Type=oneshot\nStateDirectory={Path(BACKUP_FOLDER).name}\nStateDirectoryMode=0700"
+# The command makes one backup a day, so a failed one is tried again after an hour.
+_TIMER = """\
+# Written by `quorate setup`.
+[Unit]
+Description=Quorate: daily backup of the database
+PartOf=quorate.target
 
-[Install]
-WantedBy=quorate.target
+[Timer]
+OnCalendar=hourly
 """
 
 
@@ -76,15 +86,23 @@ def process_command(process: str, port: int) -> tuple[str, ...]:
 
 
 def write_units(folder: Path, environment: Path, port: int) -> None:
-    """Write the target and one service per process to `folder`. Raises EnvironmentFileError."""
-    for name, description in PROCESSES.items():
+    """Write the target, one service per process and the backup's timer. Raises EnvironmentFileError."""
+
+    def write_service(name: str, description: str, command: tuple[str, ...], run: str, end: str = "") -> None:
         text = _SERVICE.format(
             name=name,
             description=description,
             environment=systemd_quoting.escape_specifiers(str(environment)),
-            command=systemd_quoting.format_exec_start(process_command(name, port)),
+            command=systemd_quoting.format_exec_start(command),
+            run=run,
         )
-        write(folder / f"quorate-{name}.service", text, mode=0o644)
+        write(folder / f"quorate-{name}.service", text + end, mode=0o644)
+
+    for name, description in PROCESSES.items():
+        write_service(name, description, process_command(name, port), _PROCESS, _INSTALL)
+    backup = (*product.command_line("manage"), "backup", "make", "--daily", BACKUP_FOLDER)
+    write_service("backup", "backup of the database", backup, _BACKUP)
+    write(folder / BACKUP_TIMER, _TIMER, mode=0o644)
     write(folder / TARGET, _TARGET, mode=0o644)
 
 

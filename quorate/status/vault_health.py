@@ -13,7 +13,7 @@ from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
 from mpc.session import MAX_PAIRED
 from quorate.networks.reader import list_readers
 from quorate.payments.drivers import list_drivers
-from quorate.payments.models import OPEN_STATES, VaultRestore
+from quorate.payments.models import OPEN_STATES, RestartWait, VaultRestore
 from tss.models import State, TssRequest
 from tss.nodes import backup_status, key_risk
 from tss.reports.labels import label_for
@@ -81,10 +81,10 @@ NO_ALLOCATION = Health(
     "The database was restored, and no deposit address is allocated until you state the first free index.",
     *_RESTORE_PAGE,
 )
-UNREVIEWED = Health(
+RESTARTED = Health(
     "bad",
-    "Review access",
-    "The database was restored, and keys or users that were revoked after the backup may work again.",
+    "Waiting for nodes",
+    "The database has restarted, and a holder's node must confirm that nothing was lost.",
     *_RESTORE_PAGE,
 )
 OFFLINE = Health("bad", "Cannot sign now", "Too few key holders are online to sign a payment.", *_HOLDERS_TAB)
@@ -184,7 +184,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_BOOK
         if not vault.root_keys.all():
             return NO_KEY
-        if restored.get(vault.pk) in (RESTORED, HELD, UNREVIEWED):
+        if restored.get(vault.pk) in (RESTORED, HELD, RESTARTED):
             return restored[vault.pk]
         if exported_at(vault):
             return EXPORTED
@@ -261,20 +261,21 @@ def count_keys_at_risk() -> int:
 
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return what a restore of the database has left open, in one query."""
+    """Return what a restore or a restart of the database has left open."""
     own = Q(vault=OuterRef("vault"))
     is_held = own & Q(state__in=OPEN_STATES, outcome="", held=True)
     held = Q(*(Exists(each.transfers.filter(is_held)) for each in list_drivers()), _connector=Q.OR)
     counters = (rows for each in list_readers() for rows in each.select_counters(vaults))
     stopped = (Exists(each.filter(own, database_identity="")) for each in counters)
     rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=held).order_by("pk")
-    is_open = Q(ended_at=None) | Q(has_held=True) | Q(needs_access_review=True)
+    is_open = Q(ended_at=None) | Q(has_held=True)
     found = list(rows.filter(Q(is_open, *stopped, _connector=Q.OR)))
+    waiting = RestartWait.objects.filter(vault__in=vaults).values_list("vault", flat=True)
     # Each line overrides the lines before it.
     return (
         {each.vault_id: NO_ALLOCATION for each in found}
-        | {each.vault_id: UNREVIEWED for each in found if each.needs_access_review}
         | {each.vault_id: HELD for each in found if each.has_held}
+        | dict.fromkeys(waiting, RESTARTED)
         | {each.vault_id: RESTORED for each in found if not each.ended_at}
     )
 

@@ -22,6 +22,7 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupType, Member, Node, Role, Vault
+from vaults.revocations import changes
 from vaults.scopes import VOTING_ROLES
 from vaults.selectors import retired_nodes
 from vaults.services.group_changes import retire_group
@@ -62,7 +63,15 @@ def cancel_plan(*, actor: Actor, vault: Vault) -> None:
             raise wrong_state("This set-up has ended. If the key has been requested, cancel that request.")
         _drop_group(plan, actor)
         plan.delete()
+        changes.note("key_plan", vault.pk)
         actor.record_audit_event("vault.key_plan_cancelled", f"vault:{vault.pk}", {}, vault.organisation_id)
+
+
+def cancel_again(vault_id: str, _: str) -> Vault | None:
+    """Cancel a plan that a restore of the database has brought back (`vaults.revocations`)."""
+    if vault := Vault.objects.filter(pk=vault_id).first():
+        cancel_plan(actor=Actor.system("restore"), vault=vault)
+    return vault
 
 
 def find_holder_nodes(plan: KeyPlan) -> dict[Member, Node | None]:

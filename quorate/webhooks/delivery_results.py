@@ -7,14 +7,13 @@ from datetime import datetime, timedelta
 from django.core.mail import send_mail
 from django.db import transaction
 from django.db.models import F
-from django.utils import timezone
 
 from foundation.app_settings import app_settings
 from foundation.events import outbox
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
 from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease
-from quorate.webhooks import smtp_errors
+from quorate.webhooks import revocations, smtp_errors
 from quorate.webhooks.http_client import WebhookResponse
 from quorate.webhooks.retries import next_retry_time
 from vaults.actors import Actor
@@ -95,10 +94,8 @@ def _handle_failure(lease: Lease[WebhookEndpoint], last: AttemptResult, now: dat
 
 def _disable(endpoint: WebhookEndpoint, reason: str) -> None:
     """Deactivate the endpoint, and tell its owners by e-mail and through their other endpoints."""
-    WebhookEndpoint.objects.filter(pk=endpoint.pk).update(
-        status=EndpointStatus.INACTIVE, disabled_reason=reason, updated_at=timezone.now()
-    )
-    fail_pending_deliveries(endpoint)
+    revocations.disable(endpoint, reason)
+    revocations.note_endpoint(endpoint)
     organisation_id = str(endpoint.organisation_id)
     outbox.emit(
         organisation_id=organisation_id,
@@ -108,13 +105,6 @@ def _disable(endpoint: WebhookEndpoint, reason: str) -> None:
     transaction.on_commit(lambda: _email_administrators(endpoint, reason), robust=True)
     _SERVICE.record_audit_event(
         "webhook_endpoint.disabled", f"webhook_endpoint:{endpoint.pk}", {"reason": reason}, organisation_id
-    )
-
-
-def fail_pending_deliveries(endpoint: WebhookEndpoint) -> None:
-    """Mark an inactive endpoint's pending deliveries as failed. They can be resent after reactivation."""
-    Delivery.objects.filter(endpoint=endpoint, status=DeliveryStatus.RETRYING).update(
-        status=DeliveryStatus.FAILED, next_attempt_at=None
     )
 
 

@@ -11,9 +11,11 @@ import threading
 import time
 import uuid
 from dataclasses import dataclass, field
+from datetime import timedelta
 
 from django.db import connection
 from django.db.models import OuterRef, QuerySet, Subquery
+from django.dispatch import Signal
 from django.utils import timezone
 from nacl.exceptions import CryptoError
 
@@ -29,6 +31,9 @@ from quorate.webhooks.http_client import WebhookClient, WebhookResponse, add_und
 from quorate.webhooks.signing import WebhookSigner, build_signer
 from quorate.webhooks.ssrf import ForbiddenUrlError, parse_target
 
+# A receiver returns why no webhook may be sent now, or "".
+delivery_starting = Signal()
+_GATE_PAUSE = timedelta(seconds=10)
 USER_AGENT = "Quorate-Webhooks/1"
 # After this many seconds the endpoint yields its thread to the other endpoints that are waiting.
 _SLICE_S = 5.0
@@ -58,6 +63,9 @@ def due_deliveries(endpoint_id: uuid.UUID) -> QuerySet[Delivery]:
 
 def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
     """Send and record batches until none is due, the time slice ends or the endpoint proves slow."""
+    if any(obstacle for _, obstacle in delivery_starting.send(WebhookEndpoint)):
+        due_deliveries(lease.row.pk).update(next_attempt_at=db_clock.now_for_write() + _GATE_PAUSE)
+        return
     end = time.monotonic() + _SLICE_S
     # Stop between batches if the process is shutting down.
     while time.monotonic() < end and threading.main_thread().is_alive():

@@ -6,23 +6,23 @@ ServiceError on failure.
 
 import json
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from django.db import transaction
-from django.db.models import F
 from django.utils import timezone
 
 from foundation.events import outbox, subscriptions
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, OutboxEvent, WebhookEndpoint
 from foundation.runtime import db_clock, pubsub
-from quorate.webhooks import custom_headers, selectors, ssrf
-from quorate.webhooks.delivery_results import fail_pending_deliveries
+from quorate.webhooks import custom_headers, revocations, selectors, ssrf
 from quorate.webhooks.sample_events import sample_data
+from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import bad_status, invalid, missing, wrong_state
 from vaults.models import Organisation
+from vaults.revocations.changes import note
 from vaults.text_validation import check_text
 from wire.user_input import normalize
 
@@ -30,6 +30,7 @@ MAX_ENDPOINTS = 50
 MAX_OVERLAP_HOURS = 7 * 24
 MAX_RESENT = 10_000
 MAX_DESCRIPTION = 500
+_EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
 _MAX_OVERRIDE = 16 * 1024
 # Cobo's SDKs drop the field `test`, so a test event must not be able to name a real payment or address.
 _TRANSACTION_OVERRIDES = ("type", "status", "sub_status", "failed_reason", "chain_id", "token_id")
@@ -114,9 +115,14 @@ def update_endpoint(
         changes["sealed_headers"], detail["headers"] = sealed, sorted(sealed)
     rows.update(**changes, updated_at=timezone.now())
     if status == EndpointStatus.INACTIVE:
-        fail_pending_deliveries(endpoint)
-    _audit(actor, "updated", endpoint, detail)
+        revocations.fail_pending_deliveries(endpoint)
+    before = endpoint.status, endpoint.url, endpoint.sealed_headers
+    events = subscriptions.expand(endpoint.subscribed_events)
     endpoint.refresh_from_db()
+    has_lost_events = not set(events) <= set(subscriptions.expand(endpoint.subscribed_events))
+    if has_lost_events or before != (endpoint.status, endpoint.url, endpoint.sealed_headers):
+        revocations.note_endpoint(endpoint)
+    _audit(actor, "updated", endpoint, detail)
     return endpoint
 
 
@@ -128,17 +134,23 @@ def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int
     if not 0 <= overlap_hours <= MAX_OVERLAP_HOURS:
         raise invalid("overlap_hours", f"must be between 0 and {MAX_OVERLAP_HOURS}")
     until = timezone.now() + timedelta(hours=overlap_hours)
+    previous = endpoint.secret_generation
+    # A counter would go back in a restore, and hand out a retired secret again. Release 0.7.0 needs one.
+    by_clock = (timezone.now() - _EPOCH) // timedelta(seconds=1) if upgrades.is_finished("0.8.0") else 0
+    generation = max(previous + 1, by_clock)
     with transaction.atomic():
         unchanged = WebhookEndpoint.objects.filter(
             pk=endpoint.pk, secret_generation=endpoint.secret_generation
         )
         rotated = unchanged.update(
-            secret_generation=F("secret_generation") + 1,
+            secret_generation=generation,
+            previous_generation=previous if by_clock else None,
             previous_secret_until=until,
             updated_at=timezone.now(),
         )
         if rotated != 1:
             raise wrong_state("The secret was just rotated by someone else. Fetch the current secret.")
+        note("webhook_endpoint.secret", endpoint.pk, str(generation))
         _audit(actor, "secret_rotated", endpoint, {"overlap_hours": overlap_hours})
     endpoint.refresh_from_db()
     return endpoint

@@ -1,7 +1,7 @@
 """Webhook signatures in two formats: Cobo's, and Standard Webhooks (v1 HMAC and v1a Ed25519).
 
 An endpoint's secrets are derived from the coordinator's response signing key, the endpoint's id and a
-generation number, so neither the database nor its backups contain them. Rotation increments the generation
+generation number, so neither the database nor its backups contain them. Rotation raises the generation
 (docs/api/webhooks.md).
 """
 
@@ -94,7 +94,7 @@ def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[EndpointSec
     """Return the endpoint's current secrets, then the previous ones during their overlap period."""
     generations = [endpoint.secret_generation]
     if endpoint.previous_secret_until is not None and now < endpoint.previous_secret_until:
-        generations.append(endpoint.secret_generation - 1)
+        generations.append(endpoint.previous_generation or endpoint.secret_generation - 1)
     return tuple(derive_secrets(endpoint, generation) for generation in generations)
 
 

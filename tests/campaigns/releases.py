@@ -397,11 +397,7 @@ class Installation:
         protocols = []
         for scheme in schemes:
             message = f"{scheme} by {' and '.join(signers) or 'anybody'}".encode()
-            batch = {
-                "scheme": scheme,
-                "hash": hash_of(scheme),
-                "items": [{"message": message.hex(), "path": "m/0/7"}],
-            }
+            batch = self.describe_batch(scheme, message)
             chosen = {"source_node_ids": [self.node_id(name) for name in signers]} if signers else {}
             request = self.succeed(vault_id, "Sign", sign=batch, **chosen, **fields)
             (made,) = request["signatures"]
@@ -410,6 +406,14 @@ class Installation:
                 self.api.get(f"/requests/{request['tss_request_id']}/intent")["intent"]["protocol"]
             )
         return protocols
+
+    @staticmethod
+    def describe_batch(scheme: str, message: bytes) -> dict[str, Any]:
+        return {
+            "scheme": scheme,
+            "hash": hash_of(scheme),
+            "items": [{"message": message.hex(), "path": "m/0/7"}],
+        }
 
     def ask(self, vault_id: str, type: str, **fields: Any) -> str:
         """Create a request, and return its id."""
@@ -445,19 +449,23 @@ class Installation:
         return wait_for(probe, what, _PATIENCE_S, logs_of=self.processes)
 
 
+def production_environment(database_url: str, redis_url: str) -> dict[str, str]:
+    return {
+        "DJANGO_SETTINGS_MODULE": "config.settings.production",
+        "DATABASE_URL": database_url,
+        "REDIS_URL": redis_url,
+        "SECRET_KEY": "an upgrade's only " * 4,
+        "RESPONSE_SIGNING_KEY": "5a" * 32,
+        "ALLOWED_HOSTS": "localhost,127.0.0.1",
+        "SERVICE_SIGNER": "poll",
+    }
+
+
 @contextmanager
 def production_installation(folder: Path) -> Iterator[Installation]:
     """Yield an installation like production: with Postgres, Redis, a Celery worker and beat."""
     with provide_postgres() as postgres, provide_redis() as redis:
-        environment = {
-            "DJANGO_SETTINGS_MODULE": "config.settings.production",
-            "DATABASE_URL": postgres.url,
-            "REDIS_URL": redis.url,
-            "SECRET_KEY": "an upgrade's only " * 4,
-            "RESPONSE_SIGNING_KEY": "5a" * 32,
-            "ALLOWED_HOSTS": "localhost,127.0.0.1",
-            "SERVICE_SIGNER": "poll",
-        }
+        environment = production_environment(postgres.url, redis.url)
         with closing(Installation(folder, environment)) as installation:
             yield installation
 

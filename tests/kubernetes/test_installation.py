@@ -197,12 +197,13 @@ def test_a_node_whose_volume_is_lost_is_restored_from_its_backup(cluster):
 
 
 def test_the_coordinators_database_is_restored_in_the_maintenance_pod(cluster):
-    old_pods = cluster.kubelet.find(NAMESPACE)
+    old_pods = [pod for pod in cluster.kubelet.find(NAMESPACE) if "backup" not in pod.name]
     cluster.upgrade(NAMESPACE, maintenance=True)
     cluster.kubelet.wait_for(lambda: not any(pod.thread.is_alive() for pod in old_pods), "the old pods")
     pod = cluster.ready_pod(NAMESPACE, "quorate-maintenance")
-    pod.execute("sh", "-c", 'pg_dump --format=custom --file /tmp/quorate.dump "$(cat $DATABASE_URL_FILE)"')
-    assert '"restored": 1' in pod.execute("quorate", "manage", "restored", "load", "/tmp/quorate.dump")
+    pod.execute("quorate", "manage", "backup", "make", "/tmp/backups")
+    assert '"restored": 1' in pod.execute("quorate", "manage", "restored", "load", "/tmp/backups")
+    pod.execute("quorate", "manage", "restored", "access", "--reviewed")
     cluster.upgrade(NAMESPACE, maintenance=False)
     cluster.kubelet.wait_for(lambda: not pod.thread.is_alive(), "the maintenance pod to end")
     cluster.kubelet.wait_for(lambda: not cluster.manage("restored", "status")["vaults"], "the nodes' answers")

@@ -210,6 +210,26 @@ class NodeBacklog(models.Model):
         return f"backlog of {self.node_id}"
 
 
+class OfferedKey(models.Model):
+    """A node's upload of a first key, whose vault or group the database lacks (`tss.restore.first_keys`).
+
+    `content` is the verified request with all its documents, as JSON.
+    """
+
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
+    vault_id = models.UUIDField()
+    entry_id = models.CharField(max_length=64)
+    content = models.TextField()
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["entry_id", "node"], name="one_offer_per_node")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} by {self.node_id}"
+
+
 class UnconfirmedUpload(models.Model):
     """A node's upload of a past request that waits for other holders or for the operator (`tss.restore`).
 

@@ -50,13 +50,18 @@ def accept_witness_statement(*, node: Node, value: Json) -> None:
         raise ItemRefused(
             "foreign_key", "the witness statement contains no checkpoint that this coordinator signed"
         )
-    if (earlier := witness.earlier) and earlier.key == coordinator_key and _is_lost(earlier):
-        lost_commit_proved.send(None, time=datetime.fromtimestamp(earlier.time / 1000, UTC))
+    if witness.earlier:
+        notice_if_lost(witness.earlier)
     audit.store_witness(witness)
 
 
-def _is_lost(checkpoint: Checkpoint) -> bool:
-    return not AuditRow.objects.filter(sequence=checkpoint.sequence, hash=checkpoint.row_hash.hex()).exists()
+def notice_if_lost(checkpoint: Checkpoint) -> bool:
+    """Return whether the log lacks the checkpoint. That proves a restore if the coordinator signed it."""
+    if AuditRow.objects.filter(sequence=checkpoint.sequence, hash=checkpoint.row_hash.hex()).exists():
+        return False
+    if checkpoint.key == bytes(audit.signing_key().verify_key):
+        lost_commit_proved.send(None, time=datetime.fromtimestamp(checkpoint.time / 1000, UTC))
+    return True
 
 
 def get_next_checkpoint(node: Node, cursor: AuditCursor) -> dict[str, Any] | None:

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 from tss.errors import ItemRefused
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
-from tss.restore import rebuild, verification
+from tss.restore import first_keys, rebuild, verification
 from tss.upload import Upload
 from vaults.models import Node
 from wire.codec.canonical_json import CanonicalError, Json
@@ -58,6 +58,9 @@ def _restore_all(node: Node, requests: Sequence[Json]) -> dict[int, ItemRefused]
         else:
             waiting.remove(position)
             tried = 0
+    for position in waiting:
+        with _collect_refusal({}, position):
+            first_keys.record_offer(uploads[position], refusals[position])
     return refusals
 
 

@@ -249,7 +249,7 @@ def _explain_approved(request: TssRequest) -> _StateReport:
         message = f"request {running.request_id} is changing the vault's key shares and must finish first"
         waiting.append(_build_reason("vault_busy", message, request_id=running.request_id))
     if waits_for_restore(request):
-        message = "the database was restored, and the vault's nodes must first say what they have signed"
+        message = "the database was restored or restarted, and the vault's nodes must first answer"
         advice = "Keep the holders' nodes running. The vault's page shows what is open."
         return _StateReport(
             f"The request is approved, but {message}.", [_build_reason("database_behind", message)], advice

@@ -12,7 +12,7 @@ from tss.errors import ItemRefused, StaleRowError
 from tss.models import HistoryEntry, RequestType, ShareSet, State, TssRequest, UnconfirmedUpload
 from tss.requests import expiry
 from tss.requests.writes import batched_request_writes
-from tss.restore import attachments, confirmations, proved, records, unproved, verification
+from tss.restore import attachments, confirmations, proved, records, revocations, unproved, verification
 from tss.sync import policy_updates
 from tss.upload import Upload
 from vaults import services as vaults
@@ -76,6 +76,7 @@ def _restore_locked(vault: Vault, upload: Upload) -> None:
         proved.restore_entry(vault, upload)
     else:
         unproved.restore_unproved(vault, upload)
+    revocations.delete_uploaded_groups(vault)
     UnconfirmedUpload.objects.filter(digest=completed.digest).delete()
     policy_updates.announce_governance_change(vault.pk)
     expiry.recheck_requests(vault)

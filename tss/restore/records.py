@@ -122,7 +122,7 @@ def record_set(request: TssRequest, certificate: Certificate, roster: str) -> Sh
     of the vault's history meanwhile.
     """
     context, digest = certificate.statement.context, certificate.hash().hex()
-    group = _get_or_create_group(request.vault, parse_manifest(roster))
+    group = get_or_create_group(request.vault, parse_manifest(roster))
     ceremony = _record_ceremony(request, certificate)
     drop_sets(group.share_sets.filter(epoch=context.epoch).exclude(certificate_hash=digest))
     fields = {
@@ -147,7 +147,7 @@ def drop_sets(sets: QuerySet[ShareSet]) -> None:
     sets.delete()
 
 
-def _get_or_create_group(vault: Vault, roster: Manifest) -> Group:
+def get_or_create_group(vault: Vault, roster: Manifest) -> Group:
     """Return the group of a certified roster, and restore the nodes that enrolled after the dump."""
     known = Node.objects.in_bulk(roster.node_ids)
     for card in roster.holders:
@@ -160,9 +160,9 @@ def _get_or_create_group(vault: Vault, roster: Manifest) -> Group:
 def _create_request(actor: Actor, vault: Vault, completed: CompletedRequest) -> TssRequest:
     intent = completed.intent
     if completed.source_manifest is not None:
-        _get_or_create_group(vault, completed.source_manifest)
+        get_or_create_group(vault, completed.source_manifest)
     if completed.certificate is not None:
-        _get_or_create_group(vault, completed.manifest)
+        get_or_create_group(vault, completed.manifest)
     needed = count_minimum_voters(required_votes(intent, completed.manifest, completed.policy))
     created_at = datetime.fromtimestamp(min(intent.not_before, milliseconds(timezone.now())) / 1000, UTC)
     lifetime = min(max(intent.expires - intent.not_before, 0), MAX_LIFETIME_MS)

@@ -18,6 +18,7 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
+from vaults.revocations import changes
 from wire.history.state import Entry
 
 
@@ -78,6 +79,7 @@ def end_reinstatement(*, actor: Actor, group: Group) -> None:
         vaults.lock_vault(vault)
         if not Group.objects.filter(pk=group.pk, reinstated=True).update(reinstated=False):
             raise wrong_state("The group is not reinstated.")
+        changes.note("group.reinstatement", group.pk)
         if Erasure.objects.filter(group=group).exists() and group.share_sets.exists():
             current_rows.update_group(group, group.type, in_use=False)
         proved.follow_history(actor, vault)

@@ -10,10 +10,14 @@ from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit
 from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import wrong_state
+from vaults.revocations import changes
 
 
-def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
-    """Cancel a request that has not started. Raises ServiceError 2029 if it is running or has ended."""
+def cancel_request(*, actor: Actor, request: TssRequest, reason: str = "") -> TssRequest:
+    """Cancel a request that has not started. Raises ServiceError 2029 if it is running or has ended.
+
+    A `reason` marks the cancellation as the result of a restore, which the next restore need not repeat.
+    """
 
     def step(fresh: TssRequest) -> TssRequest:
         if fresh.state not in CANCELLABLE_STATES:
@@ -24,8 +28,10 @@ def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
                 "shares. It can only be completed."
             )
         notify_nodes.wake_holders(fresh)
-        reason = f"cancelled by {actor.label}"
-        return transition(request=fresh, to=State.CANCELLED, actor=actor, reason=reason)
+        if not reason:
+            changes.note("tss_request", fresh.pk)
+        text = reason or f"cancelled by {actor.label}"
+        return transition(request=fresh, to=State.CANCELLED, actor=actor, reason=text)
 
     return retry_on_conflict(request.id, step)
 

@@ -20,6 +20,8 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
 from vaults.models import Group, GroupType, Holder, Role, Vault
+from vaults.revocations.changes import note
+from vaults.revocations.kinds import GRANTED
 from vaults.services import group_changes
 
 # This endpoint takes the group from the URL path, so errors name the path parameter.
@@ -38,6 +40,7 @@ def delete_group(*, actor: Actor, group: Group) -> Group:
                 f"The group is used by the open request {open_request.id} (state: {open_request.state}). "
                 "Cancel that request first, or wait until it ends."
             )
+        note("group", group.pk)
         vaults.retire_group(actor=actor, group=group, rows=lambda: recheck_requests(group.vault))
     return group
 
@@ -59,6 +62,7 @@ def undelete_group(*, actor: Actor, group: Group) -> None:
         vaults.lock_vault(group.vault)
         group.refresh_from_db()
         if group.retired_at is not None:
+            note("group", group.pk, GRANTED)
             group_changes.undelete_group(actor=actor, group=group, rows=announce)
 
 

@@ -11,6 +11,7 @@ from tss.models import OPEN_STATES, TssRequest
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
 from vaults.models import Holder, Node, Role
+from vaults.revocations import changes
 from vaults.selectors import wallet_signers
 
 
@@ -25,6 +26,7 @@ def retire_node(*, actor: Actor, node: Node) -> None:
         if use := explain_use(node):
             raise wrong_state(use)
         if Node.objects.filter(pk=node.pk, retired_at=None).update(retired_at=timezone.now()):
+            changes.note("node.retired", node.pk)
             actor.record_audit_event(
                 "node.retired", f"node:{node.pk}", {"name": node.name}, node.organisation_id
             )

@@ -13,6 +13,7 @@ from django.db import transaction
 from django.db.models import Max
 
 from vaults.actors import Actor
+from vaults.errors import ServiceError
 from vaults.models import AccessChange
 from vaults.revocations import kinds, record
 
@@ -47,6 +48,12 @@ def note(kind: str, subject: object, value: str = kinds.NOTHING) -> None:
     transaction.on_commit(lambda: copy(), robust=True)
 
 
+def find_value(kind: str, subject: object) -> str:
+    """Return the value of the newest entry about a subject, or ""."""
+    row = AccessChange.objects.filter(entry__startswith=f"{kind} {subject} ").order_by("time").last()
+    return row.entry.rpartition(" ")[2] if row else ""
+
+
 def mark_gap() -> None:
     """Note that the record may lack withdrawals from before this moment."""
     note(MARKER.strip(), uuid4())
@@ -74,7 +81,7 @@ def catch_up(actor: Actor, recorded: Mapping[str, int]) -> list[str]:
     withdrawn = []
     for kind, subject, value in (entry.split() for entry in newest.values() if entry in lost):
         # A forged entry may have any subject and value.
-        with suppress(ValidationError, ValueError):
+        with suppress(ValidationError, ValueError, ServiceError), transaction.atomic():
             if kind in kinds.APPLY and (row := kinds.APPLY[kind](subject, value)):
                 target = f"{kind.partition('.')[0]}:{row.pk}"
                 organisation_id = getattr(row, "organisation_id", None)

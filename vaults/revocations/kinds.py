@@ -3,19 +3,20 @@
 from collections.abc import Callable
 from hashlib import sha256
 from typing import Any
+from uuid import UUID
 
 from django.contrib.auth.models import User
 from django.db.models import Model, QuerySet
 from django.utils import timezone
 
-from vaults.models import ApiKey, EnrolmentCode, Member, ReadToken, Role
+from vaults.models import ApiKey, EnrolmentCode, Member, Node, Organisation, ReadToken, Role
 
 NOTHING, GRANTED = "-", "granted"
 # A function gets the subject and the value, and returns the row that has lost access, if any.
 APPLY: dict[str, Callable[[str, str], Model | None]] = {}
 # A function selects the current access of one kind, for the operator's review.
 LIST: dict[str, Callable[[], QuerySet[Any, Any]]] = {}
-# A function ends access that nobody can review, such as sessions, if the record is lost.
+# A function ends access that nobody can review, such as sessions, when the gate closes.
 END: list[Callable[[], object]] = []
 # Each role may do everything that the roles before it may.
 _ROLES: list[str] = [Role.AUDITOR, Role.APPROVER, Role.OPERATOR, Role.ADMIN]
@@ -67,6 +68,21 @@ def _expire_enrolment_code(hash_prefix: str, _: str) -> Model | None:
     return _update(rows.filter(expires_at__gt=timezone.now()), expires_at=timezone.now())
 
 
+def _remove_owner(node_id: str, owner: str) -> Model | None:
+    """Remove the owner, unless the entry names that member. The record cannot make anybody an owner."""
+    rows = Node.objects.filter(pk=node_id, owner__isnull=False)
+    return _update(rows if owner == NOTHING else rows.exclude(owner=UUID(owner)), owner=None)
+
+
+def _retire_node(node_id: str, _: str) -> Model | None:
+    return _update(Node.objects.filter(pk=node_id, retired_at=None), retired_at=timezone.now())
+
+
+def _disable_service_signer(pk: str, value: str) -> Model | None:
+    rows = Organisation.objects.filter(pk=pk, service_signer_enabled=True)
+    return None if value == GRANTED else _update(rows, service_signer_enabled=False)
+
+
 def _register_flag(kind: str, field: str) -> None:
     rows = User.objects.filter(**{field: True})
     register_for_user(
@@ -75,6 +91,8 @@ def _register_flag(kind: str, field: str) -> None:
 
 
 APPLY |= {"member.role": _lower_role, "enrolment_code": _expire_enrolment_code}
+APPLY |= {"node.owner": _remove_owner, "node.retired": _retire_node}
+APPLY["organisation.service_signer"] = _disable_service_signer
 register_key("api_key", ApiKey.objects.all(), "public_key", "organisation__name")
 register_key("read_token", ReadToken.objects.all(), "member__user__username")
 register_for_user("user.email", clear_email)
@@ -84,6 +102,7 @@ LIST["users"] = lambda: User.objects.filter(is_active=True).values("username", "
 LIST["members"] = lambda: Member.objects.filter(user__is_active=True).values(
     "user__username", "organisation__name", "role"
 )
+LIST["nodes"] = lambda: Node.objects.filter(retired_at=None).values("pk", "name", "owner__user__username")
 LIST["enrolment_codes"] = lambda: EnrolmentCode.objects.filter(
     used_at=None, expires_at__gt=timezone.now()
 ).values("name", "expires_at")

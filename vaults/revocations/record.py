@@ -17,6 +17,8 @@ from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
 
 SERVER = "server "
+# A Redis user without the right to run INFO cannot tell whether the server has restarted.
+UNKNOWN_SERVER = f"{SERVER}unknown -"
 _NAME, _TIMEOUT_S = "withdrawn-access", 1.0
 _ENTRY = re.compile(r"[a-z_.]{1,30} [!-~]{1,80} [!-~]{1,80}")
 # Redis stores a time as a floating-point number, which is exact below 2**53.
@@ -57,12 +59,11 @@ def summarise() -> tuple[int, int]:
 
 def name_server() -> str:
     """Return an entry that changes when Redis restarts or fails over. Raises RecordUnavailable."""
-    name = "-"
-    # A Redis user may lack the right to run INFO.
-    with _as_unavailable(), suppress(redis.ResponseError):
-        if connection.vendor == "postgresql":
-            name = _redis().info("replication").get("master_replid", name)
-    return f"{SERVER}{name} -"
+    if connection.vendor != "postgresql":
+        return f"{SERVER}- -"
+    with _as_unavailable(), suppress(redis.ResponseError, KeyError):
+        return f"{SERVER}{_redis().info('replication')['master_replid']} -"
+    return UNKNOWN_SERVER
 
 
 def has(entry: str) -> bool:

@@ -16,6 +16,7 @@ from vaults import row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, NodeKind
+from vaults.revocations import changes
 from vaults.services.groups import count_group, is_usable, record_group_change, unavailable_node_ids
 from vaults.services.vaults import lock_vault
 
@@ -102,6 +103,7 @@ def replace_holder(
         # The row may be gone, because a change of shares recreates the group's holder rows.
         if not Holder.objects.filter(pk=holder.pk).update(replacement=replacement, status=holder.status):
             raise wrong_state(_CONFLICT_MESSAGE)
+        changes.note("holder", f"{group.pk.hex}@{holder.node_id[:40]}", new_tss_node_id)
         if rows is not None:
             rows()
         detail = {"tss_node_id": holder.node_id, "new_tss_node_id": new_tss_node_id}

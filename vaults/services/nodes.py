@@ -11,7 +11,7 @@ from foundation.events import outbox
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Node, NodeKind, Organisation
-from vaults.revocations import changes
+from vaults.revocations import changes, kinds
 from vaults.text_validation import validate_name
 from wire.codec.canonical_json import Json
 from wire.codec.fields import WireError
@@ -199,6 +199,7 @@ def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node
                     "owner_member_id": str(owner.pk) if owner else None,
                 },
             )
+        changes.note("node.owner", node.pk, str(owner.pk) if owner else kinds.NOTHING)
         detail = {"owner": str(owner.pk) if owner else ""}
         actor.record_audit_event(
             "node.owner_assigned", f"node:{node.tss_node_id}", detail, node.organisation_id

@@ -2,6 +2,7 @@
 
 import secrets
 from dataclasses import dataclass, field
+from uuid import UUID, uuid4
 
 from django.contrib.auth import get_user_model
 from django.contrib.auth.hashers import make_password
@@ -40,11 +41,13 @@ class Administrator:
     password: str = field(repr=False)
 
 
-def create_organisation(*, actor: Actor, name: str) -> Organisation:
-    """Create an organisation (a tenant), whose new vaults wait for backups by default."""
+def create_organisation(*, actor: Actor, name: str, id: UUID | None = None) -> Organisation:
+    """Create an organisation (a tenant). `id` is that of an organisation which a restore has lost."""
     name = validate_name(name, field="name", max_length=100)
+    if id and Organisation.objects.filter(pk=id).exists():
+        raise wrong_state(f"The organisation {id} exists already.")
     with transaction.atomic():
-        organisation = Organisation.objects.create(name=name)
+        organisation = Organisation.objects.create(id=id or uuid4(), name=name)
         actor.record_audit_event(
             "organisation.created", f"organisation:{organisation.id}", {"name": name}, organisation.id
         )
@@ -55,6 +58,9 @@ def set_service_signer(*, actor: Actor, organisation: Organisation, enabled: boo
     """Set whether new groups and requests may use the service signer. It keeps its existing shares."""
     with transaction.atomic():
         Organisation.objects.filter(pk=organisation.pk).update(service_signer_enabled=enabled)
+        changes.note(
+            "organisation.service_signer", organisation.pk, kinds.GRANTED if enabled else kinds.NOTHING
+        )
         subject = f"organisation:{organisation.id}"
         actor.record_audit_event(
             "organisation.service_signer_set", subject, {"enabled": enabled}, organisation.id

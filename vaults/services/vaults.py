@@ -49,12 +49,18 @@ def update_project(*, actor: Actor, project: Project, name: str) -> Project:
 
 
 def create_vault(
-    *, actor: Actor, organisation: Organisation, name: str, type: str, project: Project | None = None
+    *,
+    actor: Actor,
+    organisation: Organisation,
+    name: str,
+    type: str,
+    project: Project | None = None,
+    id: uuid.UUID | None = None,
 ) -> Vault:
     """Create a vault with the default policy (R12).
 
-    `project` is required for a User-Controlled vault and ignored otherwise. Raises ServiceError 2003, 2006 or
-    2040.
+    `project` is required for a User-Controlled vault and ignored otherwise. `id` is that of a vault which a
+    restore has lost. Raises ServiceError 2003, 2006 or 2040.
     """
     name = validate_name(name, field="name", max_length=_MAX_VAULT_NAME)
     if type not in VaultType.values:
@@ -65,7 +71,7 @@ def create_vault(
         raise ServiceError(
             ErrorCode.MISSING, "project_id is required for a User-Controlled vault", "project_id"
         )
-    vault_id = uuid.uuid4()
+    vault_id = id or uuid.uuid4()
     policy = policies.initial_policy(str(vault_id))
     with transaction.atomic():
         try:

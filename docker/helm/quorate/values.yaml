@@ -84,6 +84,17 @@ beat:
     requests: {cpu: 50m, memory: 192Mi}
     limits: {memory: 512Mi}
 
+# The pod that backs the database up once a day. Copy its volume out of the cluster. Behind a pooler, add
+# DIRECT_DATABASE_URL to `secrets`.
+backup:
+  enabled: true
+  keepDays: 14
+  size: 10Gi
+  storageClassName: ""
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 1Gi}
+
 # With true, the coordinator is stopped, and one idle pod has its settings. Use this to restore the database.
 maintenance: false
 

@@ -21,6 +21,7 @@ from quorate.bitcoin.transfers import output_ids, signing
 from quorate.payments import external_ids, lifecycle
 from quorate.payments.allocation import stop_after_restore
 from quorate.payments.attempts import usable_group_id
+from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import AttemptState, RestoreCause, RestoreFinding, VaultRestore
 from quorate.restore import held, rebuild, state
 from tss.models import State, TssRequest
@@ -50,7 +51,12 @@ def explain_unknown_spends(restore: VaultRestore) -> str:
         current = NetworkCursor.objects.filter(pk=account.network, caught_up_at__gte=restore.entered_at)
         is_rescanning = account.rescan_next is not None and account.rescan_next >= last_known
         cursor = None if account.first_block is None or is_rescanning else current.first()
-        if cursor is None or (spends := _list_spends(account, cursor, last_known)) is None:
+        try:
+            spends = _list_spends(account, cursor, last_known) if cursor else None
+        except ProviderUnavailable as outage:
+            sentences.append(f"The mempool cannot be read with gettxspendingprevout. {outage.message}")
+            continue
+        if spends is None:
             sentences.append(f"The scan of {account.network} has not caught up.")
             continue
         signed = BitcoinAttempt.objects.filter(request__state=State.SUCCEEDED).only("transaction_hash")

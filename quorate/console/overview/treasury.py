@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from fractions import Fraction
 from typing import Any
 
-from django.db.models import Count
+from django.db.models import Count, QuerySet
 from django.http import HttpRequest, JsonResponse
 from django.urls import reverse
 
@@ -18,10 +18,18 @@ from quorate.console.views import live_update_response
 from quorate.networks.amounts import shorten
 from quorate.networks.reader import list_readers, list_vault_readers
 from quorate.status import vault_health
-from vaults.models import Vault
+from tss.restore import first_keys
+from vaults.models import Member, Organisation, Role, Vault
 
 # The page lists and charts this many vaults, because each vault's chart costs queries of its own.
 _SHOWN = 5
+
+
+def _select_offering(request: HttpRequest) -> QuerySet[Organisation]:
+    """Select the organisations that the user administers, and whose nodes offer a lost vault."""
+    own = Member.objects.filter(user=request.user.pk, role=Role.ADMIN).values("organisation")
+    offering = first_keys.select_offers().values("node__organisation")
+    return Organisation.objects.filter(pk__in=own).filter(pk__in=offering).order_by("name")
 
 
 def load_overview(request: HttpRequest) -> dict[str, Any]:
@@ -33,6 +41,7 @@ def load_overview(request: HttpRequest) -> dict[str, Any]:
     return {
         **_load_treasury(viewer, request.GET.get("chart", "")),
         "health": selectors.health(viewer),
+        "lost_vaults": _select_offering(request),
         "waiting": waiting,
         "more": more,
         "under_way": selectors.running_ceremonies(viewer),

@@ -18,7 +18,8 @@ from quorate.console.payments.transfer_pages import get_transfer_or_404
 from quorate.console.permissions import get_viewer
 from quorate.networks.reader import list_readers
 from quorate.payments.drivers import get_driver
-from quorate.restore import access, ending, progress, rebuild
+from quorate.payments.models import RestartWait
+from quorate.restore import ending, progress, rebuild
 from quorate.restore.held import can_be_released
 from vaults import policies
 from vaults.errors import wrong_state
@@ -32,12 +33,6 @@ class EndForm(forms.Form):
         label="How have you checked the payments?",
         help_text="For example, against a block explorer and your own records. The audit log keeps this.",
         max_length=ending.MAX_REASON,
-    )
-
-
-class AccessReviewForm(forms.Form):
-    is_reviewed = forms.BooleanField(
-        label="I have withdrawn again all access that was withdrawn after the backup"
     )
 
 
@@ -66,6 +61,8 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
                 raise wrong_state("The vault is not in the state Restored.")
             ending.end_by_hand(actor=ctx.actor, restore=restore, reason=form.cleaned_data["reason"])
             return HttpResponseRedirect(request.path)
+    wait = RestartWait.objects.filter(vault=vault).first()
+    asking = restore if is_open else wait
     readers = list_readers()
     transfers = [each.select_unmined(vault).filter(Q() if is_open else Q(held=True)) for each in readers]
     deposits = (
@@ -78,7 +75,7 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
         vault=vault,
         restore=restore,
         is_open=is_open,
-        quorums=progress.list_quorums(restore) if restore and is_open else (),
+        quorums=progress.list_quorums(asking) if asking else (),
         reported=rebuild.select_reported(vault).count(),
         transfer_count=sum(each.count() for each in transfers),
         lines=describe_transfers(
@@ -86,30 +83,9 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
         ),
         deposits=[row for each in deposits for row in each[:_SHOWN_ROWS]],
         is_allocation_stopped=any(state.problem for each in readers for state in each.read_allocation(vault)),
-        needs_review=access.select_unreviewed().filter(vault=vault).exists(),
+        wait=wait,
         can_end=ctx.member.role == Role.ADMIN,
         button="End the state",
-        needs_recent=True,
-    )
-
-
-@form_view
-def review_access(request: HttpRequest, vault_id: str) -> HttpResponse:
-    vault = get_or_404(Vault.objects.all(), vault_id, "vault")
-    ctx = require_member(request, vault.organisation_id, "")
-    form, page = AccessReviewForm(ctx.post_data), reverse("desk:restore", args=[vault.pk])
-    if form.is_valid() and check_recent_login(request, form):
-        with as_form_errors(form):
-            access.confirm_review(actor=ctx.actor, organisation=vault.organisation)
-            return HttpResponseRedirect(page)
-    return ctx.render_form(
-        form,
-        "access_review",
-        title="Review access",
-        organisation_id=vault.organisation_id,
-        vaults=vault.organisation.vaults.order_by("name"),
-        button="Confirm the review",
-        back=page,
         needs_recent=True,
     )
 

@@ -67,7 +67,7 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
             raise wrong_state(
                 f"{problem} An administrator must state the first free index on the vault's Receive tab."
             )
-        state.require_not_restored(vault.pk)
+        state.require_not_restored(vault.pk, to_allocate=True)
         detection.count_on_commit()
         check_can_be_spent(vault)
         address = _insert_next(vault, counter.next_index, external_id, label)

@@ -267,7 +267,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: No deposit address is allocated since a restore or failover. See `quorate manage address_allocation`.
+          summary: No deposit address is allocated since a restore or a move. See `quorate manage address_allocation`.
           runbook_url: docs/operators/alerts.md#quorateallocationstopped
       - alert: QuorateVaultRestored
         expr: quorate_vaults_restored > 0
@@ -276,6 +276,27 @@ groups:
         annotations:
           summary: Transfers wait for the nodes after a restore. See `quorate manage restored status`.
           runbook_url: docs/operators/alerts.md#quoratevaultrestored
+      - alert: QuorateAccessGateClosed
+        expr: quorate_access_gate_closed == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The APIs and the console respond with HTTP 503. See `quorate manage restored access`.
+          runbook_url: docs/operators/alerts.md#quorateaccessgateclosed
+      - alert: QuorateRestartUnconfirmed
+        expr: quorate_vaults_restarted > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Vaults wait for a node after a restart of the database. See `quorate manage restored status`.
+          runbook_url: docs/operators/alerts.md#quoraterestartunconfirmed
+      - alert: QuorateDatabaseBackupOld
+        expr: quorate_database_backup_age_seconds > 30 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The database has had no backup for {{ $value | humanizeDuration }}.
+          runbook_url: docs/operators/alerts.md#quoratedatabasebackupold
       - alert: QuorateTransferHeld
         expr: quorate_transfers_held > 0 or quorate_bitcoin_transfers_held > 0
         for: 5m

@@ -15,7 +15,7 @@ from itertools import chain
 from signers.coordinator.responses import HistoryDocuments, UploadedRequest
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
-from signers.store.store import NodeStore
+from signers.store.store import NodeStore, clock
 from signers.workflow.history import signed_report
 from signers.workflow.sync.outbox import CARD_DELIVERED, MAX_CALL_BYTES
 from wire.intents.intent import Intent
@@ -25,6 +25,8 @@ from wire.policy.vault_policy import list_attachment_hashes
 log = logging.getLogger("quorate.node")
 
 _PAUSE_S = 60.0
+# The node's loop calls `upload_if_due` more often than this, unless the computer sleeps.
+_BREAK_MS = 120_000
 # The coordinator compares this many digests at once.
 _PAGE = 100
 # These refusals mean that this node knows a later state than the one on which the request is based.
@@ -48,6 +50,7 @@ class RestoreUploader:
         self._may_be_restored = True
         self._lacking = False
         self._checked_at = 0.0
+        self._running_since = self._ran_at = clock()
 
     def note_connection_failure(self) -> None:
         """Note that a request has failed, so that the next `upload_if_due` compares the histories at once."""
@@ -58,6 +61,7 @@ class RestoreUploader:
 
         A failure is only logged, so that the rest of the node keeps working. The upload is retried later.
         """
+        self._measure_run()
         if not self._may_be_restored and time.monotonic() - self._checked_at < _PAUSE_S:
             return False
         is_suspected = self._lacking or self._store.requests.any_refused(_OUTDATED_REFUSALS)
@@ -76,7 +80,7 @@ class RestoreUploader:
         try:
             # The history comes first, because it names the groups whose holders must answer too.
             self.upload_missing(transport)
-            signed_report.answer_question(self._store, transport, question)
+            signed_report.answer_question(self._store, transport, question, self._measure_run())
         except TransportError as error:
             log.warning("event=report_failed code=%s detail=%s", error.code, sanitize(error.message))
 
@@ -106,6 +110,14 @@ class RestoreUploader:
                 "event=site_went_back lacked=%d taken=%d", missing_at_first, missing_at_first - len(missing)
             )
         return len(missing) < missing_at_first
+
+    def _measure_run(self) -> int:
+        """Return the milliseconds for which the node has run without a break."""
+        now = clock()
+        if not 0 <= now - self._ran_at < _BREAK_MS:
+            self._running_since = now
+        self._ran_at = now
+        return now - self._running_since
 
     def _deliver_again(self) -> None:
         """Queue again what the coordinator had confirmed, because it may have lost that too. Repeats are

@@ -1,11 +1,14 @@
 """A coordinator with three real nodes on its own Postgres database. Nothing runs unless a test steps it."""
 
+import json
 import os
 import secrets
 from collections import Counter
 from contextlib import closing, contextmanager
 from datetime import timedelta
 from io import StringIO
+from pathlib import Path
+from unittest import mock
 from urllib.parse import urlsplit
 
 import pytest
@@ -29,7 +32,7 @@ from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflo
 from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
 from quorate.payments.tasks import poll_due_chains
-from quorate.restore import guard
+from quorate.restore import access, guard
 from quorate.webhooks.representation import event_fields
 from signers.checks.governance import seen_policies
 from signers.store.tables.requests import ASK
@@ -37,7 +40,7 @@ from tests.due_jobs import run_lane
 from tests.provider_notes import forget_providers
 from tests.quorate.restore.dumps import load
 from tests.services.databases import temporary_database
-from tests.services.migrated_database import run_client
+from tests.services.migrated_database import client_environment, run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.restore.helpers import copy_node_folder
 from tests.tss.simulation import SYSTEM
@@ -116,6 +119,9 @@ class Installation:
     def _sync_once(self):
         """Sync, start or time out the ceremonies that are due, and return whether work is left."""
         progressed = False
+        # If the command was forgotten, a node's proof may close the gate at any time.
+        if access.is_gate_closed():
+            self.manage("restored", "access", "--reviewed")
         long_ago = timezone.now() - timedelta(seconds=2 * _TIMEOUT_S)
         for name, node in self._nodes.items():
             if name in self.asleep:
@@ -161,7 +167,9 @@ class Installation:
         return [event_fields(row) for row in rows]
 
     def dump(self):
-        self._backup = run_client("pg_dump", "--format=custom", "--compress=0", self._url), self._delivered
+        with mock.patch.dict(os.environ, client_environment()):
+            file = json.loads(self.manage("backup", "make", self._folder / "backups"))["file"]
+        self._backup = Path(file).read_bytes(), self._delivered
         if SERVICE in self.names:
             copy_node_folder(self._coordinator, SERVICE, SERVICE, "snapshot")
 

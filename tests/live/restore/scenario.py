@@ -1,7 +1,6 @@
 """One run of the campaign: random business, a dump, more business, a restore, and the work after it."""
 
 import itertools
-import json
 import random
 from dataclasses import dataclass
 from datetime import timedelta
@@ -97,8 +96,6 @@ class Scenario:
         self._do_business(rng.randint(1, 3))
         self._settle()
         assert not is_restored(installation.vault.pk), "Two of the three nodes cover every signing quorum."
-        if self._conditions.loses_redis:
-            assert json.loads(installation.manage("restored", "status"))["access_to_review"]
         # Neither a node that wakes up late nor an old signature may change a final status.
         self._put_to_sleep(0)
         self._broadcast_old_signatures()
@@ -162,14 +159,14 @@ class Scenario:
         self._installation.manage("access", "revoke-key", "--public-key", self._leaked.public_key)
 
     def _check_leaked_key(self, result):
-        """Check that the revoked key is refused, unless Redis is lost and the command is forgotten."""
+        """Check that the revoked key is refused, after the review if the coordinator demands one."""
         installation, path = self._installation, self._backend.path
-        if self._conditions.loses_redis:
-            if result is None:
-                return
-            assert self._leaked.public_key in str(result["access"])
+        if result or self._conditions.loses_redis:
             assert self._leaked.get(path).status == 503
-            self._revoke_leaked_key()
+            listed = self._leaked.public_key in installation.manage("restored", "access")
+            assert listed == self._conditions.loses_redis
+            if listed:
+                self._revoke_leaked_key()
             installation.manage("restored", "access", "--reviewed")
         assert self._leaked.get(path).error[:2] == (401, 2024)
 

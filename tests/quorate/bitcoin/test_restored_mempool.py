@@ -41,14 +41,14 @@ def result(spender):
 @pytest.mark.parametrize(
     ("responses", "found"),
     [
-        ([error(-32601)], set()),
-        ([httpx2.Response(403)], set()),
-        ([result(None), httpx2.Response(502), result(SPENDER)], {SPENDER}),
+        ([error(-32601)], None),
+        ([httpx2.Response(403)], None),
+        ([error(-32601), result(None), httpx2.Response(502), result(SPENDER)], {SPENDER}),
         ([error(-28), httpx2.Response(502), result("no hash")], None),
     ],
     ids=["no method", "not allowed", "one has it", "outage"],
 )
-def test_every_url_is_asked_and_a_missing_method_is_no_outage(monkeypatch, responses, found):
+def test_every_url_is_asked_and_one_must_be_able_to_tell(monkeypatch, responses, found):
     urls = [f"http://{number}.example" for number in range(len(responses))]
     transport = httpx2.MockTransport(lambda request: responses[int(request.url.host[0])])
     monkeypatch.setitem(settings.QUORATE, "BITCOIN_NODES", {NETWORK: urls})

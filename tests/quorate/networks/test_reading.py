@@ -195,7 +195,7 @@ def test_only_the_listed_modules_import_the_models_of_evm_chains():
     (rule,) = (each for each in contracts if each["name"].startswith("Networks are read"))
     listed = {each.split()[0] for each in rule["ignored_imports"]}
     tables = (*apps.get_app_config("payments").get_models(), *apps.get_app_config("deposits").get_models())
-    of_evm = {each.__name__ for each in tables} - {"Rate", "VaultRestore"}
+    of_evm = {each.__name__ for each in tables} - {"Rate", "RestartWait", "VaultRestore"}
     importers = {
         ".".join(path.relative_to(ROOT).with_suffix("").parts)
         for package in rule["source_modules"]

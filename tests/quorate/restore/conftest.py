@@ -3,6 +3,7 @@
 import secrets
 
 import pytest
+from django.conf import settings
 from django.core.management import call_command
 from django.utils import timezone
 
@@ -14,13 +15,15 @@ from quorate.restore import access, detection, ending, guard, state
 from quorate.webhooks.representation import event_fields
 from tests import fixture_cache
 from tests.due_jobs import run_due
-from tests.quorate.payments.conftest import RECIPIENT, connect_pipeline
+from tests.quorate.payments.conftest import RECIPIENT, connect_pipeline, pipeline
 from tests.quorate.payments.fake_chain import ETHER
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.restore.helpers import only, sync
 from tests.tss.simulation import SYSTEM
 from vaults.scopes import ALL_SCOPES
 from vaults.services import generate_api_key
+
+__all__ = ["pipeline"]
 
 
 class Site:
@@ -70,10 +73,13 @@ class Site:
             guard._NAME = secrets.token_hex(8)
         if command:
             call_command("restored", "enter")
+            access.record_operator_review(SYSTEM)
 
     def answer(self, *names):
         """Let these nodes sync, or all of them, and run the workers."""
         state.notice_evidence()
+        if access.is_gate_closed():
+            access.record_operator_review(SYSTEM)
         self._advance()
         sync(self.holders, *names)
         self._advance()
@@ -114,5 +120,8 @@ def site(transactional_db, template, tmp_path, monkeypatch):
     monkeypatch.setattr("tss.builders.source_holders.is_online", lambda node: True)
     holders = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     key = generate_api_key(actor=SYSTEM, organisation=holders.organisation, name="backend", scopes=ALL_SCOPES)
-    yield Site(connect_pipeline(holders, key.secret, monkeypatch))
+    connected = connect_pipeline(holders, key.secret, monkeypatch)
+    # The pipeline's other chain never responds, and would keep the state Restored open.
+    del settings.QUORATE["ETHEREUM_NODES"][5]
+    yield Site(connected)
     holders.close()

@@ -17,21 +17,20 @@ from quorate.setup.database import create_database, plan_database
 from tests.services.migrated_database import client_environment, run_client
 from vaults.revocations import record
 
-# This program is killed when it calls a function, or when pg_restore has written its script.
+# This program is killed when it calls a function, or when the dump's script has been run.
 KILLED_LOAD = """
 import os, pkgutil, signal, sys, django
 django.setup()
 from config.command_line import main
 from quorate.restore import postgres_dump
 module, _, name = sys.argv[1].rpartition(".")
-original = postgres_dump._run_pg_restore
+original = postgres_dump.read_script
 def die(*arguments, **options):
-    if name == "_run_pg_restore":
-        result = original(*arguments, **options)
-        if "--list" in arguments:
-            return result
     os.kill(os.getpid(), signal.SIGKILL)
-setattr(pkgutil.resolve_name(module), name, die)
+def read_and_die(file):
+    yield from original(file)
+    die()
+setattr(pkgutil.resolve_name(module), name, read_and_die if name == "read_script" else die)
 main(["manage.py", "restored", "load", sys.argv[2]])
 """
 

@@ -24,6 +24,7 @@ def move(site, monkeypatch):
     monkeypatch.setattr(guard, "database_identity", lambda: "another/1/5/7")
     state.notice_evidence()
     assert VaultRestore.objects.get().cause == RestoreCause.MOVED
+    assert access.is_gate_closed()
 
 
 def allocate(site, customer):
@@ -45,8 +46,6 @@ def test_a_transfer_that_nodes_hand_back_outlasts_the_state(site, monkeypatch):
     site.answer()
     assert not site.is_restored
     check_allocation_waits(site)
-    assert vault_health.assess([site.vault])[site.vault.pk] == vault_health.UNREVIEWED
-    access.confirm_review(actor=SYSTEM, organisation=site.vault.organisation)
     assert vault_health.assess([site.vault])[site.vault.pk] == vault_health.NO_ALLOCATION
     addresses.state_first_free_index(actor=SYSTEM, vault=site.vault, index=first + 1)
     assert allocate(site, "second") == first + 1
@@ -70,10 +69,8 @@ def test_proof_after_the_end_of_the_state_stops_allocation_once(site, monkeypatc
     site.answer()
     if was_resumed:
         assert manage("address_allocation", "resume")["resumed"] == 1
-        assert not access.select_unreviewed().exists()
     state.notice_lost_commit(lost_at)
     check_allocation_waits(site)
-    assert access.select_unreviewed().exists()
     addresses.state_first_free_index(actor=SYSTEM, vault=site.vault, index=200)
     state.notice_lost_commit(lost_at)
     assert allocate(site, "second") == 200

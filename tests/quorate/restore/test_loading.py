@@ -1,7 +1,6 @@
 """`restored load` replaces the data with a dump, or else keeps it."""
 
 import os
-import shutil
 import subprocess
 import sys
 from contextlib import suppress
@@ -61,6 +60,12 @@ class Database:
     def load(self, *options):
         return load(self.file, self.dump, *options)
 
+    def is_record_complete(self):
+        """Load the dump, and return whether Redis has proved that it has missed no withdrawal."""
+        with patch.object(state, "enter", wraps=state.enter) as enter:
+            self.load()
+        return enter.call_args.kwargs["is_record_complete"]
+
     def run(self, query):
         with psycopg.connect(self.url) as own:
             cursor = own.execute(query)
@@ -88,27 +93,26 @@ def test_a_dump_replaces_the_data_and_revives_no_key_although_redis_is_empty(dat
     lose_redis(monkeypatch)
     result = database.load()
     assert (names(), result["restored"], result["withdrawn_again"]) == (["Before"], 1, ["api_key: leaked"])
-    assert "access" not in result
     assert any("first free index" in each for each in result["next_steps"])
     assert ApiKey.objects.get().revoked_at
     assert state.is_restored(database.vault.pk)
     assert addresses.read_state(database.vault).lowest_free == 140
-    assert (access.find_obstacle(), guard.is_loading()) == ("", False)
+    assert (access.find_obstacle(), guard.is_loading()) == (access.UNREVIEWED, False)
 
 
 @pytest.mark.security
-def test_without_the_record_nothing_is_served_until_the_operator_has_reviewed_access(database, monkeypatch):
+@pytest.mark.parametrize("is_record_lost", [True, False])
+def test_nothing_is_served_until_the_operator_has_reviewed_access(database, monkeypatch, is_record_lost):
     SessionStore().create()
     database.back_up()
-    database.lose_everything(monkeypatch)
+    if is_record_lost:
+        database.lose_everything(monkeypatch)
     for _ in range(2):
         result = database.load()
         assert [each["name"] for each in result["access"]["api_keys"]] == ["leaked"]
         assert manage("restored", "access")["obstacle"] == access.UNREVIEWED
         assert not Session.objects.exists()
-        reviewed = manage("restored", "access", "--reviewed")
-        assert (reviewed["obstacle"], reviewed["access_to_review"]) == ("", [str(database.organisation.pk)])
-    assert not manage("restored", "access", "--confirm", database.organisation.pk)["access_to_review"]
+        assert manage("restored", "access", "--reviewed")["obstacle"] == ""
 
 
 def change_redis_server(monkeypatch):
@@ -120,7 +124,7 @@ def change_redis_server(monkeypatch):
 @pytest.mark.parametrize(
     "afterwards", ["nothing", "a new coordinator starts", "a snapshot starts", "a dump starts"]
 )
-def test_a_withdrawal_that_a_restarted_redis_has_missed_leads_to_the_review(
+def test_a_withdrawal_that_a_restarted_redis_has_missed_makes_the_record_incomplete(
     database, monkeypatch, afterwards
 ):
     detection.count_on_commit()
@@ -138,9 +142,8 @@ def test_a_withdrawal_that_a_restarted_redis_has_missed_leads_to_the_review(
     else:
         if afterwards == "a new coordinator starts":
             call_command("flush", interactive=False)
-        assert not access.find_obstacle()
-    assert [each["name"] for each in database.load()["access"]["api_keys"]] == ["leaked"]
-    assert access.find_obstacle() == access.UNREVIEWED
+        assert bool(access.find_obstacle()) == (afterwards == "a snapshot starts")
+    assert not database.is_record_complete()
 
 
 @pytest.mark.security
@@ -151,20 +154,22 @@ def test_a_snapshot_does_not_vouch_for_a_record_that_went_back_with_it(database,
         lose_redis(monkeypatch)
     if record_is != "kept":
         change_redis_server(monkeypatch)
-    assert ("access" in database.load()) == (record_is != "kept")
+    assert database.is_record_complete() == (record_is == "kept")
 
 
-def test_a_restart_of_redis_that_the_database_survives_needs_no_review(database, monkeypatch):
+def test_a_restart_of_redis_that_the_database_survives_keeps_the_record_complete(database, monkeypatch):
     change_redis_server(monkeypatch)
     assert not access.find_obstacle()
     database.run("DROP OWNED BY CURRENT_USER CASCADE")
-    assert "access" not in database.load()
+    assert database.is_record_complete()
 
 
-def test_a_redis_that_refuses_info_still_keeps_the_record(database, monkeypatch):
+@pytest.mark.security
+def test_a_redis_that_refuses_info_keeps_the_record_but_proves_nothing(database, monkeypatch):
     monkeypatch.setattr(type(record._redis()), "info", Mock(side_effect=redis.exceptions.NoPermissionError))
     services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key)
-    assert database.load()["withdrawn_again"] == ["api_key: leaked"]
+    assert not database.is_record_complete()
+    assert ApiKey.objects.get().revoked_at
 
 
 def test_a_move_keeps_event_numbers_and_allocation(database, monkeypatch):
@@ -178,23 +183,23 @@ def test_a_move_keeps_event_numbers_and_allocation(database, monkeypatch):
     assert not access.find_obstacle()
     detection.count_on_commit()
     database.back_up()
-    assert "access" not in database.load(), "the move has refilled the record"
+    assert database.is_record_complete(), "the move has refilled the record"
 
 
 @pytest.mark.security
 @pytest.mark.parametrize("is_finished_later", [False, True])
-def test_a_backup_from_beside_a_release_that_recorded_no_withdrawals_needs_a_review(
+def test_a_backup_from_beside_a_release_that_recorded_no_withdrawals_has_no_complete_record(
     database, is_finished_later
 ):
     detection.count_on_commit()
     database.back_up()
-    assert "access" not in database.load()
+    assert database.is_record_complete()
     ReleaseUpgrade.objects.create(version="0.7.0")
     detection.count_on_commit()
     database.back_up()
     if is_finished_later:
         upgrades.finish(SYSTEM)
-    assert "access" in database.load()
+    assert not database.is_record_complete()
 
 
 @pytest.mark.security
@@ -202,7 +207,7 @@ def test_a_mistaken_move_does_not_make_a_lost_record_complete(database, monkeypa
     services.revoke_api_key(actor=SYSTEM, api_key=database.key.api_key)
     database.lose_everything(monkeypatch)
     database.load("--move")
-    assert "access" in database.load()
+    assert not database.is_record_complete()
 
 
 @pytest.mark.security
@@ -235,20 +240,6 @@ def test_a_foreign_key_of_another_programs_table_is_not_loaded(database, monkeyp
     database.back_up()
     database.lose_everything(monkeypatch)
     assert database.load()["skipped_tables"] == ["public.invoices"]
-
-
-def test_a_newer_pg_restore_loads_into_an_older_server(database, tmp_path):
-    """From version 17 on, the script sets a parameter that older servers refuse."""
-    path = client_environment()["PATH"]
-    real = shutil.which("pg_restore", path=path)
-    wrapper = tmp_path / "pg_restore"
-    wrapper.write_text(
-        f"#!/bin/sh\n{real} \"$@\" | sed 's/^SET lock_timeout = 0;/&\\nSET transaction_timeout = 0;/'\n"
-    )
-    wrapper.chmod(0o700)
-    database.file.write_bytes(database.dump)
-    with patch.dict(os.environ, client_environment() | {"PATH": f"{tmp_path}:{path}"}):
-        assert manage("restored", "load", database.file)["restored"] == 1
 
 
 @pytest.mark.security
@@ -348,10 +339,10 @@ def test_a_command_that_is_killed_at_any_step_keeps_the_previous_data_and_can_be
     others = "SELECT pid FROM pg_stat_activity WHERE usename = current_user AND pid <> pg_backend_pid()"
     disconnect()
     for step, schema in (
-        ("postgres_dump._run_pg_restore", "public"),
+        ("postgres_dump.read_script", "public"),
         ("loading._migrate", guard.PREVIOUS_SCHEMA),
-        ("postgres_dump._run_pg_restore", guard.PREVIOUS_SCHEMA),
-        ("state.ask_nodes", guard.PREVIOUS_SCHEMA),
+        ("postgres_dump.read_script", guard.PREVIOUS_SCHEMA),
+        ("progress.ask_nodes", guard.PREVIOUS_SCHEMA),
         ("postgres_dump.discard_previous", guard.PREVIOUS_SCHEMA),
     ):
         command = [sys.executable, "-c", KILLED_LOAD, f"quorate.restore.{step}", database.file]

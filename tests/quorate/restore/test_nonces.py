@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 import httpx2
 import pytest
+from django.conf import settings
 from django.utils import timezone
 
 from quorate.deposits.models import Outflow
@@ -13,6 +14,11 @@ from quorate.payments.evm.restore.nonces import explain_unknown_nonces
 from quorate.payments.models import AddressCounter, VaultRestore
 from tests.quorate.payments.fake_chain import RpcFailure
 from wire.signing.transfer_request import EvmCall
+
+
+@pytest.fixture(autouse=True)
+def _one_chain(pipeline):
+    del settings.QUORATE["ETHEREUM_NODES"][5]
 
 
 def explain(pipeline):
@@ -81,13 +87,13 @@ def test_nonces_from_before_the_backup_need_no_transfer_if_the_provider_or_the_s
     assert "has used nonce 1," in explain(pipeline)
 
 
-def test_an_outage_is_passed_over_only_on_an_unused_chain_while_another_chain_responds(pipeline):
-    # The provider of chain 5 serves another chain, so it is unavailable from the start.
-    assert explain(pipeline) == ""
-    accounts.lock_account(pipeline.coordinator.vault, 5, accounts.sender_at(pipeline.coordinator.vault, 0))
+@pytest.mark.security
+def test_a_chain_that_cannot_be_read_is_named_even_if_the_vault_has_never_used_it(pipeline):
+    # The provider of chain 5 serves another chain.
+    settings.QUORATE["ETHEREUM_NODES"][5] = "https://five.example"
     with pytest.raises(ProviderUnavailable, match="chain 5"):
         explain(pipeline)
-    pipeline.coordinator.vault.evm_accounts.all().delete()
+    del settings.QUORATE["ETHEREUM_NODES"][5]
     pipeline.chain.intercept = lambda method, parameters: httpx2.Response(502)
     with pytest.raises(ProviderUnavailable):
         explain(pipeline)

@@ -26,7 +26,7 @@ def end_by_hand():
 
 
 def test_a_restore_wakes_all_nodes_and_a_worker_goes_on_after_each_due_vault(pipeline, monkeypatch):
-    monkeypatch.setattr(state, "wake_nodes", wake := Mock())
+    monkeypatch.setattr(progress, "wake_nodes", wake := Mock())
     monkeypatch.setattr(ending, "_PAUSE", timedelta(days=1))
     state.enter_all(SYSTEM, RestoreCause.LOST_COMMITS)
     assert set(wake.call_args.args[0]) == {each.pk for each in Node.objects.all()}

@@ -33,7 +33,7 @@ def test_a_load_replaces_the_file_only_when_it_has_succeeded(tmp_path):
     with pytest.raises(AssertionError, match="cannot be loaded"):
         manage("restored", "load", __file__)
     with pytest.raises(AssertionError):
-        TODAY.run("-c", KILLED_LOAD, "quorate.restore.state.ask_nodes", str(backup), environment=env)
+        TODAY.run("-c", KILLED_LOAD, "quorate.restore.progress.ask_nodes", str(backup), environment=env)
     assert current.with_suffix(".sqlite3.restoring").exists()
     with closing(sqlite3.connect(current)) as database:
         assert read_names(database) == ["After", "Before"]

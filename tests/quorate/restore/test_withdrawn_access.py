@@ -18,7 +18,7 @@ from quorate.accounts.models import OneTimeCodes, Passkey, ProviderAccount, Prov
 from quorate.accounts.services import invitations, passkeys, passwords, recovery, totp
 from quorate.accounts.services.oidc import linking, provider_sessions
 from quorate.payments.models import AccessCheck, CommitCounter
-from quorate.restore import access, detection
+from quorate.restore import access, detection, state
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment, IssuerKey
@@ -322,26 +322,48 @@ def test_requests_share_one_comparison(team, monkeypatch):
     assert comparison.call_count == 1
 
 
+@pytest.mark.parametrize("command", ["restored enter", "address_allocation stop", "cobo hold-orders"])
+def test_a_restore_by_a_command_ends_the_sessions_and_closes_the_gate_until_one_review(team, command):
+    detection.count_on_commit()
+    team.restore()
+    manage(*command.split())
+    assert "session" not in team.list_access()
+    assert team.api.get("/vaults").status == 503
+    manage("restored", "access", "--reviewed")
+    assert team.api.get("/vaults").status == 200
+
+
 @pytest.mark.parametrize("record_is", ["newer", "restored too", "lost"])
-def test_the_review_opens_unless_the_record_is_newer_than_the_database(team, monkeypatch, record_is):
+def test_after_a_noticed_loss_the_gate_stays_open_only_with_a_newer_record(team, monkeypatch, record_is):
     if record_is == "newer":
         detection.count_on_commit()
     team.restore()
     if record_is == "lost":
         lose_redis(monkeypatch)
+    state.notice_lost_commit(timezone.now())
+    is_open = record_is == "newer"
+    assert (team.api.get("/vaults").status == 200, "session" in team.list_access()) == (is_open, is_open)
+
+
+def test_the_first_request_to_a_copy_without_its_record_closes_the_gate_once(team, monkeypatch):
+    CommitCounter.objects.update(database_identity="another")
+    lose_redis(monkeypatch)
+    assert team.api.get("/vaults").status == 503
+    manage("restored", "access", "--reviewed")
+    state.notice_evidence()
     assert team.api.get("/vaults").status == 200
-    assert bool(manage("restored", "enter")["access_to_review"]) == (record_is != "newer")
 
 
-def test_a_restore_during_an_outage_of_the_record_waits_for_it_and_opens_the_review(team, monkeypatch):
+def test_a_restore_during_an_outage_of_the_record_applies_it_at_the_review(team, monkeypatch):
     WITHDRAWALS["api_key"](team)
     detection.count_on_commit()
     team.restore()
     with monkeypatch.context() as outage:
         stop_record(outage)
-        assert manage("restored", "enter")["access_to_review"]
-        assert access.find_obstacle() == access.UNREADABLE
+        manage("restored", "enter")
+        assert access.find_obstacle() == access.UNREVIEWED
     assert len(list_marker_times()) == 2
+    manage("restored", "access", "--reviewed")
     assert team.api.get("/vaults").status == 401
 
 
@@ -363,7 +385,7 @@ def test_the_record_is_complete_for_a_dump_unless_it_may_have_missed_something(
 def test_only_the_record_of_a_new_database_covers_all_of_its_past(team, monkeypatch):
     assert list_marker_times() == [1]
     # Neither a move nor the loss of the comparison's row is a gap.
-    access.catch_up(is_copy=True)
+    access.catch_up(is_stated=True)
     AccessCheck.objects.all().delete()
     access.catch_up()
     assert list_marker_times() == [1]
@@ -405,24 +427,3 @@ def test_the_operator_removes_stolen_credentials_before_any_request_is_served(te
     assert not team.browser.get("/admin/").wsgi_request.user.is_authenticated
     assert list_events("recovery.credentials_removed") == [(f"user:{team.user.pk}", "")]
     assert recovery.check_code(code=code, address="127.0.0.1").user == team.user
-
-
-def test_each_organisation_confirms_its_own_review(team):
-    own, other = team.organisation, services.create_organisation(actor=SYSTEM, name="Other")
-    services.create_vault(actor=SYSTEM, organisation=other, name="Payroll", type="Org-Controlled")
-    manage("restored", "enter")
-    assert manage("restored", "access", "--confirm", own.pk)["access_to_review"] == [str(other.pk)]
-    assert list_events("access.reviewed") == [(f"organisation:{own.pk}", str(own.pk))]
-
-
-def test_only_an_administrator_confirms_the_review(team):
-    user = services.create_user(actor=SYSTEM, username="olga", password=None)
-    services.add_member(actor=SYSTEM, organisation=team.organisation, user=user, role="operator", name="Olga")
-    manage("restored", "enter")
-    ada, olga = map(recently_logged_in, ("ada", "olga"))
-    page, url = (reverse(f"desk:{name}", args=[team.vault.pk]) for name in ("restore", "review_access"))
-    assert url in ada.get(page).text
-    assert reverse("desk:tools", args=[team.vault.pk]) in ada.get(url).text
-    assert olga.post(url, {"is_reviewed": "on"}).status_code == 403
-    assert [ada.post(url, {"is_reviewed": each}).status_code for each in ("", "on", "on")] == [400, 302, 400]
-    assert url not in ada.get(page).text

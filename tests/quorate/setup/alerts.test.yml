@@ -264,7 +264,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
-              summary: No deposit address is allocated since a restore or failover. See `quorate manage address_allocation`.
+              summary: No deposit address is allocated since a restore or a move. See `quorate manage address_allocation`.
               runbook_url: docs/operators/alerts.md#quorateallocationstopped
   - interval: 1m
     input_series:
@@ -314,6 +314,42 @@ tests:
             exp_annotations:
               summary: Transfers wait for the nodes after a restore. See `quorate manage restored status`.
               runbook_url: docs/operators/alerts.md#quoratevaultrestored
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_access_gate_closed{instance="stuck"}', values: "1x70"}
+      - {series: 'quorate_access_gate_closed{instance="healthy"}', values: "0x70"}
+    alert_rule_test:
+      - alertname: QuorateAccessGateClosed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: critical}
+            exp_annotations:
+              summary: The APIs and the console respond with HTTP 503. See `quorate manage restored access`.
+              runbook_url: docs/operators/alerts.md#quorateaccessgateclosed
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_vaults_restarted{instance="stuck"}', values: "1x70"}
+      - {series: 'quorate_vaults_restarted{instance="healthy"}', values: "0x70"}
+    alert_rule_test:
+      - alertname: QuorateRestartUnconfirmed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: Vaults wait for a node after a restart of the database. See `quorate manage restored status`.
+              runbook_url: docs/operators/alerts.md#quoraterestartunconfirmed
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_database_backup_age_seconds{instance="stuck"}', values: "172800x70"}
+      - {series: 'quorate_database_backup_age_seconds{instance="healthy"}', values: "90000x70"}
+    alert_rule_test:
+      - alertname: QuorateDatabaseBackupOld
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: The database has had no backup for 2d 0h 0m 0s.
+              runbook_url: docs/operators/alerts.md#quoratedatabasebackupold
   - interval: 1m
     input_series:
       - {series: 'quorate_transfers_held{instance="stuck"}', values: "1x70"}

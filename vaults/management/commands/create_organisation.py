@@ -1,6 +1,7 @@
 """The `create_organisation` command, which creates an organisation and its first administrator."""
 
 from typing import Any
+from uuid import UUID
 
 from django.core.management.base import CommandParser
 from django.db import transaction
@@ -18,12 +19,15 @@ class Command(QuorateCommand):
         parser.add_argument("--admin-username", required=True, help="the administrator's login name")
         parser.add_argument("--admin-name", help="the administrator's display name (default: the username)")
         parser.add_argument("--admin-email", help="the administrator's e-mail address")
+        parser.add_argument("--id", type=UUID, help="the id of an organisation that a restore has lost")
 
     def handle(self, *args: Any, **options: Any) -> None:
         username = options["admin_username"]
         password = services.GeneratedPassword()
         with as_command_errors(), transaction.atomic():
-            organisation = services.create_organisation(actor=shell_actor(), name=options["name"])
+            organisation = services.create_organisation(
+                actor=shell_actor(), name=options["name"], id=options["id"]
+            )
             admin = services.create_admin(
                 actor=shell_actor(),
                 organisation=organisation,

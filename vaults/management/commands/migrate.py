@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from django.core.checks import Tags
@@ -10,7 +11,9 @@ from django.core.management.commands import migrate
 from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.recorder import MigrationRecorder
+from redis import RedisError
 
+from foundation.runtime import heartbeats, server_requirements
 from product import PREVIOUS_VERSION, VERSION
 from vaults import upgrades
 from vaults.actors import Actor
@@ -43,6 +46,8 @@ class Command(migrate.Command):
     @fast_migrations()
     def handle(self, *args: Any, **options: Any) -> None:
         only_reads = options["plan"] or options["check_unapplied"]
+        if connection.vendor == "postgresql" and not only_reads:
+            self._check_servers()
         if only_reads or connection.vendor != "postgresql" or not MigrationRecorder(connection).has_table():
             super().handle(*args, **options)
         elif any(upgrades.needs_downtime(*key) for key in list_unapplied()) or upgrades.list_skipped():
@@ -65,6 +70,18 @@ class Command(migrate.Command):
             self.stdout.write(
                 f"These nodes stay offline until they run {PREVIOUS_VERSION} or newer: {outdated}."
             )
+
+    def _check_servers(self) -> None:
+        with connection.cursor() as cursor:
+            problems = list(server_requirements.check_postgres(cursor))
+        # A migration needs no Redis, and /readyz reports its outage.
+        with suppress(RedisError):
+            if client := heartbeats.shared_redis():
+                problems += server_requirements.check_redis(client)
+        if fatal := [each.text for each in problems if each.is_fatal]:
+            raise CommandError(" ".join(["Nothing was migrated.", *fatal]))
+        for problem in problems:
+            self.stderr.write(f"Warning: {problem.text}")
 
     def _migrate_between_requests(self, *args: Any, **options: Any) -> None:
         """Apply each migration as soon as it gets its locks without holding up other transactions."""

@@ -135,6 +135,9 @@ volumeMounts:
   {{- if $values.caBundle.configMap }}
   - {name: ca, mountPath: /etc/quorate-ca, readOnly: true}
   {{- end }}
+  {{- if eq .component "backup" }}
+  - {name: backups, mountPath: /var/backups/quorate}
+  {{- end }}
   {{- with $values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}
   {{- end }}

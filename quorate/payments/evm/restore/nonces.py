@@ -1,6 +1,5 @@
 """The comparison of the nodes' reports with the nonces that a restored vault has used."""
 
-import logging
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator
@@ -12,7 +11,6 @@ from django.db.models import Max, Min, Q
 from django.dispatch import Signal
 
 from mpc.xpub import HARDENED
-from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm import accounts, addresses
 from quorate.payments.evm.provider import RpcProvider, configured_chains, parse_quantity
 from quorate.payments.evm.tracking.inclusion import nonce_sought
@@ -24,8 +22,6 @@ from tss.models import State
 from vaults.models import Curve
 from wire.address_list import MAX_COUNT
 from wire.signing.conflict_keys import evm_payments
-
-logger = logging.getLogger(__name__)
 
 # This is sent with the arguments `vault`, `chain_id` and `since`. A receiver returns the watched addresses
 # that have sent a transaction since that time.
@@ -47,19 +43,7 @@ def explain_unknown_nonces(restore: VaultRestore) -> str:
     free = addresses.read_state(vault).lowest_free
     firsts = sorted({0, free - MAX_COUNT, min(free, HARDENED - MAX_COUNT)})
     senders = [each for first in firsts for each in accounts.list_senders(vault, MAX_COUNT, first)]
-    sentences, outages = list[str](), list[ProviderUnavailable]()
-    for chain_id in chains:
-        try:
-            check = _ChainCheck(restore, chain_id)
-        except ProviderUnavailable as outage:
-            outages.append(outage)
-            # One dead provider must not stop the vaults that have never used its chain.
-            if len(outages) == len(chains) or vault.evm_accounts.filter(chain_id=chain_id).exists():
-                raise
-            logger.warning("vault %s was not compared with chain %d: %s", vault.pk, chain_id, outage.message)
-        else:
-            sentences += check.explain(senders)
-    return " ".join(sentences)
+    return " ".join(each for chain_id in chains for each in _ChainCheck(restore, chain_id).explain(senders))
 
 
 class _ChainCheck:

@@ -39,7 +39,7 @@ def _track(account: Account) -> timedelta | None:
     errors: list[ProviderUnavailable] = []
     has_more = False
     state.notice_evidence()
-    is_restored = state.select_open().filter(vault=account.vault_id).exists()
+    is_restored = state.is_restored(account.vault_id)
     try:
         with _collect_outage(errors):
             if not is_restored:

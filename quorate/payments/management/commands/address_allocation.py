@@ -27,9 +27,7 @@ class Command(QuorateCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         actions.add_parser("stop", help="do the same as `restored enter`, which stops it in all vaults")
-        actions.add_parser(
-            "resume", help="state that a failover or a move of the database has lost no commit"
-        )
+        actions.add_parser("resume", help="state that a restart, a failover or a move has lost no commit")
         start = actions.add_parser("start", help="state the first free index of one vault")
         start.add_argument("--vault", required=True, help="the vault's id")
         start.add_argument(

@@ -1,0 +1,100 @@
+"""The wait for evidence that a database which has restarted or failed over is not behind.
+
+A snapshot of a whole machine takes Postgres and Redis back together, and then looks like a reboot. Only the
+nodes can tell the two apart (`node_api`). A wait changes no transfer and no request, and ends without a trace
+unless the nodes prove a loss.
+"""
+
+import logging
+from datetime import datetime
+from uuid import UUID
+
+from django.apps import apps
+from django.db import connection
+from django.db.models import QuerySet
+from django.utils import timezone
+
+from quorate.payments.models import BaseCounter, RestartWait, VaultRestore
+from quorate.restore import detection, guard, progress
+from vaults.models import Node, NodeKind, RootKey
+
+logger = logging.getLogger(__name__)
+
+# Every restore changes this: a dump creates new tables, and restored files need a start of the server.
+_INSTANCE = """concat_ws(
+    '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
+    'payments_accesscheck'::regclass::oid
+)"""
+_IS_WAITING = """
+SELECT EXISTS (SELECT FROM payments_restartwait WHERE vault_id = %s AND (stops_signing OR %s))
+    OR EXISTS (SELECT FROM payments_accesscheck WHERE instance NOT IN ('', {}))
+"""
+
+
+def name_instance() -> str:
+    """Return the SQL expression that names the running database."""
+    return _INSTANCE if connection.vendor == "postgresql" else "'sqlite'"
+
+
+def is_waiting(vault_id: UUID, *, to_allocate: bool = False) -> bool:
+    """Return whether the vault waits, or whether a restart of the database has yet to be judged."""
+    if connection.vendor != "postgresql":
+        return False
+    with connection.cursor() as cursor:
+        cursor.execute(_IS_WAITING.format(_INSTANCE), [vault_id, to_allocate])
+        return bool(cursor.fetchone()[0])
+
+
+def judge_restart(previous_identity: str, *, is_redis_unbroken: bool) -> None:
+    """Begin the waits that a new instance of the database needs, in the caller's transaction."""
+    identity = guard.database_identity()
+    before, now = guard.read_timeline(previous_identity), guard.read_timeline(identity)
+    # The marks in a Redis that has kept running show a restore of the same timeline.
+    if is_redis_unbroken and now and before in (now, ""):
+        return
+    if previous_identity and guard.copy_identity(previous_identity) == guard.copy_identity(identity):
+        # The wait guards the counters in place of their identity, and unlike that, it ends by itself.
+        for model in (each for each in apps.get_models() if issubclass(each, BaseCounter)):
+            model._default_manager.filter(database_identity=previous_identity).update(
+                database_identity=identity
+            )
+    is_failover = bool(before and now) and before != now
+    _begin(stops_signing=not (is_failover or is_redis_unbroken))
+
+
+def _begin(*, stops_signing: bool) -> None:
+    restored = VaultRestore.objects.filter(ended_at=None).values("vault")
+    keyed = RootKey.objects.exclude(vault__in=restored).values_list("vault", flat=True).distinct()
+    times = {"entered_at": timezone.now(), "complete_until": detection.load_counter().counted_at}
+    rows = [RestartWait(vault_id=each, stops_signing=stops_signing, **times) for each in keyed]
+    # A wait from an earlier restart keeps its time, but the answers to it no longer count.
+    RestartWait.objects.bulk_create(
+        rows,
+        update_conflicts=True,
+        unique_fields=["vault"],
+        update_fields=["entered_at", *["stops_signing"] * stops_signing],
+    )
+    if rows:
+        progress.ask_nodes(Node.objects.all())
+        logger.warning("The database has restarted, and %d vaults wait for their nodes.", len(rows))
+
+
+def accept_witness(node: Node, question: datetime, running_since: datetime) -> None:
+    """End the waits of the node's organisation, if the node would have seen the commits that may be lost.
+
+    A node that has started since may have come back with the same snapshot, and so may a service signer.
+    """
+    is_service = node.kind == NodeKind.SERVICE or node.holder_card.get("kind") == "service"
+    if not (is_service or node.retired_at):
+        _select_own(node).filter(entered_at__lt=question, complete_until__gte=running_since).delete()
+
+
+def end_answered(node: Node) -> None:
+    """End the waits of the node's organisation for which a quorum has answered."""
+    for wait in _select_own(node).select_related("vault"):
+        if not progress.explain_silence(wait, progress.list_quorums(wait)):
+            RestartWait.objects.filter(pk=wait.pk, entered_at=wait.entered_at).delete()
+
+
+def _select_own(node: Node) -> QuerySet[RestartWait]:
+    return RestartWait.objects.filter(vault__organisation=node.organisation_id)
