@@ -2,7 +2,7 @@
 
     .venv-dev/bin/python -m benchmarks.browser_wallet [--runs N]
 
-First install Node.js with `python3 -m bin._bootstrap node`. Results are medians in milliseconds. The
+First install Node.js with `python3.14 -m bin._bootstrap node`. Results are medians in milliseconds. The
 processor time is that of the device alone, and is not available in browsers.
 """
 

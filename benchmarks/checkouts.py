@@ -1,6 +1,6 @@
 """Helpers for benchmarks that compare checkouts of Quorate in one run.
 
-Each checkout needs its own `.venv` (`python3 -m bin._bootstrap run`). All checkouts run at the same time and
+Each checkout needs a `.venv` (`python3.14 -m bin._bootstrap run`). All checkouts run at the same time and
 are measured in short turns, so a change in the machine's speed affects them alike.
 """
 

@@ -1,6 +1,6 @@
 """Benchmark of transfers per minute from one account, with real processes, Postgres, Redis and anvil.
 
-    python3 -m bin._bootstrap run node differential
+    python3.14 -m bin._bootstrap run node differential
     .venv/bin/python -m benchmarks.transfer_throughput [--transfers 200] [--runs 3] [--web-processes 2]
 
 A run submits its transfers at once, each on its own connection. The key is 2-of-3, and the nodes approve by a

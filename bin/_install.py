@@ -318,4 +318,5 @@ if __name__ == "__main__":
     # The services run as other users, and the new environment must not import from this checkout.
     os.umask(0o022)
     os.environ.pop("PYTHONPATH", None)
+    os.environ["QUORATE_DISTRIBUTION"] = "1"
     sys.exit(main(sys.argv[1:]))

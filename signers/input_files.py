@@ -67,3 +67,12 @@ def split_lines(data: bytes, name: str) -> list[bytes]:
         return read_lines(data)
     except UserInputError as error:
         raise NodeError("bad_encoding", f"{name} {error}") from None
+
+
+def exists(path: Path) -> bool:
+    """Return whether a file exists. Unlike `Path.exists`, this raises OSError if that cannot be told."""
+    try:
+        path.stat()
+    except FileNotFoundError, NotADirectoryError:
+        return False
+    return True

@@ -22,16 +22,16 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests install Postgres, Redis and browsers under Debian's package names.
     container:
-      image: debian:12
+      image: python:3.14-bookworm
       options: --init --shm-size=2g
     env:
       LANG: C.UTF-8
     steps:
-      - name: Install Git and Python
+      - name: Install Git and the build tools
         run: |
           apt-get update
           apt-get install --yes --no-install-recommends \
-            build-essential ca-certificates curl git openssl procps python3 python3-venv
+            build-essential ca-certificates curl git openssl procps
           # The checkout belongs to the runner's user, and the container runs as root.
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
           git config --system --add safe.directory "$GITHUB_WORKSPACE/.git"

@@ -29,7 +29,10 @@ Each variable NAME may instead come from the file that NAME_FILE points to.
 """
 
 import re
+from email.utils import formataddr
 from urllib.parse import urlsplit
+
+from django.utils.encoding import punycode
 
 from config.database import postgres_settings
 from config.environment import (
@@ -164,9 +167,11 @@ MAILERS = {
     }
 }
 if _email_host:
-    DEFAULT_FROM_EMAIL = require_text("EMAIL_FROM")
-    if not re.fullmatch(r"[^@\n]+@[^@\s]+", DEFAULT_FROM_EMAIL):
+    _sender = re.fullmatch(r"(?:(.*?) *<)?([!-;=?A-~]+)@([^@\s<>]+)(?(1)>)", require_text("EMAIL_FROM"))
+    if not _sender:
         raise InvalidSetting("EMAIL_FROM must be an e-mail address.")
+    # Django refuses a name with a period or a comma unless it is quoted.
+    DEFAULT_FROM_EMAIL = formataddr(((_sender[1] or "").strip('"'), f"{_sender[2]}@{punycode(_sender[3])}"))
 
 _min_software = read_text("MIN_SOFTWARE", QUORATE["MIN_SOFTWARE"])
 if not parse_version(_min_software):

@@ -22,6 +22,7 @@ from quorate.dashboard.models import DeletionLetter, FreezeLetter, Letter, Lette
 from quorate.emails import alert_emails, offline_emails
 from quorate.emails.sending import email_job, retry_delay
 from quorate.status.node_setup import may_get_code, node_page_url
+from quorate.webhooks import smtp_errors
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, Freeze, Refusal, State, TssRequest, Voter
 from tss.reports.advice import advise, get_code, load_current_refusals
 from tss.reports.advice_table import DECIDE_ON_NODE
@@ -138,7 +139,7 @@ def _send(lease: Lease[Any]) -> timedelta | None:
         return None
     try:
         message.send()
-    except OSError as error:  # The errors of smtplib are also OSErrors.
+    except smtp_errors.SEND_ERRORS as error:
         return retry_delay(f"E-mail {email.pk}", email.attempts, error)
     leased_row.update(sent_at=timezone.now())
     return None

@@ -60,7 +60,7 @@ def _send(lease: Lease[Invitation]) -> timedelta | None:
         if leased_row.exclude(sealed_code=b"").update(delivery=Delivery.SENDING, sealed_code=b""):
             connection.send_messages([_build_message(invitation, code)])
             leased_row.update(delivery=Delivery.SENT)
-    except OSError as error:  # The errors of smtplib are also OSErrors.
+    except smtp_errors.SEND_ERRORS as error:
         if not _is_permanent(error):
             leased_row.update(delivery=Delivery.QUEUED, sealed_code=invitation.sealed_code)
             return retry_delay(f"Invitation {invitation.pk}", invitation.attempts, error)
@@ -76,11 +76,13 @@ def _send(lease: Lease[Invitation]) -> timedelta | None:
 JOB = email_job("invitations", Invitation.objects.filter(delivery=Delivery.QUEUED), _send)
 
 
-def _is_permanent(error: OSError) -> bool:
+def _is_permanent(error: Exception) -> bool:
     """Return whether the recipient or the message was refused for good. Wrong SMTP settings can be fixed."""
     if isinstance(error, smtplib.SMTPRecipientsRefused):
         return all(status >= 500 for status, _ in error.recipients.values())
-    return isinstance(error, smtplib.SMTPDataError) and error.smtp_code >= 500
+    # A certificate's error is a ValueError too, and can be fixed.
+    is_bad_address = not isinstance(error, OSError)
+    return is_bad_address or (isinstance(error, smtplib.SMTPDataError) and error.smtp_code >= 500)
 
 
 def _build_message(invitation: Invitation, code: str) -> EmailMessage:

@@ -26,7 +26,7 @@ def email_job[R: Model](
     return Job(name, Queue.DELIVERIES, select, send, due_at="due_at", threads=lambda: 4, counter="attempts")
 
 
-def retry_delay(subject: str, attempts: int, error: OSError) -> timedelta:
+def retry_delay(subject: str, attempts: int, error: Exception) -> timedelta:
     """Log that the mail server has not accepted an e-mail, and return the pause before the next attempt."""
     delay, reason = (
         min(_MAX_RETRY_DELAY_S, _FIRST_RETRY_DELAY_S * 2 ** (attempts - 1)),

@@ -144,7 +144,7 @@ def _email_administrators(endpoint: WebhookEndpoint, reason: str) -> None:
     for address in addresses:
         try:
             send_mail("A webhook endpoint was disabled", text, None, [address])
-        except OSError as error:  # The errors of smtplib are also OSErrors.
+        except smtp_errors.SEND_ERRORS as error:
             logger.warning(
                 "an e-mail about the disabled webhook endpoint %s was not sent: %s",
                 endpoint.pk,

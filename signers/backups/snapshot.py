@@ -21,6 +21,7 @@ from signers.checks.rules.toml_file import MAX_FILE_BYTES
 from signers.checks.share_sets.erasure_rules import Reason
 from signers.checks.share_sets.retired_shares import examine
 from signers.errors import NodeError
+from signers.input_files import exists
 from signers.platforms import files
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.store.engine.database import StorageErrors
@@ -176,5 +177,5 @@ def read_node_state(node: SignerNode) -> BackupContents:
 
 def _policy_text(path: Path) -> str:
     # A backup must succeed even if the policy file is too large or is not valid text.
-    data = path.read_bytes()[:MAX_FILE_BYTES] if path.exists() else b""
+    data = path.read_bytes()[:MAX_FILE_BYTES] if exists(path) else b""
     return data.decode("utf-8", "replace").replace("\0", "\ufffd")

@@ -13,6 +13,7 @@ import click
 import product
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
+from signers.input_files import exists
 from signers.platforms import desktop, processes
 from signers.store.engine import encryption, external_key_command
 from signers.store.engine.encryption import KEY_FILE, UnlockSecret
@@ -116,7 +117,7 @@ class CliContext:
 
         Raises NodeError `not_initialised` if there is no store and `create` is false.
         """
-        if not (create or self.database or (self.state / DATABASE_FILE).exists()):
+        if not (create or self.database or exists(self.state / DATABASE_FILE)):
             raise NodeError(
                 "not_initialised", f"there is no node in {self.state}: run `init` or `join` first"
             )

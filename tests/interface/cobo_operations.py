@@ -20,7 +20,7 @@ _OPERATION = re.compile(r"def _(\w+)_serialize\(.*?method='(\w+)',\s+resource_pa
 def list_operations(api="*"):
     """Return the name, the HTTP method and the path of each operation of the newest locked SDK."""
     files = sorted(ROOT.glob(f".venv-cobo-waas2/lib/*/site-packages/cobo_waas2/api/{api}_api.py"))
-    assert files, "Run `python3 -m bin._bootstrap cobo-waas2` first."
+    assert files, "Run `python3.14 -m bin._bootstrap cobo-waas2` first."
     return [found for file in files for found in _OPERATION.findall(file.read_text())]
 
 

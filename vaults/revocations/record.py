@@ -42,7 +42,9 @@ def read() -> dict[str, int]:
         if connection.vendor == "postgresql":
             rows = _redis().zrangebyscore(f"quorate:{_NAME}", 1, _MAX_TIME, withscores=True)
         else:
-            lines = _file().read_bytes() if _file().exists() else b""
+            lines = b""
+            with suppress(FileNotFoundError):
+                lines = _file().read_bytes()
             rows = [(entry, int(time)) for entry, time in re.findall(rb"(?m)^(.+) (\d{1,16})$", lines)]
     pairs = sorted((int(time), entry.decode("latin-1")) for entry, time in rows)
     return {entry: time for time, entry in pairs if _ENTRY.fullmatch(entry) and time <= _MAX_TIME}

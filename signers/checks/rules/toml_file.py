@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Annotated, Any, ClassVar, Self
 
 from signers.errors import NodeError
-from signers.input_files import decode_text, read_file
+from signers.input_files import decode_text, exists, read_file
 from wire.codec import record
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec, Record
@@ -92,7 +92,7 @@ def read_toml[T: TomlTable](path: Path, record_class: type[T]) -> T | None:
 
     Raises NodeError bad_policy, which names the faulty entry.
     """
-    if not path.exists():
+    if not exists(path):
         return None
     try:
         data = read_file(path, MAX_FILE_BYTES)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from mpc.encoding import HASH_SIZE
 from signers.errors import NodeError
+from signers.input_files import exists
 from signers.platforms import files
 from signers.store.engine.database import STORAGE_FAILED
 
@@ -55,7 +56,7 @@ class BanFile:
             self._write(slots.index(_encode_slot(ban)), _EMPTY)
 
     def _slots(self) -> list[bytes]:
-        data = self._path.read_bytes() if self._path.exists() else b""
+        data = self._path.read_bytes() if exists(self._path) else b""
         return [data[at : at + _SLOT] for at in range(0, len(data) - _SLOT + 1, _SLOT)]
 
     def _write(self, number: int, slot: bytes) -> bool:

@@ -3,6 +3,7 @@
 A value that can mean only one thing is accepted. An error names the variable and never shows its value.
 """
 
+import email.policy
 import os
 import runpy
 import secrets
@@ -203,6 +204,17 @@ def test_unsafe_value_is_refused_by_name(name, value, load_settings):
 def test_unambiguous_variants_of_a_setting_are_normalised(variables, name, expected, load_settings):
     settings = load_settings(**variables)
     assert settings.get(name, settings["QUORATE"].get(name)) == expected
+
+
+@pytest.mark.parametrize(
+    ("typed", "name"),
+    [("", ""), ("Example Ltd. ", "Example Ltd."), ('"Doe, J" ', "Doe, J"), ("Zürich AG", "Zürich AG")],
+)
+def test_the_senders_name_needs_no_quotes(typed, name, load_settings):
+    sender = f"{typed}<q@example.com>"
+    normalised = load_settings(EMAIL_HOST="mail.example", EMAIL_FROM=sender)["DEFAULT_FROM_EMAIL"]
+    header = email.policy.default.header_factory("From", normalised)
+    assert (header.defects, header.addresses[0].display_name) == ((), name)
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,7 @@ CASES = {"solana": (1000, 100_000), "ethereum": (400, 20_000), "bitcoin": (300, 
 def chain(request, monkeypatch, tmp_path):
     """Return the name of a chain and its model, which needs the packages of the differential environment."""
     packages = [*map(str, ENVIRONMENT.glob("lib/python*/site-packages"))]
-    assert packages, "run `python3 -m bin._bootstrap node differential` first, as bin/test --all does"
+    assert packages, "run `python3.14 -m bin._bootstrap node differential` first, as bin/test --all does"
     monkeypatch.setattr(sys, "path", [*sys.path, *packages])
     # The verifier's Keccak in Python would take most of the time.
     monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))

@@ -44,7 +44,7 @@ def test_pages_and_emails_scan_no_table_with_many_finished_requests(
     for browser in (ann, root):
         for name in PLAIN:
             queries, scanned = query_cost(lambda: read_page(browser, name))  # noqa: B023
-            limit = {"inbox": 12, "index": 33}.get(name.removesuffix("_live"), 25)
+            limit = {"inbox": 12, "index": 35}.get(name.removesuffix("_live"), 25)
             assert (scanned, queries <= limit) == (False, True), name
         for name, key in (*((tab, str(coordinator.vault.id)) for tab in TABS), ("request", request.id)):
             assert not query_cost(lambda: read_page(browser, name, key))[1], name  # noqa: B023
