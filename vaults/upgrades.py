@@ -89,8 +89,8 @@ def finish(actor: Actor) -> None:
         row.finished_at = timezone.now()
         row.save()
         actor.record_audit_event("upgrade.finished", f"upgrade:{row.version}", {"version": row.version})
-    if skipped:
-        # Releases before 0.7.0 withdraw access without recording it, so a restore could revive it unnoticed.
+    if rows:
+        # Earlier releases withdraw some access without recording it, so a restore could revive it unnoticed.
         changes.mark_gap()
 
 

@@ -523,6 +523,8 @@ class AccessCheck(models.Model):
     instance = models.CharField(max_length=200, blank=True)
     # This is `guard.database_identity()` at that comparison, by which a failover differs from a restart.
     database_identity = models.CharField(max_length=100, blank=True, default="", db_default="")
+    # This is the time of the last counted commit before that database started.
+    complete_until = models.DateTimeField(null=True, blank=True)
     # No request is served until the operator has reviewed access.
     awaits_operator = models.BooleanField(default=False)
 
@@ -573,6 +575,8 @@ class RestartWait(models.Model):
     entered_at = models.DateTimeField()
     # After a failover, only the allocation of addresses waits.
     stops_signing = models.BooleanField()
+    # These nodes were in contact at `complete_until`, so they would have seen later commits.
+    witnesses = models.JSONField(default=list)
 
     def __str__(self) -> str:
         return f"{self.vault_id} since {self.entered_at}"

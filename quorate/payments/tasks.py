@@ -2,13 +2,14 @@
 
 from celery import shared_task
 
-from foundation.runtime import jobs
+from foundation.runtime import jobs, polling
 from foundation.runtime.task_queue import Queue
 from quorate.payments.evm import balance_cache
 from quorate.payments.evm.sweeps import worker as sweep_worker
 from quorate.payments.evm.tracking import worker
 from quorate.payments.evm.wakeups import TRACK
-from quorate.restore import access, detection, ending, state
+from quorate.payments.models import RestartWait
+from quorate.restore import access, detection, ending, restarts, state
 
 # Importing a job registers it.
 __all__ = ["ending", "sweep_worker"]
@@ -35,4 +36,9 @@ def poll_due_chains() -> None:
     state.notice_evidence()
     # The comparison refills a record of withdrawn access that Redis has lost, even if no request arrives.
     each_minute = [detection.select_due_counter()]
-    jobs.poll(Queue.CHAINS, {access.find_obstacle: each_minute, detection.count_on_commit: each_minute})
+    work: polling.Work = {
+        access.find_obstacle: [*each_minute, restarts.select_unjudged()],
+        detection.count_on_commit: each_minute,
+        restarts.end_answered: [RestartWait.objects.all()],
+    }
+    jobs.poll(Queue.CHAINS, work)

@@ -5,11 +5,13 @@ marker. A Redis that has restarted may have missed or forgotten entries. That is
 has lost nothing refills the record first, and adds an entry for the new server.
 """
 
+from datetime import datetime, timedelta
 from typing import Any
 from uuid import uuid4
 
 from django.db import ProgrammingError, connection, transaction
 from django.db.models import QuerySet
+from django.utils import timezone
 
 from quorate.payments.models import AccessCheck
 from quorate.restore import detection, guard, restarts
@@ -19,6 +21,7 @@ from vaults.models import AccessChange
 from vaults.revocations import changes, kinds, record
 
 _ACTOR = Actor.system("restore")
+_RECENT = timedelta(days=7)
 _STATUS = """
 SELECT {}, {}, (SELECT instance FROM payments_accesscheck),
     (SELECT awaits_operator FROM payments_accesscheck), (SELECT database_identity FROM payments_accesscheck),
@@ -94,8 +97,10 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
     is_current = guard.read_mark(counter.key) >= counter.count + (not is_copy and not _is_copy())
     since = _find_marker_time(recorded)
     covers_backup = since is not None and since <= counter.counted_at.timestamp() * 10**6
-    # Releases before 0.7.0 record nothing, and an interrupted `migrate` has not marked that gap yet.
-    is_complete = is_current and covers_backup and not upgrades.list_skipped()
+    # Earlier releases record less, and only the end of the upgrade marks that gap.
+    is_complete = (
+        is_current and covers_backup and upgrades.is_finished("0.8.0") and not upgrades.list_skipped()
+    )
     is_complete = is_complete and not _was_interrupted(server, recorded)
     return _catch_up(server, recorded, has_gap=not is_complete, is_announced=True), is_complete
 
@@ -119,8 +124,10 @@ def _catch_up(server: str, recorded: dict[str, int], *, has_gap: bool, is_announ
 def _note_instance(check: AccessCheck, *, is_redis_unbroken: bool, is_announced: bool = False) -> None:
     """Store which database runs now, and judge its restart. The caller has locked the row."""
     instance = _read_status()[0]
-    if check.instance not in ("", instance) and not is_announced:
-        restarts.judge_restart(check.database_identity, is_redis_unbroken=is_redis_unbroken)
+    if check.instance not in ("", instance):
+        AccessCheck.objects.update(complete_until=detection.load_counter().counted_at)
+        if not is_announced:
+            restarts.judge_restart(check.database_identity, is_redis_unbroken=is_redis_unbroken)
     AccessCheck.objects.update(instance=instance, database_identity=guard.database_identity())
 
 
@@ -153,10 +160,11 @@ def is_gate_closed() -> bool:
     return AccessCheck.objects.filter(awaits_operator=True).exists()
 
 
-def has_restarted() -> bool:
-    """Return whether the running database is another than the one that was last compared."""
-    instance, _, compared, *_ = _read_status()
-    return compared not in (None, "", instance)
+def find_recent_restart() -> datetime | None:
+    """Return the time of the last commit before a recent start of Postgres, which may have been a restore."""
+    since = AccessCheck.objects.values_list("complete_until", flat=True).first()
+    is_recent = connection.vendor == "postgresql" and restarts.read_start() > timezone.now() - _RECENT
+    return since if is_recent else None
 
 
 @transaction.atomic

@@ -5,13 +5,14 @@ import os
 import re
 from pathlib import Path
 
+from django.apps import apps
 from django.db import connection
 from django.utils import timezone
 
 from quorate.payments.models import CommitCounter
 from quorate.restore import access, detection, guard, postgres_dump, postgres_programs, sqlite_dump
 from vaults.errors import wrong_state
-from vaults.models import Organisation
+from vaults.models import Organisation, RootKey
 
 KEPT_DAYS = 14
 _NAME = re.compile(r"quorate-(\d{8})T\d{6}Z\.dump")
@@ -27,17 +28,23 @@ def choose_file(path: Path) -> Path:
     return [path, *(list_backups(path) if path.is_dir() else ())][-1]
 
 
+def has_keys() -> bool:
+    """Return whether the database has a vault's key or an embedded wallet."""
+    return RootKey.objects.exists() or apps.get_model("waas", "Wallet").objects.exists()
+
+
 def make_backup(folder: Path, *, kept_days: int = KEPT_DAYS, is_daily: bool = False) -> Path | None:
     """Write a backup, and delete those of all but the newest `kept_days` days.
 
-    Returns None if the coordinator was never used. With `is_daily`, returns today's backup if there is one.
+    Returns None if there is nothing to back up. With `is_daily`, returns today's backup if there is one.
     Raises ServiceError 2029 or OSError.
     """
     if connection.vendor == "postgresql":
         postgres_dump.require_direct()
     if guard.is_loading():
         raise wrong_state(access.UNFINISHED)
-    if not Organisation.objects.exists():
+    # The daily backups of a new installation would displace those that were copied back to it.
+    if not (has_keys() if is_daily else Organisation.objects.exists()):
         return None
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(folder, os.O_RDONLY)

@@ -19,7 +19,7 @@ from quorate.payments.models import BaseCounter, CommitCounter, RestoreCause
 from quorate.restore import access, detection, guard, postgres_dump, sqlite_dump, state
 from vaults.actors import Actor
 from vaults.errors import wrong_state
-from vaults.models import Organisation, Vault
+from vaults.models import Organisation, RootKey
 from vaults.revocations import record
 
 _OTHER_KEY = (
@@ -100,6 +100,9 @@ def compare_secret_key() -> str:
 def _choose_format(file: Path) -> Any:
     if not file.exists():
         raise wrong_state(f"The file {file} does not exist.")
+    if file.is_dir() and not (file / "toc.dat").exists():
+        # The newest backup may be from after the damage, or from a new and empty installation.
+        raise wrong_state(f"{file} is a folder, and no dump. Name one backup's file.")
     return postgres_dump if connection.vendor == "postgresql" else sqlite_dump
 
 
@@ -117,15 +120,15 @@ def _require_unused_redis() -> None:
 
 
 def _check_vaults(present: Mapping[UUID, str], named: Sequence[str]) -> None:
-    kept = set(Vault.objects.values_list("pk", flat=True))
+    kept = set(RootKey.objects.values_list("vault", flat=True))
     lost = {str(key): name for key, name in present.items() if key not in kept}
     if unknown := [each for each in named if each not in (*lost, *lost.values())]:
         raise wrong_state(
-            f"The dump lacks no vault {unknown[0]} of the present database. Check --without-vault."
+            f"The dump lacks no key of a vault {unknown[0]} of the present database. Check --without-vault."
         )
     if unnamed := [f"{name} ({key})" for key, name in lost.items() if not {key, name} & {*named}]:
         raise wrong_state(
-            f"The dump lacks these vaults of the present database, which have a key: {', '.join(unnamed)}."
+            f"The dump lacks the keys of these vaults of the present database: {', '.join(unnamed)}."
             " Check that it is from this installation. If it is only older than they are, name each with"
             " --without-vault. Their holders' nodes can then bring the keys back."
         )

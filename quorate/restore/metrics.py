@@ -7,6 +7,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 
 from foundation.runtime import db_clock
 from quorate.payments.models import CommitCounter, RestartWait
+from quorate.restore.backups import has_keys
 from quorate.restore.state import select_open
 from vaults.models import Organisation
 
@@ -14,10 +15,11 @@ from vaults.models import Organisation
 def collect() -> Iterator[Metric]:
     """Yield the age of the newest backup, and the numbers of vaults that wait for their nodes."""
     since = CommitCounter.objects.values_list("backed_up_at", flat=True).first()
-    since = since or Organisation.objects.aggregate(first=Min("created_at"))["first"]
+    if since is None and has_keys():
+        since = Organisation.objects.aggregate(first=Min("created_at"))["first"]
     yield GaugeMetricFamily(
         "quorate_database_backup_age_seconds",
-        "Seconds since `backup make` last succeeded, or else since the first organisation was created.",
+        "Seconds since `backup make` last succeeded, or since the installation if keys lack a backup.",
         value=int((db_clock.now() - since).total_seconds()) if since else 0,
     )
     yield GaugeMetricFamily(

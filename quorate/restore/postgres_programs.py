@@ -15,13 +15,13 @@ from django.db import connection
 from vaults.errors import wrong_state
 
 _ARCHIVE, _GZIP = b"PGDMP", b"\x1f\x8b"
-_TAR_MAGIC = slice(257, 262)
+_TAR_MAGIC, _TAR_END = slice(257, 262), bytes(1024)
 # These releases of Postgres introduced the archive formats that `pg_restore` 15 cannot read.
 _RELEASES = {"1.15": "16", "1.16": "17"}
 
 
-def write_dump(file: Path) -> None:
-    """Dump the coordinator's database into a file, in the custom format. Raises ServiceError 2029."""
+def check_pg_dump() -> None:
+    """Raise ServiceError 2029 unless the installed `pg_dump` can dump the coordinator's server."""
     _require("pg_dump")
     connection.ensure_connection()
     info = connection.connection.info
@@ -31,6 +31,12 @@ def write_dump(file: Path) -> None:
             f"pg_dump {version[1]} is too old for this server. Install the package postgresql-client in"
             f" version {needed} or newer."
         )
+
+
+def write_dump(file: Path) -> None:
+    """Dump the coordinator's database into a file, in the custom format. Raises ServiceError 2029."""
+    check_pg_dump()
+    info = connection.connection.info
     # The libpq of psycopg reports defaults that an older pg_dump does not know.
     named = {*connection.settings_dict["OPTIONS"], "sslmode", "sslrootcert", "sslcert", "sslkey"} - {
         "service"
@@ -65,6 +71,10 @@ def read_script(file: Path) -> Generator[bytes]:
         if not file.is_dir():
             with file.open("rb") as dump:
                 start = dump.read(_TAR_MAGIC.stop)
+                dump.seek(max(0, file.stat().st_size - len(_TAR_END)))
+                # pg_restore can loop for ever on a tar archive that was cut off.
+                if start[_TAR_MAGIC] == b"ustar" and dump.read() != _TAR_END:
+                    raise EOFError("it was cut off")
         if start.startswith(_ARCHIVE) or start[_TAR_MAGIC] == b"ustar":
             yield from _convert(file)
         else:

@@ -6,20 +6,23 @@ unless the nodes prove a loss.
 """
 
 import logging
-from datetime import datetime
+from collections import defaultdict
+from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.apps import apps
 from django.db import connection
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
+from django.db.models.expressions import RawSQL
 from django.utils import timezone
 
-from quorate.payments.models import BaseCounter, RestartWait, VaultRestore
+from quorate.payments.models import AccessCheck, BaseCounter, RestartWait, VaultRestore
 from quorate.restore import detection, guard, progress
-from vaults.models import Node, NodeKind, RootKey
+from vaults.models import Node, NodeKind, RootKey, Vault
 
 logger = logging.getLogger(__name__)
 
+_CONTACT = timedelta(minutes=2)
 # Every restore changes this: a dump creates new tables, and restored files need a start of the server.
 _INSTANCE = """concat_ws(
     '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
@@ -34,6 +37,19 @@ SELECT EXISTS (SELECT FROM payments_restartwait WHERE vault_id = %s AND (stops_s
 def name_instance() -> str:
     """Return the SQL expression that names the running database."""
     return _INSTANCE if connection.vendor == "postgresql" else "'sqlite'"
+
+
+def select_unjudged() -> QuerySet[AccessCheck]:
+    """Select the row of the last comparison, if the database has restarted since."""
+    return AccessCheck.objects.exclude(instance="").exclude(instance=RawSQL(name_instance(), ()))  # noqa: S611
+
+
+def read_start() -> datetime:
+    """Return when Postgres has started."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT pg_postmaster_start_time()")
+        started: datetime = cursor.fetchone()[0]
+    return started
 
 
 def is_waiting(vault_id: UUID, *, to_allocate: bool = False) -> bool:
@@ -58,15 +74,29 @@ def judge_restart(previous_identity: str, *, is_redis_unbroken: bool) -> None:
             model._default_manager.filter(database_identity=previous_identity).update(
                 database_identity=identity
             )
-    is_failover = bool(before and now) and before != now
+    # A recovery from a backup begins a timeline too, but only a standby was running at the last commit.
+    is_failover = (
+        bool(before and now) and before != now and read_start() <= detection.load_counter().counted_at
+    )
     _begin(stops_signing=not (is_failover or is_redis_unbroken))
 
 
 def _begin(*, stops_signing: bool) -> None:
     restored = VaultRestore.objects.filter(ended_at=None).values("vault")
-    keyed = RootKey.objects.exclude(vault__in=restored).values_list("vault", flat=True).distinct()
+    keyed = Vault.objects.filter(pk__in=RootKey.objects.values("vault")).exclude(pk__in=restored)
     times = {"entered_at": timezone.now(), "complete_until": detection.load_counter().counted_at}
-    rows = [RestartWait(vault_id=each, stops_signing=stops_signing, **times) for each in keyed]
+    witnesses = defaultdict(list)
+    in_contact = Node.objects.filter(last_seen_at__gte=times["complete_until"] - _CONTACT, retired_at=None)
+    for node in in_contact.exclude(kind=NodeKind.SERVICE):
+        # A restored database may not know a node's kind, but its card does.
+        if node.holder_card.get("kind") != "service":
+            witnesses[node.organisation_id].append(node.pk)
+    rows = [
+        RestartWait(
+            vault_id=vault_id, stops_signing=stops_signing, witnesses=witnesses[organisation_id], **times
+        )
+        for vault_id, organisation_id in keyed.values_list("pk", "organisation")
+    ]
     # A wait from an earlier restart keeps its time, but the answers to it no longer count.
     RestartWait.objects.bulk_create(
         rows,
@@ -84,17 +114,13 @@ def accept_witness(node: Node, question: datetime, running_since: datetime) -> N
 
     A node that has started since may have come back with the same snapshot, and so may a service signer.
     """
-    is_service = node.kind == NodeKind.SERVICE or node.holder_card.get("kind") == "service"
-    if not (is_service or node.retired_at):
-        _select_own(node).filter(entered_at__lt=question, complete_until__gte=running_since).delete()
+    waits = RestartWait.objects.filter(entered_at__lt=question, complete_until__gte=running_since)
+    waits.filter(pk__in=[each.pk for each in waits if node.pk in each.witnesses]).delete()
 
 
-def end_answered(node: Node) -> None:
-    """End the waits of the node's organisation for which a quorum has answered."""
-    for wait in _select_own(node).select_related("vault"):
+def end_answered(node: Node | None = None) -> None:
+    """End the waits for which a quorum has answered: all, or those of one node's organisation."""
+    own = Q(vault__organisation=node.organisation_id) if node else Q()
+    for wait in RestartWait.objects.filter(own).select_related("vault"):
         if not progress.explain_silence(wait, progress.list_quorums(wait)):
             RestartWait.objects.filter(pk=wait.pk, entered_at=wait.entered_at).delete()
-
-
-def _select_own(node: Node) -> QuerySet[RestartWait]:
-    return RestartWait.objects.filter(vault__organisation=node.organisation_id)

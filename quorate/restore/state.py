@@ -88,8 +88,6 @@ def notice_evidence() -> None:
             lock_counter()
             if cause := detection.find_evidence():
                 enter_all(ACTOR, cause)
-    elif access.has_restarted():
-        access.find_obstacle()
 
 
 def notice_evidence_on_any_queue(**_: Any) -> None:
@@ -139,12 +137,13 @@ def enter_all(actor: Actor, cause: RestoreCause, *, is_record_complete: bool | N
     counter = lock_counter()
     if is_record_complete is None:
         is_record_complete = access.catch_up_after_restore()[1]
-    # A Redis that was full or cut off cannot know what it has missed, so the operator always looks.
+    until = counter.counted_at
     if cause == RestoreCause.COMMAND:
+        # A Redis that was full or cut off cannot know what it has missed, so the operator always looks.
         access.close_gate()
-    count = enter(
-        actor, cause, Vault.objects.all(), counter.counted_at, is_record_complete=is_record_complete
-    )
+        # A restored machine starts its coordinator, which has gone on counting before the command.
+        until = min(until, access.find_recent_restart() or until)
+    count = enter(actor, cause, Vault.objects.all(), until, is_record_complete=is_record_complete)
     # The new key starts a new mark. The old mark stays as evidence against all older backups.
     guard.raise_mark(counter.key, counter.count + 1)
     counter.key, counter.count = uuid4(), 0

@@ -287,7 +287,7 @@ def _apply_plan(plan: SetupPlan, options: SetupOptions) -> None:
     click.echo("database    ready")
     systemd_units.write_units(options.units, options.environment, plan.port)
     click.echo(f"units       {options.units / systemd_units.TARGET} and its services")
-    click.echo(f"backups     daily in {systemd_units.BACKUP_FOLDER}; copy them to another machine")
+    _report_backups()
     examples = [options.environment.parent / name for name in proxies.NAMES]
     proxies.write_configs(options.environment.parent, plan.url, plan.port)
     if options.caddy:
@@ -340,6 +340,19 @@ def _migrate() -> None:
             call_command(MigrateWithProgress(), verbosity=0, interactive=False)
     except (CommandError, DatabaseError) as error:
         raise SetupError(f"The database migrations failed: {str(error).strip()}") from None
+
+
+def _report_backups() -> None:
+    # Models can be imported only after `django.setup()`.
+    from quorate.restore.postgres_programs import check_pg_dump
+    from vaults.errors import ServiceError
+
+    try:
+        check_pg_dump()
+    except ServiceError as error:
+        click.echo(f"warning     The daily backup cannot run yet. {error.message}", err=True)
+    else:
+        click.echo(f"backups     daily in {systemd_units.BACKUP_FOLDER}; copy them to another machine")
 
 
 def _create_accounts_and_print_next_steps(plan: SetupPlan, options: SetupOptions, is_started: bool) -> None:

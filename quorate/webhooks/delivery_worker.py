@@ -66,6 +66,8 @@ def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
     if any(obstacle for _, obstacle in delivery_starting.send(WebhookEndpoint)):
         due_deliveries(lease.row.pk).update(next_attempt_at=db_clock.now_for_write() + _GATE_PAUSE)
         return
+    # The check may just have disabled the endpoint, or retired its secret.
+    lease.row.refresh_from_db()
     end = time.monotonic() + _SLICE_S
     # Stop between batches if the process is shutting down.
     while time.monotonic() < end and threading.main_thread().is_alive():

@@ -111,7 +111,7 @@ def test_every_mounted_volume_is_declared_and_every_mounted_file_exists() -> Non
 def test_every_service_runs_a_packaged_command_or_module(name: str) -> None:
     program, *arguments = SERVICES[name]["command"]
     if program == "sh":
-        program, *arguments = arguments[1].removeprefix("while ").split()
+        program, *arguments = arguments[1].removeprefix("while ").removeprefix(":; do ").split()
     if program == "quorate":
         assert arguments[0] in commands.main.commands
         return

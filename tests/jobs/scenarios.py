@@ -114,6 +114,8 @@ def cobo_orders(fixture):
 
 def restores(fixture):
     fixture("pipeline")
+    # The pipeline's other chain never responds, and would keep the state open.
+    del settings.QUORATE["ETHEREUM_NODES"][5]
     state.enter_all(SYSTEM, RestoreCause.LOST_COMMITS)
     for node in Node.objects.all():
         NodeAnswer.objects.create(node=node, question=node.restore_question, complete_since=0)

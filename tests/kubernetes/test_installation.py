@@ -202,7 +202,7 @@ def test_the_coordinators_database_is_restored_in_the_maintenance_pod(cluster):
     cluster.kubelet.wait_for(lambda: not any(pod.thread.is_alive() for pod in old_pods), "the old pods")
     pod = cluster.ready_pod(NAMESPACE, "quorate-maintenance")
     pod.execute("quorate", "manage", "backup", "make", "/tmp/backups")
-    assert '"restored": 1' in pod.execute("quorate", "manage", "restored", "load", "/tmp/backups")
+    assert '"restored": 1' in pod.execute("sh", "-c", "quorate manage restored load /tmp/backups/*.dump")
     pod.execute("quorate", "manage", "restored", "access", "--reviewed")
     cluster.upgrade(NAMESPACE, maintenance=False)
     cluster.kubelet.wait_for(lambda: not pod.thread.is_alive(), "the maintenance pod to end")

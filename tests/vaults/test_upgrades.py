@@ -62,8 +62,8 @@ def test_upgrade_finish_is_idempotent_and_final(during_upgrade):
     with pytest.raises(CommandError, match="invalid choice"):
         manage("upgrade", "reopen")
     assert current_rows().filter(act__startswith="upgrade.").count() == 1
-    # A rolling upgrade leaves the record of withdrawn access complete.
-    assert not AccessChange.objects.exists()
+    # The previous release records fewer kinds of withdrawn access.
+    assert AccessChange.objects.get().entry.startswith("marker ")
 
 
 @pytest.fixture

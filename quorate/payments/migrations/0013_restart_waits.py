@@ -27,7 +27,13 @@ class Migration(migrations.Migration):
                 ("complete_until", models.DateTimeField()),
                 ("entered_at", models.DateTimeField()),
                 ("stops_signing", models.BooleanField()),
+                ("witnesses", models.JSONField(default=list)),
             ],
+        ),
+        migrations.AddField(
+            model_name="accesscheck",
+            name="complete_until",
+            field=models.DateTimeField(blank=True, null=True),
         ),
         migrations.AddField(
             model_name="accesscheck",

@@ -188,15 +188,15 @@ def test_a_snapshot_of_the_machine_revives_no_key_and_repeats_no_address(machine
 def test_a_backup_that_is_older_than_a_vault_costs_no_key(machine, tmp_path):
     at, folder = machine.at, tmp_path / "backups"
     older, _ = at.key_gen("Older", HOLDERS, 2)
-    machine.manage("backup", "make", folder)
+    file = machine.manage("backup", "make", folder)["file"]
     newer = machine.make_vault("Newer")
     root_keys, lost = at.root_keys(newer), machine.allocate(newer, "first")
     assert [each["vault_id"] for each in machine.manage("backup", "test", folder)["vaults"]] == [older]
     with pytest.raises(AssertionError, match="A running coordinator uses this Redis"):
-        machine.manage("restored", "load", folder, "--ignore-sessions")
+        machine.manage("restored", "load", file, "--ignore-sessions")
     assert not at.sql("SELECT 1 FROM payments_vaultrestore")
     at.stop_coordinator()
-    machine.manage("restored", "load", folder, "--without-vault", "Newer")
+    machine.manage("restored", "load", file, "--without-vault", "Newer")
     machine.manage("restored", "access", "--reviewed")
     at.start_coordinator(TODAY)
     at.wait_for("the nodes' offer", lambda: at.sql("SELECT 1 FROM tss_offeredkey"))

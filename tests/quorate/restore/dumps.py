@@ -12,17 +12,21 @@ import psycopg
 from django.core.management import call_command
 from django.db import connection
 
+from foundation.runtime import heartbeats
 from quorate.restore import guard
 from quorate.setup.database import create_database, plan_database
 from tests.services.migrated_database import client_environment, run_client
 from vaults.revocations import record
 
+HEARTBEATS = f"quorate:{secrets.token_hex(8)}:"
 # This program is killed when it calls a function, or when the dump's script has been run.
 KILLED_LOAD = """
 import os, pkgutil, signal, sys, django
 django.setup()
 from config.command_line import main
 from quorate.restore import postgres_dump
+from foundation.runtime import heartbeats
+heartbeats._PREFIX = "quorate:killed:"
 module, _, name = sys.argv[1].rpartition(".")
 original = postgres_dump.read_script
 def die(*arguments, **options):
@@ -36,7 +40,9 @@ main(["manage.py", "restored", "load", sys.argv[2]])
 
 
 def manage(*arguments):
-    call_command(*map(str, arguments), stdout=(output := StringIO()))
+    # The coordinators of other tests use this Redis too.
+    with patch.object(heartbeats, "_PREFIX", HEARTBEATS):
+        call_command(*map(str, arguments), stdout=(output := StringIO()))
     return json.loads(output.getvalue())
 
 

@@ -18,7 +18,7 @@ from django.utils import timezone
 from config.database import postgres_settings
 from foundation.runtime import heartbeats
 from quorate.restore import databases, detection, guard, metrics
-from tests.quorate.restore.dumps import load, manage, own_database
+from tests.quorate.restore.dumps import HEARTBEATS, load, manage, own_database
 from tests.services import provide_pgbouncer
 from tests.services.migrated_database import client_environment, run_client
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
@@ -86,7 +86,9 @@ def test_a_backup_is_private_and_is_tested_without_the_database_or_redis(url, tm
 def test_only_the_backups_of_the_oldest_days_are_deleted(transactional_db, tmp_path):
     with patch.dict(os.environ, client_environment()):
         assert manage("backup", "make", tmp_path)["file"] is None
-        services.create_organisation(actor=SYSTEM, name="Acme")
+        coordinator = SimulatedCoordinator.make()
+        assert (manage("backup", "make", tmp_path, "--daily")["file"], backup_age()) == (None, 0)
+        coordinator.succeeded()
         names = [f"quorate-2020010{each}Z.dump" for each in ("1T000000", "2T000000", "2T120000")]
         for name in (*names, "own.dump", ".unfinished"):
             (tmp_path / name).write_text("old")
@@ -112,18 +114,18 @@ def test_a_failed_backup_leaves_no_file_and_deletes_none(url, tmp_path, monkeypa
 
 @pytest.mark.security
 def test_a_pooler_is_refused_unless_there_is_a_direct_url(url, tmp_path, settings):
-    manage("backup", "make", tmp_path)
+    file = manage("backup", "make", tmp_path)["file"]
     with (
         provide_pgbouncer(url) as pooler,
         databases.using(postgres_settings(pooler.url(urlsplit(url).path[1:]))),
     ):
-        commands = [("backup", "make", tmp_path), ("restored", "load", tmp_path, "--ignore-sessions")]
+        commands = [("backup", "make", tmp_path), ("restored", "load", file, "--ignore-sessions")]
         for command in commands:
             with pytest.raises(CommandError, match="DIRECT_DATABASE_URL"):
                 manage(*command)
         assert not guard.is_loading()
         settings.DIRECT_DATABASE = postgres_settings(url)
-        assert all(manage(*command)["file"] for command in commands)
+        assert all(manage(*command) for command in commands)
 
 
 @pytest.mark.security
@@ -174,30 +176,33 @@ def test_a_client_that_is_too_old_names_the_version_that_is_needed(url, tmp_path
 
 @pytest.mark.security
 @pytest.mark.core
-def test_a_dump_that_lacks_a_vault_with_a_key_needs_the_vaults_name(url, tmp_path):
+def test_a_dump_that_lacks_a_vaults_key_needs_the_vaults_name(url, tmp_path):
+    coordinator = SimulatedCoordinator.make()
     dump = run_client("pg_dump", "--format=custom", url)
-    vault = SimulatedCoordinator.make().succeeded().vault
+    vault = coordinator.succeeded().vault
+    with pytest.raises(CommandError, match="is a folder"):
+        manage("restored", "load", tmp_path)
     services.create_vault(actor=SYSTEM, organisation=vault.organisation, name="Empty", type="Org-Controlled")
     for options, message in [
         ((), rf"{vault.name} \({vault.pk}\)\."),
-        (("--without-vault", "X"), "no vault X"),
+        (("--without-vault", "X"), "a vault X"),
     ]:
         with pytest.raises(CommandError, match=message):
             load(tmp_path / "dump", dump, *options)
         assert Vault.objects.count() == 2
     load(tmp_path / "dump", dump, "--without-vault", vault.pk)
-    assert not Vault.objects.exists()
+    assert not Vault.objects.get().root_keys.exists()
 
 
 @pytest.mark.security
 def test_another_secret_key_needs_the_operators_consent_once(url, tmp_path, settings):
-    manage("backup", "make", tmp_path)
+    file = manage("backup", "make", tmp_path)["file"]
     settings.SECRET_KEY = "another " * 8
     with pytest.raises(CommandError, match="another SECRET_KEY"):
         manage("backup", "test", tmp_path)
     with pytest.raises(CommandError, match=r"could be paid again.*--accept-other-secret-key"):
-        manage("restored", "load", tmp_path)
-    assert manage("restored", "load", tmp_path, "--accept-other-secret-key")["secret_key"] == "other"
+        manage("restored", "load", file)
+    assert manage("restored", "load", file, "--accept-other-secret-key")["secret_key"] == "other"
     assert load(tmp_path / "dump", run_client("pg_dump", url))["secret_key"] == "same"
 
 
@@ -207,8 +212,8 @@ def test_the_redis_of_a_running_coordinator_is_refused_and_that_of_a_stopped_one
 ):
     settings.QUORATE = settings.QUORATE | {"WAKEUPS": "redis"}
     monkeypatch.setattr(heartbeats, "INTERVAL_S", 0.3)
-    monkeypatch.setattr(heartbeats, "_PREFIX", f"quorate:{tmp_path.name}:")
-    manage("backup", "make", tmp_path)
+    monkeypatch.setattr(heartbeats, "_PREFIX", HEARTBEATS)
+    file = manage("backup", "make", tmp_path)["file"]
     stopped = threading.Event()
 
     def beat():
@@ -219,12 +224,13 @@ def test_the_redis_of_a_running_coordinator_is_refused_and_that_of_a_stopped_one
     (thread := threading.Thread(target=beat)).start()
     try:
         with pytest.raises(CommandError, match="A running coordinator uses this Redis"):
-            manage("restored", "load", tmp_path, "--ignore-sessions")
+            manage("restored", "load", file, "--ignore-sessions")
     finally:
         stopped.set()
         thread.join()
     monkeypatch.setitem(heartbeats.MAX_AGE_S, heartbeats.WORKER, 1.0)
-    assert manage("restored", "load", tmp_path)["file"]
+    assert manage("restored", "load", file)["next_steps"]
+    heartbeats.shared_redis().delete(f"{HEARTBEATS}{heartbeats.WEB}")
 
 
 @pytest.mark.security

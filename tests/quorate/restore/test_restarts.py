@@ -1,16 +1,20 @@
 """A restart of both servers is no evidence that nothing was lost, because a snapshot looks the same."""
 
-from unittest.mock import Mock
+from datetime import timedelta
+from unittest.mock import Mock, patch
 
 import pytest
 import redis
 from django.urls import reverse
+from django.utils import timezone
 
 from config.middleware import access_gate
 from foundation.audit import services as audit
 from foundation.audit import throttle
+from foundation.runtime.jobs import Job
 from quorate.payments.models import AccessCheck, AddressCounter, RestartWait, Transfer, VaultRestore
-from quorate.restore import access, guard, metrics, state
+from quorate.payments.tasks import poll_due_chains
+from quorate.restore import access, detection, guard, metrics, restarts, state
 from signers.workflow.history import restore_upload
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.restore.dumps import lose_redis, manage
@@ -27,6 +31,7 @@ pytestmark = [pytest.mark.security, pytest.mark.paired]
 def _running(site, monkeypatch):
     monkeypatch.setattr(access_gate, "_VALID_S", 0)
     monkeypatch.setattr(access_gate, "_open_until", 0)
+    sync(site.holders)
     site.back_up()
 
 
@@ -68,7 +73,8 @@ def test_one_node_that_kept_running_ends_the_wait_without_a_trace(site, monkeypa
 def test_the_wait_holds_before_any_request_has_noticed_the_restart(site):
     AccessCheck.objects.update(instance="before the restart")
     assert site.is_restored
-    state.notice_evidence()
+    with patch.object(Job, "dispatch"):
+        poll_due_chains()
     assert not site.is_restored
 
 
@@ -93,13 +99,15 @@ def test_a_redis_that_cannot_show_that_it_kept_running_counts_as_restarted(site,
     assert allocate(site).status == 503
 
 
-@pytest.mark.parametrize("flaw", ["restarted", "slept", "service signer", "another organisation"])
+@pytest.mark.parametrize("flaw", ["restarted", "slept", "cut off", "service signer", "another organisation"])
 def test_a_node_that_may_have_seen_nothing_is_no_witness(site, monkeypatch, flaw):
     carol = Node.objects.filter(name="Carol")
     if flaw == "restarted":
         reopen(site, "Carol")
     elif flaw == "slept":
         site.nodes["Carol"].restore_uploader._ran_at -= restore_upload._BREAK_MS
+    elif flaw == "cut off":
+        carol.update(last_seen_at=timezone.now() - timedelta(hours=1))
     elif flaw == "service signer":
         carol.update(holder_card=carol.get().holder_card | {"kind": "service"})
     else:
@@ -120,6 +128,33 @@ def test_a_quorum_of_restarted_nodes_ends_the_wait_and_nothing_is_signed_before(
     sync(site.holders, "Bob")
     assert allocate(site).status == 201
     assert site.holders.run(request).state == "Succeeded"
+
+
+def test_a_worker_ends_a_wait_whose_last_answer_was_not_judged(site, monkeypatch):
+    restart(monkeypatch)
+    with patch.object(restarts, "end_answered"), patch.object(restarts, "accept_witness"):
+        sync(site.holders)
+    assert allocate(site).status == 503
+    with patch.object(Job, "dispatch"):
+        poll_due_chains()
+    assert allocate(site).status == 201
+
+
+def test_a_recovery_from_a_backup_is_no_failover(site, monkeypatch):
+    cluster, _, *rest = guard.database_identity().split("/")
+    monkeypatch.setattr(guard, "database_identity", lambda: "/".join([cluster, "00000009", *rest]))
+    monkeypatch.setattr(restarts, "read_start", timezone.now)
+    restart(monkeypatch)
+    assert site.pipeline.post(external_id="new").status == 503
+
+
+def test_a_late_command_goes_back_to_the_time_before_the_restart(site, monkeypatch):
+    before = detection.load_counter().counted_at
+    restart(monkeypatch)
+    sync(site.holders)
+    detection.count_on_commit()
+    manage("restored", "enter")
+    assert VaultRestore.objects.get().complete_until == before < detection.load_counter().counted_at
 
 
 def test_the_operator_can_state_that_nothing_was_restored(site, monkeypatch):

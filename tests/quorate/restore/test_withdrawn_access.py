@@ -367,13 +367,13 @@ def test_a_restore_during_an_outage_of_the_record_applies_it_at_the_review(team,
     assert team.api.get("/vaults").status == 401
 
 
-@pytest.mark.parametrize("flaw", ["", "a gap after the last counted commit", "older processes"])
+@pytest.mark.parametrize("flaw", ["", "a gap after the last counted commit", "0.7.0", "0.8.0"])
 @pytest.mark.parametrize("is_stated", [True, False])
 def test_the_record_is_complete_for_a_dump_unless_it_may_have_missed_something(
     team, monkeypatch, flaw, is_stated
 ):
-    if flaw == "older processes":
-        ReleaseUpgrade.objects.create(version="0.7.0")
+    if flaw.startswith("0."):
+        ReleaseUpgrade.objects.create(version=flaw)
     elif flaw:
         changes.mark_gap()
         CommitCounter.objects.update(counted_at=timezone.now() - timedelta(hours=1))

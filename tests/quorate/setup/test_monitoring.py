@@ -31,7 +31,7 @@ def promtool(*arguments: str) -> str:
 def test_the_alert_rules_pass_their_promtool_tests(tmp_path: Path) -> None:
     shutil.copy(ALERTS, tmp_path)
     shutil.copy(Path(__file__).parent / "alerts.test.yml", tmp_path)
-    assert "SUCCESS: 46 rules found" in promtool("check", "rules", str(tmp_path / "alerts.yml"))
+    assert "SUCCESS: 49 rules found" in promtool("check", "rules", str(tmp_path / "alerts.yml"))
     promtool("test", "rules", str(tmp_path / "alerts.test.yml"))
 
 

@@ -79,6 +79,7 @@ def machine(tmp_path, monkeypatch):
     monkeypatch.setattr(systemd_units, "FOLDER", tmp_path / "units")
     monkeypatch.setattr(smoke_test, "_get_json", made.readiness)
     monkeypatch.setattr(command, "_migrate", lambda: None)
+    monkeypatch.setattr(command, "_report_backups", lambda: None)
     monkeypatch.setattr(command, "_create_accounts_and_print_next_steps", lambda *_: None)
     return made
 

@@ -7,7 +7,9 @@ from tests.services.systemd import check_units
 def test_systemd_accepts_the_units(tmp_path):
     folder = tmp_path / "units"
     systemd_units.write_units(folder, tmp_path / "the 100% $HOME site.env", 8000)
-    assert len(list(folder.iterdir())) == 4
+    assert len(list(folder.iterdir())) == 6
+    assert "backup make --daily" in (folder / "quorate-backup.service").read_text()
+    assert "quorate-backup.timer" in (folder / "quorate.target").read_text()
     check_units(folder, tmp_path)
 
 

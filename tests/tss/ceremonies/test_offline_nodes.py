@@ -85,6 +85,7 @@ def test_only_a_silent_node_that_is_online_is_blamed(coordinator, settings, unse
     ceremony, (silent, *others) = coordinator.started(), coordinator.signers
     for signer in others:
         signer.begin(ceremony)
+        go_offline(signer.node_id, seconds=0)
     go_offline(silent.node_id, seconds=unseen_s)
     Ceremony.objects.update(progress_at=timezone.now() - timedelta(hours=1))
     supervise_ceremony(ceremony.pk)

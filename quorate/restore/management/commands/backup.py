@@ -17,7 +17,11 @@ class Command(QuorateCommand):
         actions = parser.add_subparsers(dest="action", required=True)
         make = actions.add_parser("make", help="write a backup, and delete old ones")
         make.add_argument("folder", type=Path, help="the folder of the backups")
-        make.add_argument("--daily", action="store_true", help="do nothing if today (UTC) has a backup")
+        make.add_argument(
+            "--daily",
+            action="store_true",
+            help="do nothing if today (UTC) has a backup, or if there is no key",
+        )
         make.add_argument(
             "--keep-days",
             type=int_in_range(1, 36500),
@@ -41,7 +45,7 @@ class Command(QuorateCommand):
         with databases.bypassing_pooler():
             file = backups.make_backup(folder, kept_days=kept_days, is_daily=is_daily)
         if file is None:
-            self.stderr.write("The coordinator has no organisation yet, so there is nothing to back up.")
+            self.stderr.write("No backup was made, because the coordinator has no key yet.")
         print_json(self.stdout, file=file and str(file))
 
     def _test(self, file: Path) -> None:

@@ -14,7 +14,6 @@ from product import VERSION
 from quorate.payments.models import RestartWait, RestoreCause, VaultRestore
 from quorate.restore import (
     access,
-    backups,
     cancellations,
     databases,
     ending,
@@ -64,7 +63,7 @@ class Command(QuorateCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         load = actions.add_parser("load", help="replace the stopped coordinator's data with a dump")
-        load.add_argument("file", type=Path, help="a backup or its folder, or any other dump of pg_dump")
+        load.add_argument("file", type=Path, help="a backup, or any other dump of pg_dump")
         load.add_argument("--move", action="store_true", help="state that the dump lacks no commit")
         load.add_argument(
             "--without-vault",
@@ -148,8 +147,7 @@ class Command(QuorateCommand):
             options["accept_other_secret_key"],
             options["without_vault"],
         )
-        file = backups.choose_file(options["file"])
-        outcome = loading.load(actor=shell_actor(), file=file, consent=consent)
+        outcome = loading.load(actor=shell_actor(), file=options["file"], consent=consent)
         needs_review = access.is_gate_closed()
         lost_login = ("user.password", "user.totp", "user.single_sign_on", "passkey")
         steps = {
@@ -163,7 +161,7 @@ class Command(QuorateCommand):
         }
         listing = {"access": _list_access()} if needs_review else {}
         next_steps = [step for step, is_needed in steps.items() if is_needed]
-        print_json(self.stdout, file=str(file), **asdict(outcome), **listing, next_steps=next_steps)
+        print_json(self.stdout, **asdict(outcome), **listing, next_steps=next_steps)
 
     def _review(self, request_ids: list[str], *, is_reviewed: bool) -> None:
         requests = cancellations.select_cancellable().in_bulk(request_ids)
