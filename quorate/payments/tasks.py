@@ -37,7 +37,7 @@ def poll_due_chains() -> None:
     # The comparison refills a record of withdrawn access that Redis has lost, even if no request arrives.
     each_minute = [detection.select_due_counter()]
     work: polling.Work = {
-        access.find_obstacle: [*each_minute, restarts.select_unjudged()],
+        access.find_obstacle: [*each_minute, detection.select_unjudged()],
         detection.count_on_commit: each_minute,
         restarts.end_answered: [RestartWait.objects.all()],
     }

@@ -90,6 +90,7 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
     try:
         server, recorded = record.name_server(), record.read()
     except record.RecordUnavailable:
+        detection.select_unjudged().update(complete_until=counter.counted_at)
         AccessCheck.objects.update_or_create(pk=1, defaults={"instance": ""})
         changes.mark_gap()
         return [], False
@@ -186,5 +187,5 @@ def _select_markers() -> QuerySet[AccessChange]:
 def _read_status() -> tuple[Any, ...]:
     with connection.cursor() as cursor:
         is_loading = _IS_LOADING if connection.vendor == "postgresql" else "0"
-        cursor.execute(_STATUS.format(restarts.name_instance(), is_loading))
+        cursor.execute(_STATUS.format(guard.name_instance(), is_loading))
         return tuple(cursor.fetchone())

@@ -9,11 +9,12 @@ from datetime import timedelta
 from django.conf import settings
 from django.db import transaction
 from django.db.models import F, Q, QuerySet
+from django.db.models.expressions import RawSQL
 from django.utils import timezone
 from django.utils.encoding import force_bytes
 
 from mpc.encoding import tagged_hash
-from quorate.payments.models import CommitCounter, RestoreCause
+from quorate.payments.models import AccessCheck, CommitCounter, RestoreCause
 from quorate.restore import guard
 from tss.models import TssRequest
 
@@ -61,9 +62,16 @@ def select_due_counter() -> QuerySet[CommitCounter]:
     return CommitCounter.objects.filter(Q(count=0) | Q(counted_at__lt=timezone.now() - _INTERVAL))
 
 
+def select_unjudged() -> QuerySet[AccessCheck]:
+    """Select the row of the last comparison with Redis, if the database has restarted since."""
+    instance = RawSQL(guard.name_instance(), ())  # noqa: S611
+    return AccessCheck.objects.exclude(instance="").exclude(instance=instance)
+
+
 def _count() -> None:
-    # While the mark cannot be read, a restored counter could overtake it.
-    if guard.try_read_mark(load_counter().key) is None:
+    # While the mark cannot be read, a restored counter could overtake it. A restart is judged by the time of
+    # the last count before it.
+    if guard.try_read_mark(load_counter().key) is None or select_unjudged().exists():
         CommitCounter.objects.update(is_behind=True)
     elif find_evidence() is None:
         CommitCounter.objects.update(

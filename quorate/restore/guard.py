@@ -35,6 +35,16 @@ _IDENTITY = """
 SELECT concat_ws('/', system_identifier, {}, oid, %s::regclass::oid)
 FROM pg_control_system(), pg_database WHERE datname = current_database()
 """
+# Every restore changes this: a dump creates new tables, and restored files need a start of the server.
+_INSTANCE = """concat_ws(
+    '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
+    'payments_accesscheck'::regclass::oid
+)"""
+
+
+def name_instance() -> str:
+    """Return the SQL expression that names the running database."""
+    return _INSTANCE if connection.vendor == "postgresql" else "'sqlite'"
 
 
 def database_identity() -> str:

@@ -12,36 +12,20 @@ from uuid import UUID
 
 from django.apps import apps
 from django.db import connection
-from django.db.models import Q, QuerySet
-from django.db.models.expressions import RawSQL
+from django.db.models import Q
 from django.utils import timezone
 
-from quorate.payments.models import AccessCheck, BaseCounter, RestartWait, VaultRestore
+from quorate.payments.models import BaseCounter, RestartWait, VaultRestore
 from quorate.restore import detection, guard, progress
 from vaults.models import Node, NodeKind, RootKey, Vault
 
 logger = logging.getLogger(__name__)
 
 _CONTACT = timedelta(minutes=2)
-# Every restore changes this: a dump creates new tables, and restored files need a start of the server.
-_INSTANCE = """concat_ws(
-    '/', extract(epoch FROM pg_postmaster_start_time()), current_database(),
-    'payments_accesscheck'::regclass::oid
-)"""
 _IS_WAITING = """
 SELECT EXISTS (SELECT FROM payments_restartwait WHERE vault_id = %s AND (stops_signing OR %s))
     OR EXISTS (SELECT FROM payments_accesscheck WHERE instance NOT IN ('', {}))
 """
-
-
-def name_instance() -> str:
-    """Return the SQL expression that names the running database."""
-    return _INSTANCE if connection.vendor == "postgresql" else "'sqlite'"
-
-
-def select_unjudged() -> QuerySet[AccessCheck]:
-    """Select the row of the last comparison, if the database has restarted since."""
-    return AccessCheck.objects.exclude(instance="").exclude(instance=RawSQL(name_instance(), ()))  # noqa: S611
 
 
 def read_start() -> datetime:
@@ -57,7 +41,7 @@ def is_waiting(vault_id: UUID, *, to_allocate: bool = False) -> bool:
     if connection.vendor != "postgresql":
         return False
     with connection.cursor() as cursor:
-        cursor.execute(_IS_WAITING.format(_INSTANCE), [vault_id, to_allocate])
+        cursor.execute(_IS_WAITING.format(guard.name_instance()), [vault_id, to_allocate])
         return bool(cursor.fetchone()[0])
 
 
@@ -87,6 +71,9 @@ def _begin(*, stops_signing: bool) -> None:
     times = {"entered_at": timezone.now(), "complete_until": detection.load_counter().counted_at}
     witnesses = defaultdict(list)
     in_contact = Node.objects.filter(last_seen_at__gte=times["complete_until"] - _CONTACT, retired_at=None)
+    if (started := read_start()) > times["complete_until"]:
+        # Nodes are served while Redis is down, and a call since the start says nothing about the time before.
+        in_contact = in_contact.filter(last_seen_at__lt=started)
     for node in in_contact.exclude(kind=NodeKind.SERVICE):
         # A restored database may not know a node's kind, but its card does.
         if node.holder_card.get("kind") != "service":

@@ -8,7 +8,8 @@ from typing import Any
 from uuid import UUID, uuid4
 
 from django.db import transaction
-from django.db.models import F, Min, Q, QuerySet
+from django.db.models import F, Min, Q, QuerySet, Value
+from django.db.models.functions import Least
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -171,8 +172,12 @@ def enter(
     earlier = dict(waits.values_list("vault", "complete_until"))
     waits.delete()
     for vault in (rows := list(vaults.order_by("pk"))):
-        if not select_open().filter(vault=vault).update(**values):
-            until = min(complete_until, earlier.get(vault.pk, complete_until))
+        until = min(complete_until, earlier.get(vault.pk, complete_until))
+        if (
+            not select_open()
+            .filter(vault=vault)
+            .update(complete_until=Least("complete_until", Value(until)), **values)
+        ):
             VaultRestore.objects.create(vault=vault, cause=cause, complete_until=until, **values)
         actor.record_audit_event(
             "vault.restored", f"vault:{vault.pk}", {"cause": cause.value}, vault.organisation_id

@@ -76,7 +76,7 @@ def _restore_locked(vault: Vault, upload: Upload) -> None:
         proved.restore_entry(vault, upload)
     else:
         unproved.restore_unproved(vault, upload)
-    revocations.delete_uploaded_groups(vault)
+    revocations.apply_to_uploaded(vault)
     UnconfirmedUpload.objects.filter(digest=completed.digest).delete()
     policy_updates.announce_governance_change(vault.pk)
     expiry.recheck_requests(vault)

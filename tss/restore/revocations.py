@@ -1,13 +1,18 @@
 """How the changes of groups that a restore has lost are applied again (`vaults.revocations`)."""
 
+import logging
 from uuid import UUID
 
 from tss.requests.expiry import recheck_requests
 from tss.restore import reinstatement
 from vaults import services as vaults
 from vaults.actors import Actor
+from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus, GroupType, Holder, Vault
 from vaults.revocations import changes, kinds
+from vaults.services.group_changes import name_seat
+
+logger = logging.getLogger(__name__)
 
 _ACTOR = Actor.system("restore")
 
@@ -18,11 +23,14 @@ def register_kinds() -> None:
     kinds.LIST["groups"] = lambda: in_use.values("id", "type", "vault__name")
 
 
-def delete_uploaded_groups(vault: Vault) -> None:
-    """Delete the groups that the nodes have brought back, because they learn nothing of a deletion."""
-    for group in vault.groups.filter(retired_at=None).exclude(type=GroupType.MAIN):
+def apply_to_uploaded(vault: Vault) -> None:
+    """Repeat the changes of the groups that the nodes brought back, because nodes learn nothing of them."""
+    for group in vault.groups.filter(retired_at=None):
         if value := changes.find_value("group", group.pk):
             _delete(str(group.pk), value)
+        for holder in group.holders.filter(replacement=None):
+            if node_id := changes.find_value("holder", subject := name_seat(holder)):
+                _name_replacement(subject, node_id)
 
 
 def _delete(pk: str, value: str) -> Group | None:
@@ -46,6 +54,12 @@ def _name_replacement(subject: str, node_id: str) -> Holder | None:
     if holder is None or node_id in (holder.replacement_id, holder.node_id):
         return None
     vault = holder.group.vault
-    return vaults.replace_holder(
-        actor=_ACTOR, holder=holder, new_tss_node_id=node_id, rows=lambda: recheck_requests(vault)
-    )
+    try:
+        return vaults.replace_holder(
+            actor=_ACTOR, holder=holder, new_tss_node_id=node_id, rows=lambda: recheck_requests(vault)
+        )
+    except ServiceError as error:
+        logger.warning(
+            "Name the replacement for node %s in vault %s again. %s", holder.node_id, vault.pk, error.message
+        )
+        return None

@@ -71,7 +71,7 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
     return ctx.render_form(
         form,
         "restore",
-        title="After the restore",
+        title="After the restart" if wait else "After the restore",
         vault=vault,
         restore=restore,
         is_open=is_open,

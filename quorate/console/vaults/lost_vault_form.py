@@ -24,7 +24,9 @@ class LostVaultForm(forms.Form):
         max_length=200,
     )
     name = forms.CharField(label="Name of the vault", max_length=30)
-    project = forms.ModelChoiceField(Project.objects.none(), required=False, label="Project, if it had one")
+    project = forms.ModelChoiceField(
+        Project.objects.none(), required=False, empty_label="None", label="Project, if it had one"
+    )
     entry = forms.CharField(
         label="Entry",
         required=False,

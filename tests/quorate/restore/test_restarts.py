@@ -148,11 +148,25 @@ def test_a_recovery_from_a_backup_is_no_failover(site, monkeypatch):
     assert site.pipeline.post(external_id="new").status == 503
 
 
-def test_a_late_command_goes_back_to_the_time_before_the_restart(site, monkeypatch):
+def test_a_call_since_the_start_makes_no_node_a_witness(site, monkeypatch):
+    monkeypatch.setattr(restarts, "read_start", Mock(return_value=timezone.now()))
+    Node.objects.filter(name="Carol").update(last_seen_at=timezone.now())
+    restart(monkeypatch)
+    assert set(RestartWait.objects.get().witnesses) == {
+        site.nodes[each].identity.node_id for each in ("Alice", "Bob")
+    }
+
+
+@pytest.mark.parametrize("is_proved", [False, True])
+def test_a_late_command_goes_back_to_the_time_before_the_restart(site, monkeypatch, is_proved):
     before = detection.load_counter().counted_at
+    AccessCheck.objects.update(instance="before the restart")
+    detection.count_on_commit()
     restart(monkeypatch)
     sync(site.holders)
     detection.count_on_commit()
+    if is_proved:
+        state.notice_lost_commit(timezone.now())
     manage("restored", "enter")
     assert VaultRestore.objects.get().complete_until == before < detection.load_counter().counted_at
 
