@@ -36,7 +36,7 @@ ADMINISTRATORS |= {
     "adjust_balance",
 }
 ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index", "retire_node"}
-ADMINISTRATORS |= {"review_access", "undelete_group"}
+ADMINISTRATORS |= {"undelete_group", "lost_vaults"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
 READERS |= {"book_descriptor", "payments_form", "sweep_progress", "restore", "webhook_event", "coins"}
 
