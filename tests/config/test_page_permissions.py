@@ -158,11 +158,11 @@ ORGANISATION = {
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
     " objection policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
-    " ban signingresult tssrequest unconfirmedupload voter",
+    " ban offeredkey signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
     " policyattachment project readtoken rootkey vault",
     "payments": "account addresscounter attempt balancesnapshot nodeanswer reportedrequest sweep sweepsender"
-    " transfer vaultrestore watchedaddress",
+    " restartwait transfer vaultrestore watchedaddress",
     "rpc": "asked rpckey",
     "waas": "backup ceremony environment issuerkey shareset storedshare wallet walletuser",
     "webhooks": "attempt delivery outboxevent webhookendpoint",
