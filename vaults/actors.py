@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from uuid import UUID
 
+from django.contrib.auth.models import User
+
 from foundation.audit import services as audit
 from vaults.models import ApiKey, Member, Node, Organisation, ReadToken
 
@@ -51,3 +53,9 @@ class Actor:
             detail=detail,
             organisation_id=str(organisation_id or ""),
         )
+
+    def record_user_event(self, act: str, user: User, detail: Mapping[str, object]) -> None:
+        """Record an action on a user's account in the audit log of each of the user's organisations."""
+        organisations = Member.objects.filter(user=user).order_by("pk").values_list("organisation", flat=True)
+        for organisation_id in list(organisations) or [""]:
+            self.record_audit_event(act, f"user:{user.pk}", detail, organisation_id)

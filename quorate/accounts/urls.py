@@ -10,6 +10,7 @@ urlpatterns = [
     path("login", login.login),
     path("login/options", login.options),
     path("login/passkey", login.passkey),
+    path("login/confirm", login.confirm),
     path("logout", login.logout),
     path("provider", oidc.start_login, name="provider"),
     path("provider/invitation", oidc.start_with_code, name="provider_invitation"),

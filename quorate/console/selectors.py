@@ -10,7 +10,6 @@ from django.db.models import Count, Exists, F, Min, OuterRef, Prefetch, Q, Query
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from foundation.audit import services as audit
 from foundation.audit.models import AuditCheckpoint, AuditRow
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import WebhookEndpoint
@@ -192,8 +191,7 @@ class HealthSummary:
     * `nodes` counts the holders and the signers of embedded wallets, and `nodes_online` those online.
       `spare_offline` counts the offline nodes that have no such job, for example because they were replaced.
     * `oldest_shares` is the creation time of the oldest share set in use.
-    * `audit_head` is the sequence and hash of the audit log's last row, and `checkpoint` is its latest signed
-      checkpoint.
+    * `checkpoint` is the audit log's latest signed checkpoint.
     * `endpoints` counts the webhook endpoints, and `endpoints_working` those that are not failing and were
       not disabled for failing.
     """
@@ -208,7 +206,6 @@ class HealthSummary:
     nodes: int
     nodes_online: int
     spare_offline: int
-    audit_head: tuple[int, str]
     checkpoint: AuditCheckpoint | None
     endpoints: int
     endpoints_working: int
@@ -251,7 +248,6 @@ def health(viewer: Viewer) -> HealthSummary:
         nodes=nodes["needed"],
         nodes_online=nodes["online"],
         spare_offline=nodes["spare_offline"],
-        audit_head=audit.head(),
         checkpoint=AuditCheckpoint.objects.order_by("-sequence").first(),
         endpoints=endpoints["all"],
         endpoints_working=endpoints["all"] - endpoints["failing"],

@@ -1,18 +1,31 @@
 """Serializers that build `quorate.webhooks.responses` from models, for API responses and deliveries."""
 
+from urllib.parse import urlsplit
+
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
 from foundation.events.renumbering import FIRST_RENUMBERED
 from quorate.webhooks import custom_headers, responses
 from quorate.webhooks.resources import resource_id
 from quorate.webhooks.retries import MAX_ATTEMPTS
+from quorate.webhooks.signing import MASK
+from vaults.models import Member
 from vaults.representation import to_milliseconds
+from vaults.scopes import role_allows
 
 
-def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
+def show_url(url: str, reader: Member | None) -> str:
+    """Return a URL, with only its origin for a member who may not edit it. The rest may be a secret."""
+    if reader is None or role_allows(reader.role, "webhook.edit"):
+        return url
+    parts = urlsplit(url)
+    return f"{parts.scheme}://{parts.netloc}/{MASK}" if parts.path.strip("/") or parts.query else url
+
+
+def endpoint(row: WebhookEndpoint, reader: Member | None = None) -> responses.WebhookEndpoint:
     """Serialize a webhook endpoint, without its secrets."""
     return {
         "endpoint_id": str(row.pk),
-        "url": row.url,
+        "url": show_url(row.url, reader),
         "description": row.description,
         "subscribed_events": row.subscribed_events,
         "headers": custom_headers.masked(row.sealed_headers),
@@ -50,22 +63,22 @@ def payload(event: OutboxEvent, url: str) -> responses.WebhookPayload:
     return {**event_fields(event), "url": url}
 
 
-def event(row: Delivery) -> responses.WebhookEvent:
+def event(row: Delivery, reader: Member | None) -> responses.WebhookEvent:
     """Serialize an event with the status of its delivery. Reads `event` and `endpoint`."""
     retry: responses.RetrySchedule = {}
     if row.status == DeliveryStatus.RETRYING and row.next_attempt_at is not None:
         retry["next_retry_timestamp"] = to_milliseconds(row.next_attempt_at)
         retry["retries_left"] = MAX_ATTEMPTS - row.tries
-    return {**payload(row.event, row.endpoint.url), "status": row.status, **retry}
+    return {**payload(row.event, show_url(row.endpoint.url, reader)), "status": row.status, **retry}
 
 
-def attempt(row: Attempt) -> responses.WebhookAttempt:
+def attempt(row: Attempt, reader: Member | None) -> responses.WebhookAttempt:
     """Serialize a delivery attempt. Reads `delivery` with its event and endpoint."""
     return {
         "id": str(row.pk),
         "created_timestamp": to_milliseconds(row.created_at),
         "request_headers": row.request_headers,
-        "request_body": payload(row.delivery.event, row.url or row.delivery.endpoint.url),
+        "request_body": payload(row.delivery.event, show_url(row.url or row.delivery.endpoint.url, reader)),
         "response_body": row.response_body,
         "response_status_code": row.response_status_code,
         "response_time": row.response_time,

@@ -41,6 +41,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST account/login/options": ALL,
     "POST account/login/passkey": (400, 400, 400, 400, 400),
     # None is set up.
+    "POST account/login/confirm": (403, 403, 403, 403, 403),
     "GET account/provider": GONE,
     "POST account/provider/invitation": GONE,
     "POST account/provider/link": GONE,
@@ -54,7 +55,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST account/passkeys/options": (403, 200, 200, 200, 200),
     "POST account/passkeys/register": (403, 400, 400, 400, 400),
     "GET account/passkeys/<int:passkey_id>/credential": (302, 404, 404, 200, 404),
-    "POST account/passkeys/<int:passkey_id>/remove": (302, 404, 404, 302, 404),
+    "POST account/passkeys/<int:passkey_id>/remove": (302, 404, 404, 409, 404),
     "GET account/totp": PEOPLE,
     "POST account/totp": (302, 400, 400, 400, 400),
     "POST account/vaults/<id:vault_id>/freeze/options": (403, 404, 404, 404, 404),
@@ -143,8 +144,8 @@ PAGES: dict[str, tuple[int, ...]] = {
     "GET v1/transit/keys/<str:name>": DENIED,
     "POST v1/transit/sign/<str:name>": DENIED,
     "POST v1/transit/sign/<str:name>/<str:hash_algorithm>": DENIED,
-    # Ends the sessions.
-    "POST account/logout": AWAY,
+    # This ends the sessions, but first asks the users who have no passkey.
+    "POST account/logout": (302, 200, 200, 302, 200),
 }
 # Database tables by app: those that an organisation's administrators see, and those only for superusers.
 ORGANISATION = {

@@ -4,12 +4,14 @@ import secrets
 from dataclasses import dataclass, field
 from uuid import UUID, uuid4
 
-from django.contrib.auth import get_user_model
+from django.contrib.auth import SESSION_KEY, get_user_model
 from django.contrib.auth.hashers import make_password
 from django.contrib.auth.models import AbstractBaseUser, User
+from django.contrib.sessions.models import Session
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 from django.db import IntegrityError, transaction
+from django.utils import timezone
 
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
@@ -128,7 +130,7 @@ def create_user(
         except IntegrityError:
             raise duplicate("username", f"{username} is already taken") from None
         detail = {"username": username, "site_admin": site_admin}
-        actor.record_audit_event("user.created", f"user:{user.pk}", detail)
+        actor.record_user_event("user.created", user, detail)
 
     return user
 
@@ -146,25 +148,35 @@ def set_email(*, actor: Actor, user: User, email: str) -> User:
             # An invitation contains an enrolment code, and the old address may have been somebody else's.
             expire_enrolment_codes(*user.memberships.all())
         changes.note("user.email", user, kinds.fingerprint(email))
-        actor.record_audit_event("user.email_set", f"user:{user.pk}", {"set": bool(email)})
+        actor.record_user_event("user.email_set", user, {"set": bool(email)})
     user.email = email
     return user
 
 
 def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
-    """Enable or disable a user. A disabled user's sessions and API keys fail from their next request.
+    """Enable or disable a user. A disabled user's sessions end for good, and their API keys are refused.
 
     The user's nodes keep working, because the holders control them. What they have signed stays valid, and
     `tss.reports.review_flags` warns about it. The user's unused enrolment codes expire.
     """
     with transaction.atomic():
-        User.objects.filter(pk=user.pk).update(is_active=enabled)
+        # Enabling ends sessions too, because a login can finish just after the account was disabled.
+        if User.objects.filter(pk=user.pk, is_active=not enabled).update(is_active=enabled):
+            end_sessions(user)
+            changes.note("user.sessions", user)
         if not enabled:
             expire_enrolment_codes(*user.memberships.all())
         changes.note("user.enabled", user, kinds.GRANTED if enabled else kinds.NOTHING)
-        actor.record_audit_event("user.enabled" if enabled else "user.disabled", f"user:{user.pk}", {})
+        actor.record_user_event("user.enabled" if enabled else "user.disabled", user, {})
     user.is_active = enabled
     return user
+
+
+def end_sessions(user: User) -> int:
+    """Log the user out everywhere, and return the number of sessions that have ended."""
+    rows = Session.objects.filter(expire_date__gt=timezone.now())
+    own = [each.pk for each in rows if each.get_decoded().get(SESSION_KEY) == str(user.pk)]
+    return rows.filter(pk__in=own).delete()[0]
 
 
 def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
@@ -174,7 +186,7 @@ def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
         if changed and enabled:
             superuser_granted.send(User, actor=actor, user=user)
         changes.note("user.site_administrator", user, kinds.GRANTED if enabled else kinds.NOTHING)
-        actor.record_audit_event("user.site_administrator_set", f"user:{user.pk}", {"enabled": enabled})
+        actor.record_user_event("user.site_administrator_set", user, {"enabled": enabled})
     user.is_superuser = enabled
     return user
 

@@ -5,12 +5,13 @@ from typing import Any
 from django.contrib.auth.models import User
 
 from foundation.audit import services as audit
+from vaults.actors import Actor
 from wire.user_input import normalize
 
 
 def record_account_event(user: User, act: str, **detail: Any) -> None:
-    """Append an event about the user's account to the audit log."""
-    audit.record(actor=f"user:{user.pk}", act=act, subject=f"user:{user.pk}", detail=detail)
+    """Record something that the user has done with their own account."""
+    Actor(f"user:{user.pk}").record_user_event(act, user, detail)
 
 
 def record_denied_login(subject: str, reason: str) -> None:

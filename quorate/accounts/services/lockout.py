@@ -46,6 +46,12 @@ def record_success(*, username: str | None, address: str, kind: str = LOGIN) -> 
         ip_counter.update(tries=F("tries") - 1)
 
 
+def lift(username: str) -> None:
+    """Reset all counters of a username, whose owner has recovered the account."""
+    subjects = [_username_subject(username, kind) for kind in (LOGIN, PASSWORD)]
+    LoginTries.objects.filter(subject__in=subjects).delete()
+
+
 def _increment_counter(subject: str, limit: int) -> bool:
     """Add an attempt to the counter of `subject`. Return False if the counter has already reached `limit`."""
     now = timezone.now()

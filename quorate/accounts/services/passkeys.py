@@ -1,5 +1,6 @@
 """Registration, removal and usage tracking of a user's passkeys."""
 
+import secrets
 from collections.abc import Iterable
 from typing import Any
 
@@ -7,10 +8,9 @@ from django.contrib.auth.models import User
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from mpc.encoding import tagged_hash
 from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
-from quorate.accounts.services import challenges, webauthn
+from quorate.accounts.services import challenges, login_methods, recovery, webauthn
 from quorate.accounts.services.audit_events import record_account_event
 from vaults.revocations import changes, kinds
 from wire.codec.canonical_json import Json
@@ -30,7 +30,8 @@ def creation_options(*, user: User) -> dict[str, Any]:
             "challenge": webauthn.encode_base64url(challenges.issue_challenge(user)),
             "rp": {"id": rp_id, "name": "Quorate"},
             "user": {
-                "id": webauthn.encode_base64url(user_handle(user)),
+                # Nothing reads this handle, but a device replaces a passkey that has the same one.
+                "id": webauthn.encode_base64url(secrets.token_bytes(32)),
                 "name": user.get_username(),
                 "displayName": user.get_username(),
             },
@@ -71,15 +72,17 @@ def register(*, user: User, label: str, credential_json: Json) -> Passkey:
 
 
 def remove(*, user: User, passkey_id: int) -> None:
-    """Delete one of the user's passkeys. Raises AccountError 404.
+    """Delete one of the user's passkeys. Raises AccountError 404, or 409 for the last login method.
 
     The passkey stays on a holder's card until the node's operator removes it there.
     """
     with transaction.atomic():
+        recovery.lock_user(user.pk)
         passkey = Passkey.objects.filter(user=user, pk=passkey_id).first()
         if passkey is None:
             raise AccountError(404, "This passkey was not found in your account.")
         passkey.delete()
+        login_methods.check_one_remains(user.pk)
         changes.note("passkey", kinds.fingerprint(passkey.credential_id))
         record_account_event(user, "passkey.removed", credential_id=passkey.credential_id)
 
@@ -110,8 +113,3 @@ def record_use(passkey: Passkey, counter: int) -> None:
         )
     elif not increased:
         Passkey.objects.filter(pk=passkey.pk).update(used_at=timezone.now())
-
-
-def user_handle(user: User) -> bytes:
-    """Return the WebAuthn user handle, an opaque account id that contains no personal data."""
-    return tagged_hash("quorate/user-handle/v1", str(user.pk).encode())

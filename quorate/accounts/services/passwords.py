@@ -21,19 +21,24 @@ def validate_new_password(user: User, password: str) -> None:
         raise field_error("password", " ".join(error.messages)) from None
 
 
+def confirm(*, user: User, password: str, address: str) -> None:
+    """Check the password of a user who is logged in. Raises AccountError 403, or 429 after many attempts."""
+    # These attempts are counted separately from logins. Otherwise an attacker who locks the username could
+    # stop its owner from changing the password.
+    lockout.count_attempt(username=user.username, address=address, kind=lockout.PASSWORD)
+    if not user.check_password(password):
+        if throttle.should_record(("password", user.pk)):
+            record_account_event(user, "password.denied", address=address)
+        raise AccountError(403, "The current password is incorrect.", "present")
+    lockout.record_success(username=user.username, address=address, kind=lockout.PASSWORD)
+
+
 def change(*, user: User, current_password: str, password: str, address: str) -> None:
     """Check the user's current password and set a new one, which ends all of the user's sessions.
 
     `address` is the client's IP address. Raises AccountError 400 or 403, or 429 after too many attempts.
     """
-    # These attempts are counted separately from logins. Otherwise an attacker who locks the username could
-    # stop its owner from changing the password.
-    lockout.count_attempt(username=user.username, address=address, kind=lockout.PASSWORD)
-    if not user.check_password(current_password):
-        if throttle.should_record(("password", user.pk)):
-            record_account_event(user, "password.denied", address=address)
-        raise AccountError(403, "The current password is incorrect.", "present")
-    lockout.record_success(username=user.username, address=address, kind=lockout.PASSWORD)
+    confirm(user=user, password=current_password, address=address)
     validate_new_password(user, password)
     # Hashing is slow, so it must not happen inside the transaction.
     user.set_password(password)
@@ -50,4 +55,4 @@ def reset(*, actor: Actor, user: User, password: str) -> None:
     with transaction.atomic():
         user.save(update_fields=["password"])
         changes.note("user.password", user)
-        actor.record_audit_event("password.reset", f"user:{user.pk}", {})
+        actor.record_user_event("password.reset", user, {})

@@ -30,7 +30,7 @@ def create_recovery_code(*, actor: Actor, user: User) -> str:
     """
     with transaction.atomic():
         _, code = issue_code(user, LIFETIME)
-        actor.record_audit_event("recovery.begun", f"user:{user.pk}", {})
+        actor.record_user_event("recovery.begun", user, {})
     return code
 
 
@@ -42,7 +42,7 @@ def remove_credentials(*, actor: Actor, user: User) -> None:
         # Without a link, the former identity could claim the account by its e-mail address.
         kinds.clear_email(user)
     _replace_credentials(user, None)
-    actor.record_audit_event("recovery.credentials_removed", f"user:{user.pk}", {})
+    actor.record_user_event("recovery.credentials_removed", user, {})
 
 
 def issue_code(user: User, lifetime: timedelta) -> tuple[RecoveryCode, str]:
@@ -116,6 +116,7 @@ def redeem_code(code_id: int, *, password_hash: str | None, address: str) -> Use
         row.save(update_fields=["used_at"])
         user = row.user
         _replace_credentials(user, password_hash)
+        lockout.lift(user.username)
         if password_hash:
             record_account_event(user, "recovery.done", address=address)
         else:

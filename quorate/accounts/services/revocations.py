@@ -1,6 +1,5 @@
 """How a user's replaced credentials are withdrawn again after a restore (`vaults.revocations`)."""
 
-from django.contrib.auth import SESSION_KEY
 from django.contrib.auth.hashers import make_password
 from django.contrib.auth.models import User
 from django.contrib.sessions.models import Session
@@ -8,6 +7,7 @@ from django.utils import timezone
 
 from quorate.accounts.models import OneTimeCodes, Passkey, RecoveryCode
 from vaults.revocations import kinds
+from vaults.services.organisations import end_sessions
 
 
 def register_kinds() -> None:
@@ -16,7 +16,7 @@ def register_kinds() -> None:
     kinds.register_for_user("user.totp", lambda user, _: OneTimeCodes.objects.filter(user=user).delete()[0])
     kinds.register_for_user("user.links", _invalidate_links)
     kinds.register_for_user("user.single_sign_on", _unlink_identities)
-    kinds.register_for_user("user.sessions", _end_sessions)
+    kinds.register_for_user("user.sessions", lambda user, _: end_sessions(user))
     kinds.LIST["passkeys"] = lambda: Passkey.objects.values("user__username", "created_at")
     unused = RecoveryCode.objects.filter(used_at=None).values("user__username", "expires_at")
     kinds.LIST["login_links"] = lambda: unused.filter(expires_at__gt=timezone.now())
@@ -48,9 +48,3 @@ def _unlink_identities(user: User, allowed: str) -> bool:
         # Without a link, the former identity could claim the account by its e-mail address.
         kinds.clear_email(user)
     return bool(replaced)
-
-
-def _end_sessions(user: User, _: str) -> int:
-    rows = Session.objects.filter(expire_date__gt=timezone.now())
-    own = [each.pk for each in rows if each.get_decoded().get(SESSION_KEY) == str(user.pk)]
-    return rows.filter(pk__in=own).delete()[0]

@@ -15,6 +15,7 @@ from nacl.secret import SecretBox
 from foundation.runtime import encryption
 from quorate.accounts.errors import field_error
 from quorate.accounts.models import OneTimeCodes
+from quorate.accounts.services import login_methods, recovery
 from quorate.accounts.services.audit_events import record_account_event
 from vaults.revocations import changes
 
@@ -70,10 +71,12 @@ def confirm_setup(*, user: User, sealed: str, code: str) -> OneTimeCodes:
 
 
 def remove(*, user: User) -> None:
-    """Delete the user's TOTP secret, if there is one."""
+    """Delete the user's TOTP secret, if there is one. Raises AccountError 409 for the last login method."""
     with transaction.atomic():
+        recovery.lock_user(user.pk)
         deleted, _ = OneTimeCodes.objects.filter(user=user).delete()
         if deleted:
+            login_methods.check_one_remains(user.pk)
             changes.note("user.totp", user)
             record_account_event(user, "one_time_codes.removed")
 

@@ -13,7 +13,7 @@ from django.utils.http import url_has_allowed_host_and_scheme
 
 from quorate.accounts import sessions
 from quorate.accounts.errors import AccountError
-from quorate.accounts.services import lockout
+from quorate.accounts.services import lockout, login_methods
 from wire.codec.canonical_json import CanonicalError, parse_json
 from wire.codec.fields import FieldReader, WireError
 
@@ -80,6 +80,11 @@ def require_login(request: HttpRequest) -> User:
     return request.user
 
 
+def lacks_login_method(request: HttpRequest) -> bool:
+    """Return whether the user came in with a one-time link, and could not log in again."""
+    return sessions.is_logged_in(request) and not login_methods.list_methods(require_login(request))
+
+
 def require_recent_login(request: HttpRequest) -> User:
     """Return the user if they logged in recently enough to change their credentials (step-up authentication).
 
@@ -122,4 +127,5 @@ def safe_next_url(request: HttpRequest) -> str:
 
 def render_page(request: HttpRequest, name: str, status: int = 200, **context: Any) -> HttpResponse:
     """Render the template "accounts/`name`.html" with the given context."""
+    context["lacks_login_method"] = lacks_login_method(request)
     return render(request, f"accounts/{name}.html", context, status=status)

@@ -9,12 +9,13 @@ from django.views.decorators.http import require_http_methods, require_POST
 from quorate.accounts import sessions
 from quorate.accounts.errors import AccountError
 from quorate.accounts.services import login as logins
-from quorate.accounts.services import recovery
+from quorate.accounts.services import passwords, recovery
 from quorate.accounts.services.audit_events import record_account_event
 from quorate.accounts.views.base import (
     client_ip,
     html_view,
     json_view,
+    lacks_login_method,
     login_required,
     parse_json_body,
     render_page,
@@ -31,7 +32,8 @@ def login(request: HttpRequest) -> HttpResponse:
     """Show the login page. A POST logs the user in with a password and a TOTP code."""
     next_url = safe_next_url(request)
     if request.method == "GET":
-        return render_page(request, "login", next=next_url)
+        must_confirm = lacks_login_method(request) and not sessions.is_recent_login(request)
+        return render_page(request, "confirm" if must_confirm else "login", next=next_url)
     try:
         totp_device = logins.authenticate_with_password(
             username=request.POST.get("username", ""),
@@ -42,6 +44,23 @@ def login(request: HttpRequest) -> HttpResponse:
     except AccountError as error:
         return render_page(request, "login", error.status, error=error.message, next=next_url)
     sessions.start_session(request, totp_device.user, totp_id=totp_device.pk)
+    return HttpResponseRedirect(next_url)
+
+
+@html_view
+@sensitive_post_parameters("password")
+@require_POST
+def confirm(request: HttpRequest) -> HttpResponse:
+    """Accept the password as a recent login, within the session of a user who has no second factor yet."""
+    next_url = safe_next_url(request)
+    if not lacks_login_method(request):
+        return render_page(request, "login", 403, error="Log in to continue.", next=next_url)
+    user = require_login(request)
+    try:
+        passwords.confirm(user=user, password=request.POST.get("password", ""), address=client_ip(request))
+    except AccountError as error:
+        return render_page(request, "confirm", error.status, error=error.message, next=next_url)
+    sessions.start_session(request, user)
     return HttpResponseRedirect(next_url)
 
 
@@ -66,8 +85,12 @@ def passkey(request: HttpRequest) -> HttpResponse:
     return JsonResponse({"next": safe_next_url(request)})
 
 
+@html_view
 @require_POST
 def logout(request: HttpRequest) -> HttpResponse:
+    """End the session. A user who could not log in again is asked first."""
+    if lacks_login_method(request) and "anyway" not in request.POST:
+        return render_page(request, "logout")
     if isinstance(request.user, auth.get_user_model()):
         record_account_event(request.user, "logout")
         changes.note("user.sessions", request.user)

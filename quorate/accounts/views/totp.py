@@ -70,7 +70,6 @@ def _render_settings(
         error.status if error else 200,
         row=OneTimeCodes.objects.filter(user=user, confirmed_at__isnull=False).first(),
         begun=_PENDING_SESSION_ENTRY in request.session,
-        alone=not user.passkeys.exists(),
         picture=qr_code,
         secret=provisioning_uri.partition("secret=")[2].partition("&")[0],
         recent=sessions.is_recent_login(request),

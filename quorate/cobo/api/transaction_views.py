@@ -1,5 +1,6 @@
 """API views that read transactions and callback messages."""
 
+from functools import partial
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
@@ -12,11 +13,13 @@ from quorate.cobo.representation import serialize_entry
 from quorate.cobo.responses import CALLBACK_STATUSES, TYPES, CoboCallbackMessage, CoboTransaction
 from quorate.payments.api.query import parse_texts, parse_times
 from quorate.payments.drivers import list_drivers
+from quorate.webhooks.representation import show_url
 from tss.api.filters import DIRECTIONS
 from tss.representation import milliseconds
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import TEXT, TIME, ApiOperation, QueryParameter, choice
 from vaults.api.pagination import PageOrder, paginate
+from vaults.models import Member
 from vaults.responses import Page
 
 TAG = "Cobo transactions"
@@ -91,16 +94,17 @@ class CallbackMessageListView(ApiView):
         rows = rows.prefetch_related(
             *(f"entry__{each.transfer_column}__attempts" for each in list_adapters())
         )
-        return paginate(rows, request, total=rows.count(), shape=_serialize_message)
+        shape = partial(_serialize_message, reader=request.actor.member)
+        return paginate(rows, request, total=rows.count(), shape=shape)
 
 
-def _serialize_message(order: Order) -> CoboCallbackMessage:
+def _serialize_message(order: Order, reader: Member | None) -> CoboCallbackMessage:
     return {
         "id": str(order.pk),
         "request_id": order.request_id,
         "transaction_id": str(order.entry_id),
         "wallet_id": str(order.entry.wallet_id),
-        "url": order.callback_url,
+        "url": show_url(order.callback_url, reader),
         "data": serialize_entry(order.entry, with_signature=False),
         "status": order.callback_status,
         "result": callbacks.RESULTS.get(order.callback_status),

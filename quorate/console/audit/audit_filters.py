@@ -3,11 +3,12 @@
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
+from uuid import UUID
 
 from django import forms
 from django.db.models import Case, Model, OuterRef, Q, QuerySet, Subquery, UUIDField, Value, When
 from django.db.models.functions import Cast, Replace, Substr
-from django.db.models.lookups import Exact
+from django.db.models.lookups import In
 from django.http import QueryDict
 
 from foundation.audit.models import AuditRow
@@ -17,7 +18,7 @@ from quorate.console.forms.date_range import DateRangeForm, TimeZoneField, in_pe
 from quorate.payments.drivers import list_drivers
 from quorate.rpc.models import RpcKey
 from tss.models import Ceremony, TssRequest
-from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
+from vaults.models import ApiKey, Group, Member, Node, Organisation, ReadToken, Vault
 from vaults.selectors import parse_id
 
 # A page compares about this many events with a text or a vault, and then offers the older events.
@@ -35,7 +36,7 @@ class AuditFilterForm(DateRangeForm):
         label="Event",
         required=False,
         max_length=100,
-        widget=forms.SearchInput(attrs={"placeholder": "approved, denied, froze"}),
+        widget=forms.SearchInput(attrs={"placeholder": "approved, disabled, a name"}),
     )
     person = forms.ModelChoiceField(
         label="Person", required=False, queryset=Member.objects.none(), empty_label="Anyone"
@@ -77,8 +78,13 @@ class AuditFilterForm(DateRangeForm):
 
     def _filter_without_index(self, rows: QuerySet[AuditRow]) -> QuerySet[AuditRow]:
         values = self.cleaned_data
-        rows = rows.filter(_mentions(values["text"])) if values["text"] else rows
-        return _filter_by_vault(rows, values["vault"]) if values["vault"] else rows
+        # SQLite stores a UUID without its hyphens, and Postgres reads it in either form.
+        rows = rows.alias(
+            of_request=_subject_id("tss_request:"),
+            of_ceremony=_subject_id("ceremony:"),
+            of_transfer=Cast(Replace(_subject_id("transfer:"), Value("-")), UUIDField()),
+        ).filter(*(_mentions(word, self._organisation) for word in values["text"].split()))
+        return rows.filter(_concerns_vaults([values["vault"].pk])) if values["vault"] else rows
 
     def _select_by_index(self) -> QuerySet[AuditRow]:
         rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
@@ -99,10 +105,29 @@ def _beyond(row: AuditRow, column: str, lookup: str) -> Q:
     return Q(**{f"time__{side}e": row.time}) & (Q(**{f"time__{side}": row.time}) | by_sequence)
 
 
-def _mentions(text: str) -> Q:
-    """Match the text in an event's type, in the fixed words of its sentence, or in its subject's id."""
-    acts = [act for act, sentence in SENTENCES.items() if text.casefold() in sentence.casefold()]
-    return Q(act__in=acts) | Q(act__icontains=text) | Q(subject__icontains=text)
+def _mentions(word: str, organisation: Organisation) -> Q:
+    """Match the word in an event's type, its sentence, its subject's id or the names that it shows."""
+    folded, own = word.casefold(), {"organisation": organisation}
+
+    def find(rows: QuerySet[Any], key: str = "pk", *more_names: str) -> list[Any]:
+        # SQLite folds the case of ASCII letters only.
+        found = rows.values_list(key, "name", *more_names)
+        return [pk for pk, *names in found if any(folded in (name or "").casefold() for name in names)]
+
+    keys = {
+        "member": find(Member.objects.filter(**own), "pk", "user__username"),
+        "user": find(Member.objects.filter(**own), "user", "user__username"),
+        "api_key": find(ApiKey.objects.filter(**own), "pk", "member__name"),
+        "read_token": find(ReadToken.objects.filter(member__organisation=organisation)),
+        "rpc_key": find(RpcKey.objects.filter(vault__organisation=organisation)),
+        "node": find(Node.objects.filter(**own)),
+    }
+    named = [f"{kind}:{key}" for kind, found in keys.items() for key in found]
+    acts = [act for act, sentence in SENTENCES.items() if folded in sentence.casefold()]
+    match = Q(act__in=acts) | Q(act__icontains=word) | Q(subject__icontains=word)
+    match |= Q(actor__in=named) | Q(subject__in=named)
+    vaults = find(Vault.objects.filter(**own))
+    return match | _concerns_vaults(vaults) if vaults else match
 
 
 def _labels(kind: str, rows: QuerySet[Any]) -> list[str]:
@@ -122,20 +147,16 @@ def _concerns_member(member: Member) -> Q:
     return Q(actor__in=own) | Q(subject__in=own)
 
 
-def _filter_by_vault(rows: QuerySet[AuditRow], vault: Vault) -> QuerySet[AuditRow]:
-    """Keep the events about the vault, or about its groups, keys, requests, ceremonies or transfers."""
-    rpc_keys = _labels("rpc_key", vault.rpc_keys.all())
-    subjects = [f"vault:{vault.pk}", *_labels("group", Group.objects.filter(vault=vault)), *rpc_keys]
-    # SQLite stores a UUID without its hyphens, and Postgres reads it in either form.
-    transfer_id = Cast(Replace(_subject_id("transfer:"), Value("-")), UUIDField())
-    transfers = (_belongs_to(vault, x.transfers.filter(pk=OuterRef("of_transfer"))) for x in list_drivers())
-    return rows.annotate(
-        of_request=_subject_id("tss_request:"), of_ceremony=_subject_id("ceremony:"), of_transfer=transfer_id
-    ).filter(
-        Q(subject__in=subjects)
+def _concerns_vaults(ids: list[UUID]) -> Q:
+    """Match the events about the vaults, or about their groups, keys, requests, ceremonies or transfers."""
+    rpc_keys = _labels("rpc_key", RpcKey.objects.filter(vault__in=ids))
+    groups = _labels("group", Group.objects.filter(vault__in=ids))
+    transfers = (_belongs_to(ids, x.transfers.filter(pk=OuterRef("of_transfer"))) for x in list_drivers())
+    return (
+        Q(subject__in=[*(f"vault:{pk}" for pk in ids), *groups, *rpc_keys])
         | Q(actor__in=rpc_keys)
-        | _belongs_to(vault, TssRequest.objects.filter(pk=OuterRef("of_request")))
-        | _belongs_to(vault, Ceremony.objects.filter(pk=OuterRef("of_ceremony")))
+        | _belongs_to(ids, TssRequest.objects.filter(pk=OuterRef("of_request")))
+        | _belongs_to(ids, Ceremony.objects.filter(pk=OuterRef("of_ceremony")))
         | Q(*transfers, _connector=Q.OR)
     )
 
@@ -155,9 +176,9 @@ def find_vaults(rows: Sequence[AuditRow], organisation: Organisation) -> dict[st
     return found
 
 
-def _belongs_to(vault: Vault, subject: QuerySet[Any]) -> Q:
+def _belongs_to(ids: list[UUID], subject: QuerySet[Any]) -> Q:
     # For EXISTS, Postgres may read all of the vault's rows into a hash table.
-    return Q(Exact(Subquery(subject.order_by().values("vault")[:1], output_field=UUIDField()), vault.pk))
+    return Q(In(Subquery(subject.order_by().values("vault")[:1], output_field=UUIDField()), ids))
 
 
 def _subject_id(prefix: str) -> Case:

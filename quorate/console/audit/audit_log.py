@@ -51,7 +51,6 @@ def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
         filters=filters,
         query=urlencode(chosen),
         export_query=urlencode(chosen | zone_of_period(query)),
-        head=selectors.head()[0],
         checkpoint=selectors.newest_checkpoint(),
         verdict=_verify() if forms.Form(ctx.post_data).is_valid() else "",
     )
@@ -102,10 +101,7 @@ def _verify() -> str:
             "the “audit verify” command."
         )
     try:
-        sequence, digest = selectors.verify_log(keys={bytes(services.signing_key().verify_key)})
+        _, digest = selectors.verify_log(keys={bytes(services.signing_key().verify_key)})
     except BrokenChainError as error:
         return f"AUDIT LOG VERIFICATION FAILED at {error}."
-    return (
-        f"The audit log is intact: all {sequence} events are unchanged. The hash of the last event is "
-        f"{digest}."
-    )
+    return f"The audit log is intact: no event has been changed. The hash of the last event is {digest}."

@@ -17,7 +17,7 @@ from quorate.console.forms.base import (
 from quorate.console.forms.date_range import end_of_day
 from vaults import services
 from vaults.models import ApiKey, Member, ReadToken
-from vaults.scopes import ALL_SCOPES, READ_SCOPES, SWEEP_SCOPE, WALLET_SCOPES
+from vaults.scopes import ALL_SCOPES, READ_SCOPES, SWEEP_SCOPE, WALLET_SCOPES, has_scope
 from vaults.services.api_keys import find_response_key
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 from vaults.text_validation import split_commas
@@ -34,9 +34,9 @@ _SCOPES = {
 @form_view
 def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id)
-    keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member")
+    keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member__user")
     keys = keys.order_by("revoked_at", "-created_at")
-    writers = {key for key in keys if set(key.scopes) - set(READ_SCOPES)}
+    writers = {key for key in keys if any(has_scope(key, x) for x in key.scopes if x not in READ_SCOPES)}
     rows = ReadToken.objects.filter(member__organisation=ctx.organisation).select_related("member__user")
     tokens = [
         (token, ctx.organisation.vaults.filter(pk__in=token.vault_ids).only("name", "organisation"))

@@ -4,11 +4,12 @@ from collections import defaultdict
 from typing import Any
 
 from django import forms
+from django.contrib import messages
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.accounts.services import invitations, recovery
+from quorate.accounts.services import invitations, login_methods, recovery
 from quorate.console.forms.base import (
     MemberContext,
     as_form_errors,
@@ -16,13 +17,14 @@ from quorate.console.forms.base import (
     form_view,
     require_member,
 )
+from quorate.console.forms.edit_form import EditForm
 from quorate.console.onboarding.user_checklist import node_steps
 from quorate.console.organisation.invitation_status import describe_invitation
 from quorate.console.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
 from quorate.status.node_setup import load_progress
 from vaults import services
 from vaults.errors import wrong_state
-from vaults.models import Member, Node, Role
+from vaults.models import Member, Node, Organisation, Role
 from vaults.selectors import retired_nodes
 
 
@@ -37,20 +39,20 @@ def member_list(request: HttpRequest, organisation_id: str) -> HttpResponse:
         open_steps = [step.title.lower() for step in node_steps(progress) if step.is_open]
         nodes[progress.node.owner_id].append((progress.node.name, open_steps))
     members = Member.objects.filter(organisation=ctx.organisation).select_related("user", "invitation__code")
-    members = members.prefetch_related("user__memberships")
+    members = members.prefetch_related(*(f"user__{x}" for x in ("memberships", *login_methods.RELATIONS)))
     rows = [
-        (member, describe_invitation(member), nodes[member.pk])
-        for member in members.prefetch_related("user__passkeys").order_by("name")
+        (member, describe_invitation(member), login_methods.list_methods(member.user), nodes[member.pk])
+        for member in members.order_by("name")
     ]
     return ctx.render("members", title="Members", rows=rows)
 
 
-class EditMemberForm(forms.Form):
+class EditMemberForm(EditForm):
     role = ROLE_FIELD
     email = forms.EmailField(label="E-mail", required=False)
     enabled = forms.BooleanField(
         label="Account enabled",
-        help_text="If you disable the account, its sessions and API keys stop working immediately. The "
+        help_text="If you disable the account, its sessions end and its API keys stop working. The "
         "member's nodes keep running, because the member controls them.",
         required=False,
     )
@@ -60,17 +62,19 @@ class EditMemberForm(forms.Form):
 def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     """Edit a member's role, e-mail address and login permission, or create a recovery link for the member."""
     ctx, member = load_member(request, member_id)
-    user = member.user
-    initial = {"role": member.role, "email": user.email, "enabled": user.is_active}
-    form = EditMemberForm(ctx.post_data, initial=initial)
+    user, form = member.user, EditMemberForm(ctx.post_data, _read_fields(member))
     if form.is_valid() and check_recent_login(request, form):
-        with as_form_errors(form):
+        with as_form_errors(form), transaction.atomic():
+            saved = _save_changes(ctx, member, form)
             if request.POST.get("act") == "code":
-                with transaction.atomic():
-                    require_exclusive_user(ctx, user)
-                    code = recovery.create_recovery_code(actor=ctx.actor, user=user)
+                require_exclusive_user(ctx, user)
+                if not saved.user.is_active:
+                    raise wrong_state("A disabled account cannot be recovered. Enable it first.", "enabled")
+                code = recovery.create_recovery_code(actor=ctx.actor, user=user)
                 return _render_recovery_link(ctx, member, code)
-            _apply_member_changes(ctx, member, form.cleaned_data)
+            messages.success(request, "The member is saved.")
+            if any(form.cleaned_data[name] != value for name, value in _read_fields(saved).items()):
+                messages.warning(request, "Somebody else has changed this member too. Their change stays.")
             return HttpResponseRedirect(reverse("desk:people", args=[member.organisation_id]))
     return ctx.render_form(
         form,
@@ -83,31 +87,41 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     )
 
 
-def _apply_member_changes(ctx: MemberContext, member: Member, values: dict[str, Any]) -> None:
-    """Save the member's changed role, e-mail address and login permission. Raises ServiceError."""
-    user = member.user
-    with transaction.atomic():
-        recovery.lock_user(user.pk)
-        if values["role"] != member.role:
-            _check_not_last_administrator(member)
-            services.change_role(actor=ctx.actor, member=member, role=values["role"])
-        if values["email"] != user.email:
-            services.set_email(actor=ctx.actor, user=require_exclusive_user(ctx, user), email=values["email"])
-        if values["enabled"] != user.is_active:
-            _check_not_last_administrator(member)
-            services.set_enabled(
-                actor=ctx.actor, user=require_exclusive_user(ctx, user), enabled=values["enabled"]
-            )
-        if not user.is_active:
-            # Otherwise the link would work again when the account is enabled.
-            invitations.revoke(actor=ctx.actor, member=member)
+def _read_fields(member: Member) -> dict[str, Any]:
+    return {"role": member.role, "email": member.user.email, "enabled": member.user.is_active}
+
+
+def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> Member:
+    """Save what the form has changed in the caller's transaction, and return the member as it is now."""
+    # Without this lock, two administrators could demote each other at the same moment.
+    Organisation.objects.select_for_update(no_key=True).get(pk=member.organisation_id)
+    recovery.lock_user(member.user_id)
+    member = Member.objects.select_related("user").get(pk=member.pk)
+    user, changes = member.user, form.read_changes(_read_fields(member))
+    if "role" in changes or changes.get("enabled") is False:
+        _check_not_last_administrator(member)
+    if "role" in changes:
+        services.change_role(actor=ctx.actor, member=member, role=changes["role"])
+    if "email" in changes:
+        services.set_email(actor=ctx.actor, user=require_exclusive_user(ctx, user), email=changes["email"])
+    if "enabled" in changes:
+        require_exclusive_user(ctx, user)
+        services.set_enabled(actor=ctx.actor, user=user, enabled=changes["enabled"])
+    if changes.get("enabled") is False:
+        # Otherwise the links would work again when the account is enabled.
+        invitations.revoke_all_links(actor=ctx.actor, user=user)
+    return member
 
 
 def _check_not_last_administrator(member: Member) -> None:
-    """Raise ServiceError if the member is the organisation's last active administrator."""
-    others = Member.objects.filter(organisation=member.organisation, role=Role.ADMIN, user__is_active=True)
-    if member.role == Role.ADMIN and not others.exclude(pk=member.pk).exists():
-        raise wrong_state("this member is the last administrator. Appoint another administrator first")
+    """Raise ServiceError if the member is an administrator, and no other administrator can log in."""
+    active = Member.objects.filter(organisation=member.organisation_id, role=Role.ADMIN, user__is_active=True)
+    others = active.exclude(pk=member.pk).select_related("user")
+    if member.role == Role.ADMIN and not any(login_methods.list_methods(each.user) for each in others):
+        raise wrong_state(
+            "this member is the last administrator, because no other administrator can log in. Appoint "
+            "another administrator, and wait until Members shows their login method"
+        )
 
 
 def _render_recovery_link(ctx: MemberContext, member: Member, code: str) -> HttpResponse:

@@ -148,7 +148,7 @@ def webhook_event(request: HttpRequest, endpoint_id: str, event_id: str) -> Http
             messages.success(request, "The event will be sent again. Reload this page to see the result.")
             return HttpResponseRedirect(request.path)
     page = _paginate(request, selectors.attempts(delivery))
-    payload = representation.payload(delivery.event, endpoint.url)
+    payload = representation.payload(delivery.event, representation.show_url(endpoint.url, ctx.member))
     return ctx.render_form(
         form,
         "webhook_event",

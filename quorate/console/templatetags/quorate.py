@@ -10,6 +10,7 @@ from django.utils.safestring import SafeString, mark_safe
 
 from quorate.console.display.fingerprints import node_fingerprint
 from quorate.console.payments import payment_status
+from quorate.webhooks.representation import show_url
 from tss.models import TssRequest
 from tss.reports import labels
 from tss.representation import compatible_status
@@ -25,6 +26,7 @@ register.filter("api_status", compatible_status)
 register.filter("is_online", is_online)
 register.filter("is_outdated", is_outdated)
 register.filter("node_fingerprint", node_fingerprint)
+register.filter("shown_to", show_url)
 register.simple_tag(current_time_zone, name="time_zone")
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d(?::\d\d)?) UTC")
 

@@ -1,5 +1,7 @@
 """API views for webhook endpoints, events and delivery attempts."""
 
+from functools import partial
+
 from django.utils import timezone
 
 from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
@@ -38,7 +40,8 @@ class EndpointListView(ApiView):
             statuses=_parse_statuses(call, EndpointStatus.values),
             event_types=call.query_choices("event_type", EVENT_TYPES),
         )
-        return paginate(rows, call, total=selectors.capped_count(rows), shape=representation.endpoint)
+        shape = partial(representation.endpoint, reader=call.actor.member)
+        return paginate(rows, call, total=selectors.capped_count(rows), shape=shape)
 
     @ApiOperation(
         "webhook.edit",
@@ -57,7 +60,7 @@ class EndpointListView(ApiView):
 class EndpointDetailView(ApiView):
     @ApiOperation("webhook.read", "Get a webhook endpoint", _TAG)
     def handle_get(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
-        return representation.endpoint(_get_endpoint(call, ids))
+        return representation.endpoint(_get_endpoint(call, ids), call.actor.member)
 
     @ApiOperation(
         "webhook.edit",
@@ -156,20 +159,22 @@ class EventListView(ApiView):
             statuses=_parse_statuses(call, DeliveryStatus.values),
             types=call.query_choices("type", EVENT_TYPES),
         )
-        return paginate(rows, call, total=selectors.capped_count(rows), shape=representation.event)
+        shape = partial(representation.event, reader=call.actor.member)
+        return paginate(rows, call, total=selectors.capped_count(rows), shape=shape)
 
 
 class EventDetailView(ApiView):
     @ApiOperation("webhook.read", "Get an event of an endpoint", _TAG)
     def handle_get(self, call: ApiRequest, **ids: str) -> responses.WebhookEvent:
-        return representation.event(_get_delivery(call, ids))
+        return representation.event(_get_delivery(call, ids), call.actor.member)
 
 
 class AttemptListView(ApiView):
     @ApiOperation("webhook.read", "List an event's delivery attempts", _TAG, PAGE_PARAMETERS)
     def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookAttempt]:
         rows = selectors.attempts(_get_delivery(call, ids))
-        return paginate(rows, call, total=selectors.capped_count(rows), shape=representation.attempt)
+        shape = partial(representation.attempt, reader=call.actor.member)
+        return paginate(rows, call, total=selectors.capped_count(rows), shape=shape)
 
 
 class EventRetryView(ApiView):
@@ -185,7 +190,7 @@ class EventResendView(ApiView):
     @ApiOperation("webhook.resend", "Resend an event", _TAG)
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEvent:
         delivery = services.resend(actor=call.actor, delivery=_get_delivery(call, ids), delivered=True)
-        return representation.event(delivery)
+        return representation.event(delivery, call.actor.member)
 
 
 class EventTypeListView(ApiView):

@@ -253,6 +253,7 @@ def test_only_the_owner_can_download_the_credential_file_of_a_passkey(
 
 @pytest.mark.core
 def test_removing_a_passkey_deletes_it_and_is_audited(alice: BrowserUser) -> None:
+    set_up_totp(alice)
     url = f"/account/passkeys/{Passkey.objects.get().pk}/remove"
     assert alice.client.post(url, {"csrfmiddlewaretoken": alice.token()}).status_code == 302
     assert not Passkey.objects.exists()

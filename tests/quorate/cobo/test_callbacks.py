@@ -7,6 +7,7 @@ from unittest.mock import patch
 import httpx2
 import pytest
 from django.conf import settings
+from django.contrib.auth.models import User
 from django.core.management import CommandError, call_command
 from django.db.models import F
 from django.utils import timezone
@@ -69,6 +70,18 @@ def test_a_denied_id_is_paid_through_neither_api(backend, pipeline, receiver):
         backend.work()
     assert (count_requests(), backend.events(id)) == (0, ["created", "failed"])
     assert list_messages(backend) == [("Denied", "deny")]
+
+
+def test_an_auditor_sees_only_the_origin_of_the_callback(backend, receiver):
+    call_command("cobo", "callback", "--url", f"{receiver.url}?token=hidden")
+    backend.create()
+    backend.work()
+    organisation = backend.vault.organisation
+    auditor = Member.objects.create(organisation=organisation, user=User.objects.create(), role="auditor")
+    for owner, end in ((None, "?token=hidden"), (auditor, "/[secret]")):
+        ApiKey.objects.update(member=owner)
+        (message,) = succeeded(backend.api.get("/developers/callback_messages"))["data"]
+        assert message["url"].endswith(end)
 
 
 def test_no_answer_means_no_payment(backend, receiver):

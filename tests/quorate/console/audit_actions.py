@@ -12,6 +12,7 @@ RECORDERS = {
     "audit.record": ("act", None, ""),
     "foundation/audit/services.py:record": ("act", None, ""),
     "record_audit_event": ("act", 0, ""),
+    "record_user_event": ("act", 0, ""),
     "record_account_event": ("act", 1, ""),
     "record_voter_audit_event": ("act", 1, ""),
     "record_group_change": ("action", None, "group."),

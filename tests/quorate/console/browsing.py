@@ -97,6 +97,14 @@ def page(browser, name, id, **query):
 
 def hidden_fields(response, status=200):
     found = re.findall(
-        r'<input type="hidden" name="(\w+)"(?: value="([^"]*)")?', response_text(response, status)
+        r'<input type="hidden" name="([\w-]+)"(?: value="([^"]*)")?', response_text(response, status)
     )
     return {name: unescape(value) for name, value in found}
+
+
+def open_member(browser, member):
+    """Open a member's page, and return a function that submits it with the given fields changed."""
+    url = reverse("desk:person", args=[member.pk])
+    shown = hidden_fields(browser.get(url))
+    values = {name: shown[f"initial-{name}"] for name in ("role", "email", "enabled")}
+    return lambda **changes: browser.post(url, shown | values | changes)

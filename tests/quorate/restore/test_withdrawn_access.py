@@ -135,7 +135,7 @@ WITHDRAWALS = {
     "passkey": lambda team: passkeys.remove(user=team.user, passkey_id=Passkey.objects.get().pk),
     "totp": lambda team: totp.remove(user=team.user),
     "sso email link": lambda team: linking.link_to_user("new", team.user),
-    "session": lambda team: team.browser.post("/account/logout"),
+    "session": lambda team: team.browser.post("/account/logout", {"anyway": 1}),
     "session ": lambda _: provider_sessions._end(ProviderSession.objects.all()),
     "password": lambda team: passwords.reset(actor=SYSTEM, user=team.user, password=PASSWORD[::-1]),
     "password ": lambda team: passwords.change(
@@ -148,7 +148,7 @@ WITHDRAWALS = {
         "recover_account", "--username", "ada", "--remove-credentials"
     ),
     "email code": lambda team: services.set_email(actor=SYSTEM, user=team.user, email="new@example.com"),
-    "enabled code": lambda team: services.set_enabled(actor=SYSTEM, user=team.user, enabled=False),
+    "enabled code session": lambda team: services.set_enabled(actor=SYSTEM, user=team.user, enabled=False),
     "superuser": lambda team: services.set_site_administrator(actor=SYSTEM, user=team.user, enabled=False),
     "role": lambda team: services.change_role(actor=SYSTEM, member=team.member, role="approver"),
 }
@@ -280,7 +280,9 @@ def test_the_person_is_told_if_a_withdrawal_is_not_recorded(team, monkeypatch, c
     caplog.clear()
     manage("access", "revoke-token", "--token-id", ReadToken.objects.get().pk)
     assert ("make the change again" in caplog.text) == is_down
-    assert ("make the change again" in ada.post("/account/logout", follow=True).text) == is_down
+    assert (
+        "make the change again" in ada.post("/account/logout", {"anyway": 1}, follow=True).text
+    ) == is_down
 
 
 def test_nobody_is_warned_about_an_unrecorded_grant_or_gap(team, monkeypatch, caplog):
@@ -425,5 +427,7 @@ def test_the_operator_removes_stolen_credentials_before_any_request_is_served(te
     lost = {"password", "passkey", "totp", *(("sso", "email") if has_single_sign_on else ())}
     assert everything - team.list_access() == lost
     assert not team.browser.get("/admin/").wsgi_request.user.is_authenticated
-    assert list_events("recovery.credentials_removed") == [(f"user:{team.user.pk}", "")]
+    assert list_events("recovery.credentials_removed") == [
+        (f"user:{team.user.pk}", str(team.user.memberships.get().organisation_id))
+    ]
     assert recovery.check_code(code=code, address="127.0.0.1").user == team.user

@@ -57,6 +57,11 @@ export async function post(url, body) {
   return value;
 }
 
+const BROWSER_ERRORS = {
+  NotAllowedError: "The passkey prompt was cancelled or timed out.",
+  InvalidStateError: "This device already has a passkey for your account. Choose another device.",
+};
+
 // Runs `action` with the buttons disabled, and shows any error in the `status` element.
 export async function busy(buttons, status, action) {
   status.textContent = "";
@@ -64,7 +69,7 @@ export async function busy(buttons, status, action) {
   try {
     await action();
   } catch (error) {
-    status.textContent = error.name === "NotAllowedError" ? "The passkey prompt was cancelled or timed out." : error.message;
+    status.textContent = BROWSER_ERRORS[error.name] ?? error.message;
     buttons.forEach((button) => { button.disabled = false; });
   }
 }

@@ -15,7 +15,7 @@ from foundation.audit.sequencer import current_rows
 from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.accounts.models import RecoveryCode
 from quorate.rpc.models import RpcKey
-from tests.quorate.console.browsing import preview_and_submit, response_text, submit_form
+from tests.quorate.console.browsing import open_member, preview_and_submit, response_text, submit_form
 from tests.quorate.console.conftest import recently_logged_in
 from tests.tss.request_helpers import assign_nodes, create_member, node_ids_of, overwrite_policy
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
@@ -145,16 +145,16 @@ def test_an_administrator_can_invite_and_edit_members_but_not_demote_the_last_ad
     assert code[1] not in response_text(ada.get(reverse("desk:people", args=[coordinator.organisation.id])))
 
     change = {"role": "operator", "email": "", "enabled": ""}
-    assert submit_form(ada, "person", ben.id, **change).status_code == 302
+    assert open_member(ada, ben)(**change).status_code == 302
     ben = Member.objects.select_related("user").get(pk=ben.pk)
     assert (ben.role, ben.user.email, ben.user.is_active) == ("operator", "", False)
     # Nobody is left outside, and no account is taken that has rights elsewhere.
     herself = Member.objects.get(name="ada")
-    last = submit_form(ada, "person", herself.id, role="auditor", email="", enabled="on")
+    last = open_member(ada, herself)(role="auditor")
     assert "This member is the last administrator" in response_text(last, 400)
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     vaults.add_member(actor=SYSTEM, organisation=other, user=ben.user, role="admin", name="Ben")
-    taken = submit_form(ada, "person", ben.id, act="code", role="operator", email="", enabled="")
+    taken = open_member(ada, ben)(act="code")
     assert "This account also has permissions outside this organisation" in response_text(taken, 400)
     assert RecoveryCode.objects.count() == 1
 
@@ -266,7 +266,7 @@ def test_the_audit_log_can_be_searched_verified_and_exported(
     address = reverse("desk:log", args=[coordinator.organisation.id])
     assert "Holder A" in response_text(ada.get(address))
     assert "Holder A" not in response_text(ada.get(f"{address}?text=member"))
-    assert "events are unchanged" in response_text(ada.post(address))
+    assert "intact: no event has been changed" in response_text(ada.post(address))
     row = current_rows().order_by("sequence").first()
     assert row is not None
     current_rows().filter(pk=row.pk).update(act="vault.created")

@@ -18,7 +18,7 @@ from quorate.accounts.services.recovery import create_recovery_code
 from quorate.console.organisation import member_fields
 from quorate.emails import invitation_emails
 from tests.due_jobs import list_due
-from tests.quorate.console.browsing import database_snapshot
+from tests.quorate.console.browsing import database_snapshot, open_member
 from tests.quorate.console.conftest import recently_logged_in
 from tests.services.smtp import find_link, provide_smtp
 from tests.tss.request_helpers import assign_nodes
@@ -186,14 +186,13 @@ def test_a_revoked_invitation_is_neither_sent_nor_accepted(coordinator, ada, smt
 def test_an_invitation_link_becomes_invalid_when_the_account_changes(coordinator, ada, smtp, sweep, event):
     invite(ada, coordinator)
     sweep()
-    page, form = reverse("desk:person", args=[Member.objects.get(name="Ben").pk]), {"role": "approver"}
     if event == "another login":
         recently_logged_in("ben")
     elif event == "a new address":
         vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ben"), email="other@example.com")
     else:
         for enabled in ("", "on"):
-            assert ada.post(page, form | {"email": BEN, "enabled": enabled}).status_code == 302
+            assert open_member(ada, Member.objects.get(name="Ben"))(enabled=enabled).status_code == 302
     assert accept(emailed_code(smtp)).status_code == 403
 
 

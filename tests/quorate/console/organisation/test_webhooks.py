@@ -26,6 +26,7 @@ from tests.quorate.webhooks.receiver import ReceiverReply, running_receivers
 from tests.services.browser import chromium, tab
 from tests.vaults.conftest import ACTOR, VAULT_CREATED
 from vaults import services as vaults
+from vaults.models import ApiKey, Member
 
 __all__ = ["receiver", "tenant"]
 
@@ -68,6 +69,27 @@ def test_a_reader_sees_reasons_and_responses_as_text_but_no_secret_and_cannot_ac
     for act in ("resend", "test", "STATUS_INACTIVE"):
         assert submit_form(auditor, "webhook", endpoint.pk, act=act, since="2020-01-01").status_code == 403
     assert delivery_states(endpoint) == [("Retrying", 1)]
+
+
+@pytest.mark.core
+@pytest.mark.parametrize("role", ["auditor", "approver", "operator"])
+def test_only_those_who_may_edit_an_endpoint_see_more_of_its_url_than_the_origin(tenant, receiver, role):
+    endpoint = add_endpoint(tenant, f"{receiver.url}/in-the-path?token=in-the-query")
+    event, browser = emit(tenant), member(tenant, role)
+    deliver(endpoint)
+    ApiKey.objects.update(member=Member.objects.get(name=role))
+    pages = {
+        "webhooks": [tenant.organisation.pk],
+        "webhook": [endpoint.pk],
+        "webhook_event": [endpoint.pk, event.event_id],
+    }
+    texts = [response_text(browser.get(reverse(f"desk:{name}", args=ids))) for name, ids in pages.items()]
+    path = "/webhooks/endpoints"
+    for part in ("", f"/{endpoint.pk}", "/events", f"/{event.event_id}", "/logs"):
+        path += part
+        texts.append(str(tenant.client.get(path).json))
+    is_hidden = role != "operator"
+    assert {("in-the-" not in text, "/[secret]" in text) for text in texts} == {(is_hidden, is_hidden)}
 
 
 def test_the_admin_shows_only_the_names_of_headers(tenant):

@@ -1,0 +1,93 @@
+"""A member's page saves only what its user has changed, and leaves a working administrator."""
+
+import pytest
+from django.urls import reverse
+
+from quorate.accounts.errors import AccountError
+from quorate.accounts.models import Passkey, RecoveryCode
+from quorate.accounts.services import recovery
+from tests.quorate.console.browsing import hidden_fields, open_member, submit_form, words
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM
+from vaults import services as vaults
+from vaults.models import Member
+
+
+@pytest.fixture
+def carl(coordinator):
+    return create_member(coordinator, "carl", "approver")
+
+
+def stored(member):
+    return Member.objects.values_list("role", "user__email", "user__is_active").get(pk=member.pk)
+
+
+def list_members(browser, coordinator):
+    return words(browser.get(reverse("desk:people", args=[coordinator.organisation.pk])))
+
+
+@pytest.mark.core
+def test_an_old_page_undoes_nothing(coordinator, ada, carl):
+    save = open_member(ada, carl)
+    assert open_member(ada, carl)(enabled="", role="auditor").status_code == 302
+    assert "Somebody else" not in list_members(ada, coordinator)
+    assert save(email="carl@example.com").status_code == 302
+    assert stored(carl) == ("auditor", "carl@example.com", False)
+    assert "Somebody else has changed this member too" in list_members(ada, coordinator)
+
+
+def test_a_field_that_somebody_else_has_changed_is_replaced_only_on_the_second_submission(ada, carl):
+    save = open_member(ada, carl)
+    vaults.change_role(actor=SYSTEM, member=carl, role="auditor")
+    refused = save(role="operator", email="carl@example.com")
+    assert "Somebody else has changed this to “auditor”" in words(refused, 400)
+    assert stored(carl) == ("auditor", "", True)
+    assert save(**hidden_fields(refused, 400), role="operator", email="carl@example.com").status_code == 302
+    assert stored(carl) == ("operator", "carl@example.com", True)
+
+
+def test_a_submission_that_does_not_say_what_it_showed_is_refused(ada, carl):
+    assert "out of date" in words(submit_form(ada, "person", carl.pk, role="admin", enabled="on"), 400)
+    assert stored(carl) == ("approver", "", True)
+
+
+def test_the_button_for_a_recovery_link_saves_the_form_too(ada, carl):
+    vaults.set_enabled(actor=SYSTEM, user=carl.user, enabled=False)
+    assert "Enable it first" in words(open_member(ada, carl)(act="code", role="operator"), 400)
+    assert (stored(carl), RecoveryCode.objects.count()) == (("approver", "", False), 0)
+    answer = open_member(ada, carl)(act="code", role="operator", enabled="on")
+    assert recovery.check_code(code=answer.context["link"].partition("#")[2], address="").user == carl.user
+    assert stored(carl) == ("operator", "", True)
+
+
+def test_a_recovery_link_does_not_outlive_a_disabling(ada, carl):
+    code = recovery.create_recovery_code(actor=SYSTEM, user=carl.user)
+    for enabled in ("", "on"):
+        assert open_member(ada, carl)(enabled=enabled).status_code == 302
+    with pytest.raises(AccountError):
+        recovery.check_code(code=code, address="")
+
+
+@pytest.mark.parametrize("change", [{"role": "approver"}, {"enabled": ""}])
+def test_an_administrator_who_cannot_log_in_does_not_replace_the_last_one(coordinator, ada, change):
+    dan, herself = create_member(coordinator, "dan", "admin"), Member.objects.get(name="ada")
+    assert "no other administrator can log in" in words(open_member(ada, herself)(**change), 400)
+    Passkey.objects.create(user=dan.user, credential_id="00", credential={})
+    assert open_member(ada, herself)(**change).status_code == 302
+
+
+def test_members_shows_who_cannot_log_in(coordinator, ada):
+    assert "ada Administrator Cannot log in" in list_members(ada, coordinator)
+    Passkey.objects.create(user=Member.objects.get(name="ada").user, credential_id="00", credential={})
+    assert "ada Administrator passkey" in list_members(ada, coordinator)
+
+
+def test_the_list_of_keys_shows_what_a_key_can_do_now(coordinator, ada):
+    owner, organisation = create_member(coordinator, "olga", "operator"), coordinator.organisation
+    form = {"name": "payouts", "member": owner.pk, "scopes": "all"}
+    assert submit_form(ada, "new_key", organisation.pk, **form).status_code == 200
+    url = reverse("desk:api_keys", args=[organisation.pk])
+    assert "olga read and write" in words(ada.get(url))
+    vaults.change_role(actor=SYSTEM, member=owner, role="approver")
+    vaults.set_enabled(actor=SYSTEM, user=owner.user, enabled=False)
+    assert "olga disabled read only" in words(ada.get(url))
