@@ -57,7 +57,9 @@ def _install(vault: FirstVault) -> CoordinatorWithRealNodes:
     """Write the database of the time just after the KeyGen, with the ids that the nodes already know."""
     create, (key_gen, *_) = Organisation.objects.create, vault.requests
     with (
-        patch.object(Organisation.objects, "create", lambda **row: create(id=UUID(ORGANISATION), **row)),
+        patch.object(
+            Organisation.objects, "create", lambda **row: create(**row | {"id": UUID(ORGANISATION)})
+        ),
         patch("vaults.services.vaults.uuid", uuid4=lambda: UUID(VAULT)),
         patch("vaults.policies.initial_policy", lambda vault_id: key_gen.policy),
     ):
