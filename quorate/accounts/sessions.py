@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from typing import Any
 
@@ -15,7 +16,7 @@ from quorate.accounts.models import OneTimeCodes
 from vaults.models import Member
 
 _AUTHENTICATED_AT, _PASSKEY, _TOTP, _MEMBERSHIPS = "authenticated_at", "passkey", "codes", "memberships"
-_PROVIDER = "provider"
+_PROVIDER, _CONFIRMED_AT = "provider", "confirmed_at"
 # Sensitive actions, such as changing credentials, require a login within this many seconds.
 RECENT_LOGIN_S = 10 * 60
 
@@ -33,6 +34,7 @@ def start_session(
     a password login, or `provider_id` (the id of the `ProviderSession`) for an SSO login.
     """
     auth.login(request, user, backend="django.contrib.auth.backends.ModelBackend")
+    request.session.set_expiry(None)
     request.session[_AUTHENTICATED_AT] = int(time.time())
     request.session[_PASSKEY] = passkey_id
     request.session[_TOTP] = totp_id
@@ -48,6 +50,19 @@ def is_logged_in(request: HttpRequest) -> bool:
 def is_recent_login(request: HttpRequest) -> bool:
     """Return whether the user logged in within the last `RECENT_LOGIN_S` seconds."""
     return bool(time.time() - request.session.get(_AUTHENTICATED_AT, 0) < RECENT_LOGIN_S)
+
+
+def note_confirmation(request: HttpRequest) -> None:
+    """Store that the user has entered the password again. This does not prolong the session."""
+    started = datetime.fromtimestamp(request.session[_AUTHENTICATED_AT], UTC)
+    request.session.set_expiry(started + timedelta(seconds=settings.SESSION_COOKIE_AGE))
+    request.session[_CONFIRMED_AT] = int(time.time())
+    request.session.cycle_key()
+
+
+def may_change_credentials(request: HttpRequest) -> bool:
+    """Return whether the user has recently logged in, or confirmed the password to add a second factor."""
+    return is_recent_login(request) or time.time() - request.session.get(_CONFIRMED_AT, 0) < RECENT_LOGIN_S
 
 
 def session_passkey_id(request: HttpRequest) -> str:

@@ -1,6 +1,6 @@
 """Serializers that build `quorate.webhooks.responses` from models, for API responses and deliveries."""
 
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
 from foundation.events.renumbering import FIRST_RENUMBERED
@@ -19,6 +19,17 @@ def show_url(url: str, reader: Member | None) -> str:
         return url
     parts = urlsplit(url)
     return f"{parts.scheme}://{parts.netloc}/{MASK}" if parts.path.strip("/") or parts.query else url
+
+
+def show_response(row: Attempt, reader: Member | None) -> str:
+    """Return the body of a response, without echoes of what `show_url` hides from the reader."""
+    url = row.url or row.delivery.endpoint.url
+    if show_url(url, reader) == url:
+        return row.response_body
+    parts = urlsplit(url)
+    # With its slash, a short path such as "/a" masks no ordinary word.
+    echoes = custom_headers.EchoMask([parts.path.rstrip("/"), parts.query, unquote(parts.query)])
+    return echoes.apply(row.response_body, len(row.response_body))
 
 
 def endpoint(row: WebhookEndpoint, reader: Member | None = None) -> responses.WebhookEndpoint:
@@ -79,7 +90,7 @@ def attempt(row: Attempt, reader: Member | None) -> responses.WebhookAttempt:
         "created_timestamp": to_milliseconds(row.created_at),
         "request_headers": row.request_headers,
         "request_body": payload(row.delivery.event, show_url(row.url or row.delivery.endpoint.url, reader)),
-        "response_body": row.response_body,
+        "response_body": show_response(row, reader),
         "response_status_code": row.response_status_code,
         "response_time": row.response_time,
         "success": row.success,

@@ -10,7 +10,7 @@ from uuid import uuid4
 from django.contrib.auth.models import User
 from django.core.exceptions import ValidationError
 from django.db import transaction
-from django.db.models import Max
+from django.db.models import Max, Model
 
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -83,8 +83,14 @@ def catch_up(actor: Actor, recorded: Mapping[str, int]) -> list[str]:
         # A forged entry may have any subject and value.
         with suppress(ValidationError, ValueError, ServiceError), transaction.atomic():
             if kind in kinds.APPLY and (row := kinds.APPLY[kind](subject, value)):
-                target = f"{kind.partition('.')[0]}:{row.pk}"
-                organisation_id = getattr(row, "organisation_id", None)
-                actor.record_audit_event("access.withdrawn_again", target, {"kind": kind}, organisation_id)
+                _record_withdrawal(actor, kind, row)
                 withdrawn.append(f"{kind}: {row}")
     return withdrawn
+
+
+def _record_withdrawal(actor: Actor, kind: str, row: Model) -> None:
+    if isinstance(row, User):
+        actor.record_user_event("access.withdrawn_again", row, {"kind": kind})
+    else:
+        target, organisation_id = f"{kind.partition('.')[0]}:{row.pk}", getattr(row, "organisation_id", None)
+        actor.record_audit_event("access.withdrawn_again", target, {"kind": kind}, organisation_id)

@@ -18,7 +18,7 @@ from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import Member, Organisation, Role
 from vaults.revocations import changes, kinds
 from vaults.services.nodes import expire_enrolment_codes
-from vaults.signals import superuser_granted
+from vaults.signals import superuser_granted, user_disabled
 from vaults.text_validation import validate_name
 from vaults.time_zones import check_time_zone
 
@@ -163,8 +163,9 @@ def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
         # Enabling ends sessions too, because a login can finish just after the account was disabled.
         if User.objects.filter(pk=user.pk, is_active=not enabled).update(is_active=enabled):
             end_sessions(user)
-            changes.note("user.sessions", user)
         if not enabled:
+            changes.note("user.sessions", user)
+            user_disabled.send(User, actor=actor, user=user)
             expire_enrolment_codes(*user.memberships.all())
         changes.note("user.enabled", user, kinds.GRANTED if enabled else kinds.NOTHING)
         actor.record_user_event("user.enabled" if enabled else "user.disabled", user, {})

@@ -13,7 +13,7 @@ def list_methods(user: User) -> list[str]:
     """Return the names of the user's login methods. A password counts only with an authenticator app."""
     app = getattr(user, "one_time_codes", None)
     methods = {
-        "passkey": user.passkeys.all(),
+        "passkey": any(x.credential["rp_id"] == settings.WEBAUTHN_RP_ID for x in user.passkeys.all()),
         "password and app": app and app.confirmed_at and user.has_usable_password(),
         "single sign-on": any(x.issuer == settings.OIDC["ISSUER"] for x in user.provider_accounts.all()),
     }

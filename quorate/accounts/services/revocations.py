@@ -23,11 +23,11 @@ def register_kinds() -> None:
     kinds.END.append(lambda: Session.objects.all().delete())
 
 
-def _delete_passkey(subject: str, value: str) -> Passkey | None:
-    for passkey in Passkey.objects.only("credential_id") if value != kinds.GRANTED else ():
+def _delete_passkey(subject: str, value: str) -> User | None:
+    for passkey in Passkey.objects.only("credential_id", "user") if value != kinds.GRANTED else ():
         if kinds.fingerprint(passkey.credential_id) == subject:
             Passkey.objects.filter(pk=passkey.pk).delete()
-            return passkey
+            return passkey.user
     return None
 
 

@@ -91,7 +91,7 @@ def require_recent_login(request: HttpRequest) -> User:
     Raises AccountError 403 otherwise.
     """
     user = require_login(request)
-    if not sessions.is_recent_login(request):
+    if not sessions.may_change_credentials(request):
         raise AccountError(403, "Log in again to do this. Your last login was more than ten minutes ago.")
     return user
 

@@ -51,7 +51,7 @@ def login(request: HttpRequest) -> HttpResponse:
 @sensitive_post_parameters("password")
 @require_POST
 def confirm(request: HttpRequest) -> HttpResponse:
-    """Accept the password as a recent login, within the session of a user who has no second factor yet."""
+    """Let a logged-in user who has no second factor add one, by confirming the password."""
     next_url = safe_next_url(request)
     if not lacks_login_method(request):
         return render_page(request, "login", 403, error="Log in to continue.", next=next_url)
@@ -60,8 +60,10 @@ def confirm(request: HttpRequest) -> HttpResponse:
         passwords.confirm(user=user, password=request.POST.get("password", ""), address=client_ip(request))
     except AccountError as error:
         return render_page(request, "confirm", error.status, error=error.message, next=next_url)
-    sessions.start_session(request, user)
-    return HttpResponseRedirect(next_url)
+    sessions.note_confirmation(request)
+    record_account_event(user, "password.confirmed", address=client_ip(request))
+    # The console accepts only a login, for which the user needs the second factor first.
+    return HttpResponseRedirect(next_url if next_url.startswith("/account/") else "/account/passkeys")
 
 
 @json_view
@@ -150,6 +152,6 @@ def render_home(request: HttpRequest, error: AccountError | None = None) -> Http
         "home",
         error.status if error else 200,
         is_linked=links.exists(),
-        recent=sessions.is_recent_login(request),
+        recent=sessions.may_change_credentials(request),
         error=error.message if error else "",
     )

@@ -87,7 +87,7 @@ def _render_list(request: HttpRequest, user: User, error: AccountError | None = 
         passkeys=rows,
         nodes=nodes,
         awaits_node=not nodes and any(map(invitations.may_add_own_node, user.memberships.all())),
-        recent=sessions.is_recent_login(request),
+        recent=sessions.may_change_credentials(request),
         error=error.message if error else "",
     )
 

@@ -23,7 +23,7 @@ from quorate.accounts.views.base import (
 @require_http_methods(["GET", "POST"])
 def password(request: HttpRequest) -> HttpResponse:
     """Show the form. A POST changes the password and ends all of the user's other sessions."""
-    recent = sessions.is_recent_login(request)
+    recent = sessions.may_change_credentials(request)
     if request.method == "GET":
         return render_page(request, "password", recent=recent)
     try:

@@ -72,6 +72,6 @@ def _render_settings(
         begun=_PENDING_SESSION_ENTRY in request.session,
         picture=qr_code,
         secret=provisioning_uri.partition("secret=")[2].partition("&")[0],
-        recent=sessions.is_recent_login(request),
+        recent=sessions.may_change_credentials(request),
         error=error.message if error else "",
     )

@@ -15,6 +15,7 @@ _ACCOUNTS = {
     "passkey.removed": "{actor} removed a passkey",
     "passkey.alarm": "A passkey of {subject} raised an alarm",
     "password.changed": "{actor} changed their password",
+    "password.confirmed": "{actor} confirmed their password from {address} to add a second factor",
     "password.denied": "{actor} entered a wrong password while logged in",
     "password.reset": "{actor} set a new password for {subject}",
     "recovery.begun": "{actor} created a one-time login code for {subject}",

@@ -9,7 +9,7 @@ from django.db import transaction
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.accounts.services import invitations, login_methods, recovery
+from quorate.accounts.services import login_methods, recovery
 from quorate.console.forms.base import (
     MemberContext,
     as_form_errors,
@@ -107,9 +107,6 @@ def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> M
     if "enabled" in changes:
         require_exclusive_user(ctx, user)
         services.set_enabled(actor=ctx.actor, user=user, enabled=changes["enabled"])
-    if changes.get("enabled") is False:
-        # Otherwise the links would work again when the account is enabled.
-        invitations.revoke_all_links(actor=ctx.actor, user=user)
     return member
 
 

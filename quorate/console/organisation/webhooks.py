@@ -158,7 +158,10 @@ def webhook_event(request: HttpRequest, endpoint_id: str, event_id: str) -> Http
         may_resend=ctx.has_scope("webhook.resend"),
         payload=json.dumps(payload, indent=2, ensure_ascii=False),
         page=page,
-        attempts=[(each, sorted(each.request_headers.items())) for each in page],
+        attempts=[
+            (each, sorted(each.request_headers.items()), representation.show_response(each, ctx.member))
+            for each in page
+        ],
     )
 
 

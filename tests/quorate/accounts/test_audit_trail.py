@@ -46,6 +46,9 @@ def test_every_act_on_an_account_is_in_the_organisations_export(coordinator, ali
     code = recovery.check_code(code=recovery.create_recovery_code(actor=SYSTEM, user=user), address="")
     linking.link_by_code("alice", code.pk, "")
     recovery.remove_credentials(actor=SYSTEM, user=user)
+    code = recovery.create_recovery_code(actor=SYSTEM, user=user)
+    for path in ("recover", "login/confirm"):
+        assert post(alice, path, code=code, password=PASSWORD).status_code == 302
     vaults.set_email(actor=SYSTEM, user=user, email="alice@example.com")
     for enabled in (False, True):
         vaults.set_enabled(actor=SYSTEM, user=user, enabled=enabled)

@@ -3,6 +3,7 @@
 import pytest
 from django.contrib.auth.models import User
 from django.test import Client
+from django.urls import reverse
 
 from quorate.accounts.models import OneTimeCodes, Passkey
 from quorate.accounts.services import lockout, recovery
@@ -18,7 +19,8 @@ def post(person, path, **form):
 
 def let_the_login_age(person):
     session = person.client.session
-    session["authenticated_at"] -= 20 * 60
+    for name in {"authenticated_at", "confirmed_at"}.intersection(session.keys()):
+        session[name] -= 20 * 60
     session.save()
 
 
@@ -66,6 +68,22 @@ def test_the_password_lets_a_late_user_add_the_first_passkey_and_no_further_one(
     assert bert.call("/account/passkeys/options", {})[0] == 403
 
 
+def test_a_confirmed_password_is_no_login_for_the_console_and_prolongs_no_session(coordinator, settings):
+    bert = create_logged_in_user(coordinator, "bert", role="admin")
+    let_the_login_age(bert)
+    page = reverse("desk:new_key", args=[coordinator.organisation.pk])
+    assert post(bert, "login/confirm", password=PASSWORD, next=page).url == "/account/passkeys"
+    assert "requires a login within the last 10 minutes" in bert.client.get(page).text
+    session = bert.client.session
+    assert session.get_expiry_date().timestamp() == session["authenticated_at"] + settings.SESSION_COOKIE_AGE
+
+
+def test_a_passkey_for_another_host_name_is_no_way_to_log_in(alice, settings):
+    set_up_totp(alice)
+    settings.WEBAUTHN_RP_ID = "moved.example.com"
+    assert post(alice, "totp", act="remove").status_code == 409
+
+
 def test_the_password_alone_opens_no_session(coordinator):
     create_logged_in_user(coordinator, "bert")
     stranger = Client()
@@ -98,6 +116,13 @@ def test_enabling_an_account_revives_no_session(alice, outlives_disabling):
         User.objects.filter(pk=alice.user.pk).update(is_active=False)
     vaults.set_enabled(actor=SYSTEM, user=alice.user, enabled=True)
     assert alice.client.get("/account/passkeys").status_code == 302
+
+
+def test_enabling_an_account_revives_no_recovery_link(alice):
+    code = recovery.create_recovery_code(actor=SYSTEM, user=alice.user)
+    for enabled in (False, True):
+        vaults.set_enabled(actor=SYSTEM, user=alice.user, enabled=enabled)
+    assert post(alice, "recover", code=code, password=PASSWORD).status_code == 403
 
 
 def test_a_user_handle_is_never_given_out_twice(alice):

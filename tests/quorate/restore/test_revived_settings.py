@@ -76,7 +76,8 @@ NOT_RECORDED = {
         transfer.replacement_requested vault.deposit_settled
     """,
     "it only adds, reports, or changes what gives nobody access": """
-        login.password login.passkey login.provider login.denied passkey.added passkey.alarm password.denied
+        login.password login.passkey login.provider login.denied passkey.added passkey.alarm
+        password.confirmed password.denied
         one_time_codes.begun user.created user.enabled upgrade.finished upgrade.reopened organisation.created
         organisation.backup_default_set organisation.time_zone_set organisation.cobo_values_set
         organisation.rates_saved organisation.rates_deleted member.added project.created project.updated

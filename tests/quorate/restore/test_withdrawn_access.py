@@ -4,6 +4,7 @@ from datetime import timedelta
 from unittest.mock import Mock, patch
 
 import pytest
+from django.conf import settings
 from django.contrib.auth.models import User
 from django.contrib.sessions.backends.db import SessionStore
 from django.core.management import call_command
@@ -61,7 +62,7 @@ class Team:
         tomorrow = timezone.now() + timedelta(days=1)
         EnrolmentCode.objects.create(owner=self.member, code_hash="ab" * 32, expires_at=tomorrow)
         invitations.invite(actor=SYSTEM, member=self.member, by_email=False, may_add_node=False)
-        Passkey.objects.create(user=user, credential_id="01", credential={})
+        Passkey.objects.create(user=user, credential_id="01", credential={"rp_id": settings.WEBAUTHN_RP_ID})
         OneTimeCodes.objects.create(user=user, sealed=b"")
         account = ProviderAccount.objects.create(user=user, issuer=ISSUER, subject="old")
         ProviderSession.objects.create(account=account, refresh_token=b"")
@@ -148,7 +149,9 @@ WITHDRAWALS = {
         "recover_account", "--username", "ada", "--remove-credentials"
     ),
     "email code": lambda team: services.set_email(actor=SYSTEM, user=team.user, email="new@example.com"),
-    "enabled code session": lambda team: services.set_enabled(actor=SYSTEM, user=team.user, enabled=False),
+    "enabled code link session": lambda team: services.set_enabled(
+        actor=SYSTEM, user=team.user, enabled=False
+    ),
     "superuser": lambda team: services.set_site_administrator(actor=SYSTEM, user=team.user, enabled=False),
     "role": lambda team: services.change_role(actor=SYSTEM, member=team.member, role="approver"),
 }
@@ -175,7 +178,7 @@ def test_a_withdrawal_reaches_only_its_own_subject(team):
     tomorrow = timezone.now() + timedelta(days=1)
     EnrolmentCode.objects.create(owner=member, code_hash="cd" * 32, expires_at=tomorrow)
     team.back_up()
-    for name in ("email code", "role", "superuser", "enabled code"):
+    for name in ("email code", "role", "superuser", "enabled code link session"):
         WITHDRAWALS[name](team)
     services.revoke_api_key(actor=SYSTEM, api_key=first_key)
     passwords.reset(actor=SYSTEM, user=bob, password=PASSWORD[::-1])
@@ -187,7 +190,8 @@ def test_a_withdrawal_reaches_only_its_own_subject(team):
     assert listed["members"] == [{"user__username": "bob", "organisation__name": "Acme", "role": "admin"}]
     assert [each["name"] for each in listed["api_keys"]] == ["other"]
     assert [each["expires_at"] for each in listed["enrolment_codes"]] == [tomorrow]
-    assert (f"api_key:{first_key.pk}", str(own.pk)) in list_events("access.withdrawn_again")
+    for subject in (f"api_key:{first_key.pk}", f"user:{team.user.pk}"):
+        assert (subject, str(own.pk)) in list_events("access.withdrawn_again")
 
 
 @pytest.mark.parametrize("ended_by", ["use", "expiry"])
@@ -241,7 +245,7 @@ def test_an_entry_is_applied_only_once_and_only_to_its_own_user(team):
 
 
 def test_a_forged_record_grants_nothing_and_stops_nothing(team):
-    for name in ("enabled code", "superuser", "role", "api_key"):
+    for name in ("enabled code link session", "superuser", "role", "api_key"):
         WITHDRAWALS[name](team)
     before, names = team.list_access(), (*kinds.APPLY, "other")
     subjects = (kinds.identify_user(team.user), team.member.pk, ApiKey.objects.get().pk, "x", "9" * 40)
@@ -286,7 +290,7 @@ def test_the_person_is_told_if_a_withdrawal_is_not_recorded(team, monkeypatch, c
 
 
 def test_nobody_is_warned_about_an_unrecorded_grant_or_gap(team, monkeypatch, caplog):
-    WITHDRAWALS["enabled code"](team)
+    WITHDRAWALS["enabled code link session"](team)
     stop_record(monkeypatch)
     services.set_enabled(actor=SYSTEM, user=team.user, enabled=True)
     changes.mark_gap()

@@ -1,9 +1,9 @@
 """A member's page saves only what its user has changed, and leaves a working administrator."""
 
 import pytest
+from django.conf import settings
 from django.urls import reverse
 
-from quorate.accounts.errors import AccountError
 from quorate.accounts.models import Passkey, RecoveryCode
 from quorate.accounts.services import recovery
 from tests.quorate.console.browsing import hidden_fields, open_member, submit_form, words
@@ -11,6 +11,8 @@ from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
 from vaults import services as vaults
 from vaults.models import Member
+
+CREDENTIAL = {"rp_id": settings.WEBAUTHN_RP_ID}
 
 
 @pytest.fixture
@@ -60,25 +62,19 @@ def test_the_button_for_a_recovery_link_saves_the_form_too(ada, carl):
     assert stored(carl) == ("operator", "", True)
 
 
-def test_a_recovery_link_does_not_outlive_a_disabling(ada, carl):
-    code = recovery.create_recovery_code(actor=SYSTEM, user=carl.user)
-    for enabled in ("", "on"):
-        assert open_member(ada, carl)(enabled=enabled).status_code == 302
-    with pytest.raises(AccountError):
-        recovery.check_code(code=code, address="")
-
-
 @pytest.mark.parametrize("change", [{"role": "approver"}, {"enabled": ""}])
 def test_an_administrator_who_cannot_log_in_does_not_replace_the_last_one(coordinator, ada, change):
     dan, herself = create_member(coordinator, "dan", "admin"), Member.objects.get(name="ada")
     assert "no other administrator can log in" in words(open_member(ada, herself)(**change), 400)
-    Passkey.objects.create(user=dan.user, credential_id="00", credential={})
+    Passkey.objects.create(user=dan.user, credential_id="00", credential=CREDENTIAL)
     assert open_member(ada, herself)(**change).status_code == 302
 
 
 def test_members_shows_who_cannot_log_in(coordinator, ada):
     assert "ada Administrator Cannot log in" in list_members(ada, coordinator)
-    Passkey.objects.create(user=Member.objects.get(name="ada").user, credential_id="00", credential={})
+    Passkey.objects.create(
+        user=Member.objects.get(name="ada").user, credential_id="00", credential=CREDENTIAL
+    )
     assert "ada Administrator passkey" in list_members(ada, coordinator)
 
 

@@ -76,6 +76,7 @@ def test_a_reader_sees_reasons_and_responses_as_text_but_no_secret_and_cannot_ac
 def test_only_those_who_may_edit_an_endpoint_see_more_of_its_url_than_the_origin(tenant, receiver, role):
     endpoint = add_endpoint(tenant, f"{receiver.url}/in-the-path?token=in-the-query")
     event, browser = emit(tenant), member(tenant, role)
+    receiver.answer = lambda _: ReceiverReply(404, body=b"Cannot POST /hook/in-the-path?token=in-the-query")
     deliver(endpoint)
     ApiKey.objects.update(member=Member.objects.get(name=role))
     pages = {
