@@ -159,7 +159,11 @@ def time_out(coordinator, ceremony, settings, monkeypatch):
 
 
 def sleep(coordinator, ceremony, settings, monkeypatch):
-    go_offline(*(each.node_id for each in coordinator.signers))
+    # If all nodes were silent, that would be an outage of the coordinator.
+    awake, *asleep = coordinator.signers
+    awake.begin(ceremony)
+    Node.objects.update(last_seen_at=timezone.now())
+    go_offline(*(each.node_id for each in asleep))
     monkeypatch.setattr("tss.ceremonies.attempts.MAX_AUTOMATIC_ATTEMPTS", 1)
     settings.QUORATE = settings.QUORATE | {"ROUND_TIMEOUT_S": 0}
     drive_ceremony(ceremony)
