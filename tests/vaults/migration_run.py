@@ -28,10 +28,10 @@ class _Interrupted(Exception):
 def _kill_before_recording(app_label: str) -> None:
     record = FastExecutor.record_migration
 
-    def kill_or_record(executor: FastExecutor, migration: Any) -> None:
-        if migration.app_label == app_label:
+    def kill_or_record(executor: FastExecutor, app: str, name: str) -> None:
+        if app == app_label:
             os.kill(os.getpid(), signal.SIGKILL)
-        record(executor, migration)
+        record(executor, app, name)
 
     FastExecutor.record_migration = kill_or_record  # type: ignore[method-assign, assignment]
 
@@ -39,7 +39,7 @@ def _kill_before_recording(app_label: str) -> None:
 def _fail_each_migration_once() -> None:
     apply = FastExecutor._apply
 
-    def fail(_migration: Any) -> None:
+    def fail(_app: str, _name: str) -> None:
         raise _Interrupted
 
     def apply_twice(executor: Any, migration: Any, state: Any) -> Any:

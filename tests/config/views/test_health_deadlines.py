@@ -82,7 +82,7 @@ def test_a_check_that_hangs_fails_and_is_not_started_again(monkeypatch):
     started, released = [], threading.Event()
     with monkeypatch.context() as patch:
         patch.setattr(
-            readiness, "_probe_database", lambda: started.append(1) or (released.wait(PATIENCE) and "ok")
+            readiness, "_check_server", lambda: started.append(1) or (released.wait(PATIENCE) and [])
         )
         patch.setattr(readiness, "_MAX_WAIT_S", 0.1)
         for _ in range(2):

@@ -117,6 +117,8 @@ def test_everything_comes_back_by_itself_after_a_long_reboot_and_a_failover(mach
     running = "SELECT 1 FROM tss_ceremony WHERE state = 'open'"
     at.wait_for("a ceremony", lambda: at.sql(running))
     bob.send_signal(signal.SIGSTOP)
+    # A graceful shutdown would wait for a request that the frozen node has only begun to send.
+    at.processes.children["site"].process.kill()
     at.stop_coordinator()
     assert at.sql(running)
     machine.shut_down()
