@@ -166,6 +166,7 @@ def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypa
         monkeypatch.setattr("quorate.restore.guard._NAME", "another Redis")
     backend.work()
     assert backend.post().status == backend.api.post(f"/transactions/{old}/cancel").status == 503
+    call_command("restored", "access", "--reviewed")
     call_command("restored", "end", "--vault", backend.vault.pk, "--reason", "The nodes are too old.")
     new = backend.create()
     assert backend.create(request_id="recent") == recent

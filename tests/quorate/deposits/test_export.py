@@ -50,7 +50,7 @@ def test_a_filter_that_cannot_be_applied_gives_the_form_and_no_file(vault, ada):
         "since=2020-01-02&until=2020-01-01": "Swap the two dates",
         "since=2020-01-02&since=2020-01-01": "more than once",
         f"vault={uuid.uuid4()}": "Select a valid choice",
-        "vault=x": "not a valid UUID",
+        "vault=x": "Select a valid choice",
         "state=Confirmed": "has no filter “state”",
     }.items():
         response = ada.get(f"{url}?{query}")
