@@ -14,7 +14,11 @@ tokens_proposed = Signal()
 # This is sent with the argument `vault_id` in the transaction that stores keys that nobody has used before.
 keys_generated = Signal()
 # This is sent with the argument `request` before a Sign starts or expires, which a result of True delays.
+# `is_waiting` says whether `starts_read` has returned the request's vault, or is None if it was not asked.
 sign_request_starting = Signal()
+# This is sent with the argument `vault_ids`. A receiver returns a `Batched` set of the vaults that must wait,
+# so that its query shares the round trip in which the start of requests is read.
+starts_read = Signal()
 # This is sent with the argument `request` before a PSBT of no transfer is stored. Receivers may refuse it.
 psbt_uploaded = Signal()
 # This is sent with the argument `time` if a node proves that the database lacks a commit of that time.
@@ -27,6 +31,8 @@ def send_on_commit_if_sign(request: TssRequest) -> None:
         transaction.on_commit(lambda: sign_request_ended.send(TssRequest, request=request), robust=True)
 
 
-def waits_for_restore(request: TssRequest) -> bool:
-    is_sign = request.type == RequestType.SIGN
-    return is_sign and any(waits for _, waits in sign_request_starting.send(TssRequest, request=request))
+def waits_for_restore(request: TssRequest, *, is_waiting: bool | None = None) -> bool:
+    if request.type != RequestType.SIGN:
+        return False
+    answers = sign_request_starting.send(TssRequest, request=request, is_waiting=is_waiting)
+    return any(waits for _, waits in answers)

@@ -15,6 +15,7 @@ from django.db import connection
 from django.db.models import Q
 from django.utils import timezone
 
+from foundation.db import Batched, RawSql, run_batched
 from quorate.payments.models import BaseCounter, RestartWait, VaultRestore
 from quorate.restore import detection, guard, progress
 from vaults.models import Node, NodeKind, RootKey, Vault
@@ -38,11 +39,16 @@ def read_start() -> datetime:
 
 def is_waiting(vault_id: UUID, *, to_allocate: bool = False) -> bool:
     """Return whether the vault waits, or whether a restart of the database has yet to be judged."""
+    return bool(run_batched(read_waiting([vault_id], to_allocate=to_allocate)))
+
+
+def read_waiting(vault_ids: list[UUID], *, to_allocate: bool = False, **_: object) -> Batched[set[UUID]]:
+    """Read for which of the vaults `is_waiting` is true. This receives a Django signal."""
     if connection.vendor != "postgresql":
-        return False
-    with connection.cursor() as cursor:
-        cursor.execute(_IS_WAITING.format(guard.name_instance()), [vault_id, to_allocate])
-        return bool(cursor.fetchone()[0])
+        return set()
+    sql = _IS_WAITING.format(guard.name_instance())
+    answers = yield [RawSql(sql, [each, to_allocate]) for each in vault_ids]
+    return {each for each, [(waits,)] in zip(vault_ids, answers, strict=True) if waits}
 
 
 def judge_restart(previous_identity: str, *, is_redis_unbroken: bool) -> None:

@@ -67,10 +67,11 @@ def refusals_postponed(vault: Vault) -> Iterator[None]:
         raise
 
 
-def must_wait(request: TssRequest, **_: Any) -> bool:
+def must_wait(request: TssRequest, is_waiting: bool | None = None, **_: Any) -> bool:
     """Return whether a Sign request must wait for the nodes' answers. This receives a Django signal."""
+    is_waiting = restarts.is_waiting(request.vault_id) if is_waiting is None else is_waiting
     # Until the nodes have answered, a key that was revoked after a snapshot could request any signature.
-    return restarts.is_waiting(request.vault_id) or any(
+    return is_waiting or any(
         each.attempts.filter(request__in=[request.pk, request.replaces_id]).exists()
         for each in list_drivers()
         if each.may_sign(request) and _has_lost_commits(request.vault_id)

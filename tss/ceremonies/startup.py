@@ -37,7 +37,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import recount_votes
 from tss.requests.stalled import Stall, list_contradicting
 from tss.requests.writes import defer_insert
-from tss.signals import waits_for_restore
+from tss.signals import starts_read, waits_for_restore
 from tss.sync import notify_nodes, push_events
 from tss.vault_snapshot import VaultSnapshot, read_vault_snapshot
 from vaults import services as vaults
@@ -64,11 +64,13 @@ class StartContext:
     """A request with the rows that decide how it starts.
 
     `ceremonies` has the request's own ceremonies, and any open ceremony that changes the vault's shares.
+    `is_waiting` is true if the vault signs nothing after a restart of the database.
     """
 
     request: TssRequest
     vault: VaultSnapshot
     ceremonies: Sequence[Ceremony]
+    is_waiting: bool
 
     @property
     def earlier(self) -> list[Ceremony]:
@@ -85,12 +87,15 @@ def read_start_contexts(requests: Sequence[TssRequest]) -> Batched[list[StartCon
     def read_ceremonies() -> Batched[list[list[Ceremony]]]:
         return (yield [_RELATED_CEREMONIES.bind(request=each.pk, vault=each.vault_id) for each in requests])
 
-    ceremonies, *states = yield from gather(
-        read_ceremonies(), *starmap(read_vault_snapshot, by_vault.items())
+    waits = gather(*(read for _, read in starts_read.send(TssRequest, vault_ids=list(by_vault))))
+    ceremonies, waiting, *states = yield from gather(
+        read_ceremonies(), waits, *starmap(read_vault_snapshot, by_vault.items())
     )
     state_of = dict(zip(by_vault, states, strict=True))
     return [
-        StartContext(request, state_of[request.vault_id], related)
+        StartContext(
+            request, state_of[request.vault_id], related, any(request.vault_id in x for x in waiting)
+        )
         for request, related in zip(requests, ceremonies, strict=True)
     ]
 
@@ -123,7 +128,8 @@ def start_approved(start: StartContext) -> datetime | None:
     # Holders of the losing side may report a later epoch until the settlement has dropped their set.
     is_behind = vault.is_behind and not (intent.history and intent.history.settles)
     rivals = list_contradicting(request)
-    is_blocked = any(each.blocks(request) for each in rivals) or waits_for_restore(request)
+    is_blocked = any(each.blocks(request) for each in rivals)
+    is_blocked = is_blocked or waits_for_restore(request, is_waiting=start.is_waiting)
     if is_behind or is_blocked or (is_busy and waits_for_share_changes(intent)):
         return vault.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:

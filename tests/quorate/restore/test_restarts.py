@@ -11,6 +11,7 @@ from django.utils import timezone
 from config.middleware import access_gate
 from foundation.audit import services as audit
 from foundation.audit import throttle
+from foundation.db import run_batched
 from foundation.runtime.jobs import Job
 from quorate.payments.models import AccessCheck, AddressCounter, RestartWait, Transfer, VaultRestore
 from quorate.payments.tasks import poll_due_chains
@@ -20,6 +21,7 @@ from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.restore.dumps import lose_redis, manage
 from tests.tss.restore.helpers import SIGN, copy_node_folder, only, sync
 from tests.tss.simulation import SYSTEM
+from tss.ceremonies.startup import read_start_contexts
 from vaults import services
 from vaults.models import Node
 from vaults.revocations import record
@@ -123,6 +125,7 @@ def test_a_quorum_of_restarted_nodes_ends_the_wait_and_nothing_is_signed_before(
     request = site.holders.ask("Sign", batch=SIGN)
     restart(monkeypatch)
     assert state.must_wait(request)
+    assert run_batched(read_start_contexts([request]))[0].is_waiting
     sync(site.holders, "Alice")
     assert allocate(site).status == 503
     sync(site.holders, "Bob")
