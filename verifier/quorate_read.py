@@ -2274,6 +2274,11 @@ def decode_amino(text: str) -> Iterator[Effect]:
     except (ValueError, RecursionError):
         raise DecodeError from None
     expect(canonical.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e") == text)
+    level = [document]
+    for _ in range(100):  # A deeper document is malformed, whatever depth this Python can parse.
+        lists = [list(each.values()) if isinstance(each, dict) else each for each in level]
+        level = [value for each in lists if isinstance(each, list) for value in each]
+    expect(not level)
     document.pop("timeout_height", None)
     kinds = {"chain_id": str, "msgs": list, "memo": str, "fee": dict}
     chain_id, steps, memo, fee, _, _ = json_members(

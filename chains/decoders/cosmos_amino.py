@@ -21,6 +21,8 @@ _OMITTED_FIELDS = {"memo": "", "timeout_timestamp": "0"}
 _ESCAPED = re.compile("[<>&]")
 # The keys are sorted, so only the timeout can follow the sequence.
 _SEQUENCE = re.compile(rb',"sequence":"([0-9]{1,20})"(?:,"timeout_height":"[0-9]+")?}\Z')
+# The depth at which Python's parser gives up depends on the thread's stack, but all nodes must decode alike.
+_MAX_DEPTH = 100
 
 
 def is_transaction(text: str) -> bool:
@@ -49,6 +51,7 @@ def find_sequence(message: bytes) -> int | None:
 
 def _decode_document(text: str) -> tuple[Effect, ...]:
     document = json.loads(text)
+    _check_depth(document)
     canonical = json.dumps(document, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
     if _ESCAPED.sub(lambda match: f"\\u{ord(match[0]):04x}", canonical) != text:
         raise DecodeError("the amino JSON is not in canonical form")
@@ -96,6 +99,15 @@ def _expect_list(value: Any) -> list[Any]:
     if not isinstance(value, list):
         raise DecodeError("a JSON value must be a list")
     return value
+
+
+def _check_depth(document: Any) -> None:
+    level = [document]
+    for _ in range(_MAX_DEPTH):
+        containers = (each for each in level if isinstance(each, dict | list))
+        level = [x for each in containers for x in (each.values() if isinstance(each, dict) else each)]
+    if level:
+        raise DecodeError("the amino JSON is nested too deeply")
 
 
 def _expect_string(value: Any) -> bytes:

@@ -180,10 +180,11 @@ def test_an_amino_payment_is_decoded_with_its_memo_and_fee(hash):
         amino(memo=7),
         amino().replace(b'"memo":""', b'"memo":"","memo":""'),
         amino().replace(b'"3"', b"[" * 45_000 + b"]" * 45_000),
+        amino().replace(b'"3"', b"[" * 100 + b"]" * 100),
         amino().replace(b'"3"', b"3" * 5000),
         json.dumps(json.loads(amino()), indent=2).encode(),
     ],
-    ids=range(11),
+    ids=range(12),
 )
 def test_other_amino_transactions_are_unknown(message):
     prefixed = b"\x19Ethereum Signed Message:\n%d" % len(message) + message
