@@ -5,7 +5,7 @@ import subprocess
 import psycopg
 import pytest
 
-from quorate.restore.guard import _IDENTITY
+from quorate.restore.guard import _IDENTITY, _TIMELINE
 from tests.services import programs, provide_postgres
 
 pytestmark = pytest.mark.story
@@ -17,7 +17,7 @@ def test_a_restored_dump_and_a_promotion_change_the_identity_and_a_restart_does_
         with psycopg.connect(server.url, autocommit=True) as connection:
             for statement in (*statements, "SET ROLE plain"):
                 connection.execute(statement)
-            return connection.execute(_IDENTITY, ["counters"]).fetchone()
+            return connection.execute(_IDENTITY.format(_TIMELINE), ["counters"]).fetchone()
 
     with provide_postgres() as server:
         first = run("CREATE ROLE plain", "CREATE TABLE counters ()", "CHECKPOINT")
