@@ -57,5 +57,5 @@ class Actor:
     def record_user_event(self, act: str, user: User, detail: Mapping[str, object]) -> None:
         """Record an action on a user's account in the audit log of each of the user's organisations."""
         organisations = Member.objects.filter(user=user).order_by("pk").values_list("organisation", flat=True)
-        for organisation_id in list(organisations) or [""]:
+        for organisation_id in [str(each) for each in organisations] or [""]:
             self.record_audit_event(act, f"user:{user.pk}", detail, organisation_id)

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import starmap
+from typing import Any
 
 from django.db import IntegrityError, transaction
 from django.db.models import Q
@@ -87,7 +88,8 @@ def read_start_contexts(requests: Sequence[TssRequest]) -> Batched[list[StartCon
     def read_ceremonies() -> Batched[list[list[Ceremony]]]:
         return (yield [_RELATED_CEREMONIES.bind(request=each.pk, vault=each.vault_id) for each in requests])
 
-    waits = gather(*(read for _, read in starts_read.send(TssRequest, vault_ids=list(by_vault))))
+    answers: list[Any] = starts_read.send(TssRequest, vault_ids=list(by_vault))
+    waits = gather(*(read for _, read in answers))
     ceremonies, waiting, *states = yield from gather(
         read_ceremonies(), waits, *starmap(read_vault_snapshot, by_vault.items())
     )
