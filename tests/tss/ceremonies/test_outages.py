@@ -28,7 +28,9 @@ def reconnect(*signers):
 
 
 @pytest.fixture
-def ceremony(coordinator):
+def ceremony(coordinator, monkeypatch):
+    # The ceremony is moved back in time, to before any jump of the clock that an earlier test has caused.
+    monkeypatch.setattr("foundation.runtime.db_clock._last_jump", None)
     Node.objects.update(last_seen_at=timezone.now())
     return coordinator.started()
 
