@@ -11,8 +11,7 @@ from quorate.accounts.services import passkeys, passwords, recovery, totp
 from quorate.accounts.services.oidc import linking
 from quorate.console.audit.audit_sentences import _ACCOUNTS
 from tests.quorate.accounts.conftest import PASSWORD, create_logged_in_user
-from tests.quorate.accounts.test_lockouts import post
-from tests.quorate.accounts.test_login import log_in_with_password, set_up_totp
+from tests.quorate.accounts.steps import log_in_with_password, post, set_up_totp
 from tests.quorate.console.conftest import browser_of
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM

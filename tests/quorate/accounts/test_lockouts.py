@@ -8,13 +8,9 @@ from django.urls import reverse
 from quorate.accounts.models import OneTimeCodes, Passkey
 from quorate.accounts.services import lockout, recovery
 from tests.quorate.accounts.conftest import PASSWORD, create_logged_in_user
-from tests.quorate.accounts.test_login import log_in_with_password, set_up_totp
+from tests.quorate.accounts.steps import log_in_with_password, post, set_up_totp
 from tests.tss.simulation import SYSTEM
 from vaults import services as vaults
-
-
-def post(person, path, **form):
-    return person.client.post(f"/account/{path}", form | {"csrfmiddlewaretoken": person.token()})
 
 
 def let_the_login_age(person):

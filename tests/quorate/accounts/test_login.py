@@ -1,11 +1,9 @@
 """Login with passkeys, with a password and TOTP, and by recovery code; and the limits on guessing."""
 
-import time
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
-import pyotp
 import pytest
 from django.test import Client
 from django.utils import timezone
@@ -15,6 +13,7 @@ from quorate.accounts.models import LoginTries, OneTimeCodes, Passkey, PendingCh
 from quorate.accounts.services import lockout, recovery
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.quorate.accounts.conftest import PASSWORD, BrowserUser, create_logged_in_user
+from tests.quorate.accounts.steps import log_in_with_password, set_up_totp
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from vaults import services as vaults
 from wire.holders.fingerprint import grouped_code
@@ -23,31 +22,6 @@ from wire.holders.passkey_credential import EDDSA, RS256
 
 def audit_events() -> list[str]:
     return list(current_rows().order_by("sequence").values_list("act", flat=True))
-
-
-def log_in_with_password(
-    person: BrowserUser, code: str, password: str = PASSWORD, browser: Client | None = None
-) -> int:
-    browser = browser or Client(enforce_csrf_checks=True)
-    browser.get("/account/login")
-    token = browser.cookies["csrftoken"].value
-    form = {"username": "alice", "password": password, "code": code, "csrfmiddlewaretoken": token}
-    return browser.post("/account/login", form).status_code
-
-
-def set_up_totp(person: BrowserUser) -> pyotp.TOTP:
-    """Set up TOTP through its page. The code of the next time step is still unused afterwards."""
-    token = person.token()
-    page = person.client.post("/account/totp", {"act": "begin", "csrfmiddlewaretoken": token})
-    totp = pyotp.TOTP(page.context["secret"])
-
-    def confirm() -> int:
-        form = {"act": "confirm", "code": totp.at(time.time() - 30), "csrfmiddlewaretoken": token}
-        return person.client.post("/account/totp", form).status_code
-
-    # A code is too old when its time step ends on the way.
-    assert confirm() == 302 or confirm() == 302
-    return totp
 
 
 @pytest.mark.core
