@@ -30,7 +30,7 @@ from vaults.services import set_first_policy
 
 RECIPIENT = "0x52908400098527886E0F7030069857D2E4169EE7"
 BOOK = {"payees": [], "tokens": [{"chain": "chain 1", "contract": TOKEN, "symbol": "USDC", "decimals": 6}]}
-_ids = itertools.count(1)
+_ids = itertools.count(1_000_000)  # Tests choose smaller numbers for their own ids.
 
 
 def read_gauge(name: str) -> dict[str, float]:
