@@ -58,5 +58,8 @@ def _derive_field(hint: Any, details: dict[str, Schema | None]) -> Schema:
         case FieldReader.take:
             return {"type": "object"}
     if choices := rules.get("choices"):
-        return {str: TEXT, bool: BOOLEAN, list: array(TEXT)}[type(choices[0])] | {"enum": list(choices)}
+        # Client generators refuse an enum of lists, and the only list that is ever a choice is the empty one.
+        if list(choices) == [[]]:
+            return array(TEXT, maxItems=0)
+        return {str: TEXT, bool: BOOLEAN}[type(choices[0])] | {"enum": list(choices)}
     return TEXT | ({"maxLength": rules["max_length"]} if "max_length" in rules else {})

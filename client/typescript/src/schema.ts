@@ -475,8 +475,8 @@ export type CoboBitcoinEstimate = {
     mpc_used_key_share_holder_group?: {
       used_key_share_holder_group_id: string;
     } | null;
-    included_utxos?: [] | null;
-    excluded_utxos?: [] | null;
+    included_utxos?: Array<string> | null;
+    excluded_utxos?: Array<string> | null;
   };
   request_type: "Transfer";
   token_id: "BTC" | "TESTNET4_BTC" | "SIGNET_BTC" | "REGTEST_BTC";
@@ -518,8 +518,8 @@ export type CoboBitcoinReplacement = {
     mpc_used_key_share_holder_group?: {
       used_key_share_holder_group_id: string;
     } | null;
-    included_utxos?: [] | null;
-    excluded_utxos?: [] | null;
+    included_utxos?: Array<string> | null;
+    excluded_utxos?: Array<string> | null;
   } | null;
   auto_fuel?: "DisableAutoFuel" | null;
 };
@@ -533,8 +533,8 @@ export type CoboBitcoinTransfer = {
     mpc_used_key_share_holder_group?: {
       used_key_share_holder_group_id: string;
     } | null;
-    included_utxos?: [] | null;
-    excluded_utxos?: [] | null;
+    included_utxos?: Array<string> | null;
+    excluded_utxos?: Array<string> | null;
   };
   token_id: "BTC" | "TESTNET4_BTC" | "SIGNET_BTC" | "REGTEST_BTC";
   destination: {
@@ -812,7 +812,7 @@ export type CoboTransfer = {
       amount: string;
       memo?: "" | null;
     };
-    utxo_outputs?: [] | null;
+    utxo_outputs?: Array<string> | null;
     force_internal?: false | null;
     force_external?: boolean | null;
   };
@@ -852,7 +852,7 @@ export type CoboTransferEstimate = {
       amount: string;
       memo?: "" | null;
     };
-    utxo_outputs?: [] | null;
+    utxo_outputs?: Array<string> | null;
     force_internal?: false | null;
     force_external?: boolean | null;
   } | null;

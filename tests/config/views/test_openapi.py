@@ -145,3 +145,17 @@ def test_the_api_docs_page_uses_no_inline_or_external_resources() -> None:
         assert get(path).status == 200, path
     script = Path(str(finders.find("api_docs/page.js"))).read_text()
     assert not re.search(r"innerHTML|insertAdjacentHTML|document\.write|eval\(|https?://", script)
+
+
+def test_every_enum_has_only_values_of_one_scalar_type() -> None:
+    """openapi-python-client leaves out each endpoint that has any other enum."""
+    enums: list[list[Any]] = []
+
+    def collect(value: dict[str, Any]) -> None:
+        if isinstance(value.get("enum"), list):
+            enums.append(value["enum"])
+
+    json.loads(json.dumps(openapi.document()), object_hook=collect)
+    assert len(enums) > 50
+    types = [({type(value) for value in each if value is not None}, each) for each in enums]
+    assert [each for found, each in types if found not in ({str}, {int}, {bool})] == []
