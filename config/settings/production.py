@@ -167,6 +167,10 @@ MAILERS = {
     }
 }
 if _email_host:
+    # Python's smtplib can log in only with ASCII.
+    for _name, _read in (("EMAIL_HOST_USER", read_text), ("EMAIL_HOST_PASSWORD", read_secret)):
+        if not _read(_name).isascii():
+            raise InvalidSetting(f"{_name} must have only ASCII characters. Change it on the mail server.")
     _sender = re.fullmatch(r"(?:(.*?) *<)?([!-;=?A-~]+)@([^@\s<>]+)(?(1)>)", require_text("EMAIL_FROM"))
     if not _sender:
         raise InvalidSetting("EMAIL_FROM must be an e-mail address.")

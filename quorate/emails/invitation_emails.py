@@ -79,7 +79,10 @@ JOB = email_job("invitations", Invitation.objects.filter(delivery=Delivery.QUEUE
 def _is_permanent(error: Exception) -> bool:
     """Return whether the recipient or the message was refused for good. Wrong SMTP settings can be fixed."""
     if isinstance(error, smtplib.SMTPRecipientsRefused):
-        return all(status >= 500 for status, _ in error.recipients.values())
+        replies = error.recipients.values()
+        return all(
+            status >= 500 and not smtp_errors.blames_settings(status, text) for status, text in replies
+        )
     # A certificate's error is a ValueError too, and can be fixed.
     is_bad_address = not isinstance(error, OSError)
     return is_bad_address or (isinstance(error, smtplib.SMTPDataError) and error.smtp_code >= 500)

@@ -324,3 +324,10 @@ def test_a_process_without_any_settings_is_told_about_runserver(load_settings):
         load_settings(SECRET_KEY="", DATABASE_URL="", REDIS_URL="")
     with pytest.raises(ImproperlyConfigured, match="Set SECRET_KEY or SECRET_KEY_FILE"):
         load_settings(SECRET_KEY="")
+
+
+@pytest.mark.parametrize("name", ["EMAIL_HOST_USER", "EMAIL_HOST_PASSWORD"])
+def test_smtp_credentials_that_python_cannot_send_are_refused(name, load_settings):
+    with pytest.raises(ImproperlyConfigured, match=f"{name} must have only ASCII") as refusal:
+        load_settings(EMAIL_HOST="mail.example", EMAIL_FROM="q@example.com", **{name: "geheimä"})
+    assert "geheim" not in str(refusal.value)

@@ -129,6 +129,19 @@ def test_an_outage_and_a_temporary_refusal_only_delay_the_email(coordinator, ada
     assert accept(emailed_code(smtp)).status_code == 302
 
 
+@pytest.mark.parametrize("refusal", ["530 5.7.0 Authentication required", "554 <ben>: Relay access denied"])
+def test_a_missing_login_is_named_and_only_delays_the_email(coordinator, ada, smtp, sweep, caplog, refusal):
+    smtp.refusal = refusal
+    invite(ada, coordinator)
+    sweep()
+    assert f"SMTPRecipientsRefused {refusal[:3]} (the server wants another login" in caplog.text
+    assert refusal[4:] not in caplog.text
+    smtp.refusal = ""
+    let_time_pass()
+    sweep()
+    assert len(smtp.messages) == 1
+
+
 @pytest.mark.core
 def test_a_permanent_refusal_is_shown_and_not_retried(coordinator, ada, smtp, sweep):
     smtp.refusal = "550 no such user"
