@@ -23,10 +23,12 @@ from tss.models import (
 )
 from vaults import row_counts
 from vaults.errors import not_found
-from vaults.models import Holder, HolderStatus, Node, Organisation, Vault
+from vaults.models import Group, Holder, HolderStatus, Node, Organisation, Vault
 from vaults.selectors import parse_id
-from wire.intents.intent import RECOVERY, RESHARE, Intent
+from wire.intents.intent import KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 
+# These requests give a group its first shares.
+NEW_GROUP_TYPES = (*KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP)
 _REQUESTS = CompiledQuery(
     lambda organisation, requests: TssRequest.objects.filter(organisation=organisation, pk__in=requests)
 )
@@ -104,6 +106,11 @@ def find_first_share_set(node: Node, vault_id: str) -> ShareSet | None:
     # A service signer belongs to no organisation, and needs the first intent to join an unproved vault (R40).
     asked = Voter.objects.filter(node=node, request__vault=first.ceremony.vault_id)
     return first if asked.exists() else None
+
+
+def find_last_request(group: Group) -> TssRequest | None:
+    """Return the newest request that has the group as its target."""
+    return group.tss_requests.order_by("-created_at", "-id").first()
 
 
 def list_replaced_nodes(organisation_id: uuid.UUID | None) -> set[str]:

@@ -15,12 +15,15 @@ from quorate.networks.reader import get_reader
 from quorate.payments.models import AttemptState, BaseTransfer, TransferState
 from quorate.status.node_setup import node_page_url
 from quorate.vault_setup.archiving import is_archived
+from quorate.vault_setup.key_plans import is_planned
 from tss.models import RequestType, State, TssRequest
 from tss.reports.advice import find_retry_obstacle
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.requests.preconditions import is_past_commit_point
+from tss.selectors import NEW_GROUP_TYPES
 from tss.services import can_resubmit
 from tss.services.fee_bump import explain_not_replaceable
+from tss.services.resubmit import find_repetition
 from vaults.models import Organisation, Vault
 
 
@@ -38,8 +41,11 @@ def request_actions(
 ) -> tuple[ActionLink, ...]:
     """Return the action that the viewer can take on a request: retry, resubmit, speed up or cancel it.
 
-    `unfinished` is true if the signed PSBT needs further signatures, which take another request.
+    `unfinished` is true if the signed PSBT needs further signatures, which take another request. A
+    request that was repeated has only a link to its repetition, which every viewer gets.
     """
+    if later := find_repetition(request):
+        return (ActionLink("Requested again: open the new request", reverse("admin:request", args=[later])),)
     if request.organisation_id not in viewer.works_in:
         return ()
     if request.state == State.FAILED and not find_retry_obstacle(request):
@@ -59,7 +65,11 @@ def request_actions(
             ),
         )
     if can_resubmit(request):
-        return (ActionLink("Request again", reverse("desk:again", args=[request.id])),)
+        links = [ActionLink("Request again", reverse("desk:again", args=[request.id]))]
+        if request.type in NEW_GROUP_TYPES:
+            url = reverse("desk:delete_group", args=[request.vault_id, request.target_group_id])
+            links.append(ActionLink("Delete the unused group", url, quiet=True))
+        return tuple(links)
     if request.state in CANCELLABLE_STATES and not is_past_commit_point(request):
         return (ActionLink("Cancel this request", reverse("desk:cancel", args=[request.id]), quiet=True),)
     return ()
@@ -100,6 +110,10 @@ PAIRING = ActionLink("Pair with the other holders", node_page_url("/pairing"))
 PINNING = ActionLink("Compare fingerprints", node_page_url("/holders"), quiet=True)
 
 
+def see_setup() -> ActionLink:
+    return ActionLink("Continue the set-up", reverse("admin:setup"))
+
+
 def new_vault_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
     """Return the buttons that create a vault: by inviting its holders, or from nodes that have joined."""
     return (
@@ -116,7 +130,8 @@ def new_node_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
 def primary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:
     """Return the buttons in the header of a vault's tabs. Prefetch `root_keys`."""
     if not vault.root_keys.all():
-        return _vault_actions(viewer, vault, ("Generate key", "first_key"))
+        links = _vault_actions(viewer, vault, ("Generate key", "first_key"))
+        return (see_setup(),) if links and is_planned(vault) else links
     query = f"?network={network}" if (network := choose_default_network()) else ""
     links = _vault_actions(viewer, vault, ("Pay", "pay"), ("Batch payout", "payout"))
     return tuple(ActionLink(each.label, each.url + query) for each in links)

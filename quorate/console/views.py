@@ -24,6 +24,7 @@ from quorate.console.search.deposit_search import search_deposits
 from quorate.console.search.request_list import search_requests
 from tss.models import TssRequest
 from tss.reports import labels
+from tss.selectors import list_replaced_nodes
 from vaults.models import Vault
 from vaults.untrusted_text import reveal
 
@@ -156,6 +157,9 @@ def nodes(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
         "title": "Nodes",
         "lines": node_items,
         "most": max_groups,
+        "replaced": set[str]().union(
+            *map(list_replaced_nodes, {x.node.organisation_id for x in node_items} - {None})
+        ),
         "acts": actions.new_node_actions(viewer),
         "administers": viewer.administers,
         "works_in": viewer.works_in,

@@ -6,7 +6,7 @@ setup reports (`wire.node_api.setup_report`).
 
 import uuid
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from django.db.models import BooleanField, Exists, ExpressionWrapper, OuterRef, Q, QuerySet
@@ -56,8 +56,11 @@ class NodeProgress:
     backed_up: bool | None
 
 
-def load_progress(nodes: QuerySet[Node]) -> list[NodeProgress]:
-    """Return the setup state of nodes that have an owner, with at most three queries."""
+def load_progress(nodes: QuerySet[Node], planned: Iterable[tuple[uuid.UUID, str]]) -> list[NodeProgress]:
+    """Return the setup state of nodes that have an owner, with at most three queries.
+
+    `planned` has the vault's id and a node's id for each holder of a running set-up.
+    """
     shares = select_holders_with_backups().filter(node=OuterRef("pk"))
     rows = list(
         nodes.select_related("setup", "owner")
@@ -66,7 +69,7 @@ def load_progress(nodes: QuerySet[Node]) -> list[NodeProgress]:
     )
     if not rows:
         return []
-    directory = _PeerDirectory({node.organisation_id for node in rows if node.organisation_id})
+    directory = _PeerDirectory({node.organisation_id for node in rows if node.organisation_id}, planned)
     owners = {node.pk: node.owner.user_id for node in rows if node.owner and card_passkey_ids(node)}
     passkeys = set(Passkey.objects.filter(user__in=owners.values()).values_list("user", "credential_id"))
     progress = []
@@ -89,7 +92,9 @@ def load_progress(nodes: QuerySet[Node]) -> list[NodeProgress]:
 class _PeerDirectory:
     """The nodes of some organisations with their groups, from which follows who should pin whom."""
 
-    def __init__(self, organisation_ids: Collection[uuid.UUID]) -> None:
+    def __init__(
+        self, organisation_ids: Collection[uuid.UUID], planned: Iterable[tuple[uuid.UUID, str]]
+    ) -> None:
         # A replaced node is no longer a holder, and a wallet signer never was one. Neither is about to join.
         had_other_share = Q(holders=None) & (
             Exists(Participant.objects.filter(node=OuterRef("pk"), ceremony__share_set__isnull=False))
@@ -127,18 +132,24 @@ class _PeerDirectory:
                 self._had_share.add(node_id)
             if status != GroupStatus.UNAVAILABLE and retired_at is None:
                 self._current_groups[node_id].add(group_id)
+        # The holders of a set-up count as a group before all of them have a node.
+        for vault_id, node_id in planned:
+            if node_id not in self._had_share or self._current_groups[node_id]:
+                self._current_groups[node_id].add(vault_id)
 
     def peers_of(self, node: Node) -> dict[str, str]:
         """Return the names of the nodes that `node` should pin, by id.
 
         These are the nodes in its groups. A new node and the organisation's other nodes also pin each other,
-        because they are about to share a key. Nodes that have left all their groups are ignored.
+        because they are about to share a key, unless the node already has a group or a set-up. Nodes
+        that have left all their groups are ignored.
         """
         own_groups, is_new = self._current_groups[node.pk], node.pk not in self._had_share
         peers = {}
         for other, (name, organisation_id) in self._nodes.items():
             groups = self._current_groups[other]
             may_join = other not in self._had_share or (is_new and bool(groups))
+            may_join &= not (is_new and own_groups)
             if other != node.pk and (
                 groups & own_groups or (may_join and organisation_id == node.organisation_id)
             ):

@@ -10,7 +10,7 @@ from django.db.models.lookups import IsNull
 from django.utils import timezone
 
 from quorate.dashboard.models import KeyPlan
-from quorate.vault_setup.key_plans import cancel_plan
+from quorate.vault_setup.key_plans import cancel_plan, is_planned
 from tss.models import OPEN_STATES, CeremonyState, TssRequest
 from vaults.actors import Actor
 from vaults.errors import wrong_state
@@ -50,7 +50,7 @@ def archive_vault(*, actor: Actor, vault: Vault) -> None:
         raise wrong_state(
             f"The request {request.pk} may still give this vault a key. Cancel or complete it first."
         )
-    if KeyPlan.objects.filter(vault=vault).exists():
+    if is_planned(vault):
         cancel_plan(actor=actor, vault=vault)
     if Vault.objects.filter(~in_archive(), pk=vault.pk).update(archived_at=timezone.now()):
         actor.record_audit_event("vault.archived", f"vault:{vault.pk}", {}, vault.organisation_id)

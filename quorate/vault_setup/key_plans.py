@@ -6,7 +6,7 @@ a holder links a passkey. The reports decide only the moment: every node verifie
 """
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from uuid import UUID
 
 from django.db import transaction
@@ -67,6 +67,11 @@ def cancel_plan(*, actor: Actor, vault: Vault) -> None:
         actor.record_audit_event("vault.key_plan_cancelled", f"vault:{vault.pk}", {}, vault.organisation_id)
 
 
+def is_planned(vault: Vault) -> bool:
+    """Return whether a set-up of the vault is running."""
+    return KeyPlan.objects.filter(vault=vault).exists()
+
+
 def cancel_again(vault_id: str, _: str) -> Vault | None:
     """Cancel a plan that a restore of the database has brought back (`vaults.revocations`)."""
     if vault := Vault.objects.filter(pk=vault_id).first():
@@ -87,6 +92,12 @@ def find_holder_nodes(plan: KeyPlan) -> dict[Member, Node | None]:
     )
     by_owner = {node.owner_id: node for node in nodes.order_by("enrolled_at")}
     return {member: by_owner.get(member.pk) for member in members}
+
+
+def select_planned_nodes(organisation_ids: Iterable[UUID]) -> Iterable[tuple[UUID, str]]:
+    """Select the vault's id and the node's id for each node of a holder in a running set-up."""
+    plans = KeyPlan.objects.filter(vault__organisation__in=organisation_ids, holders__nodes__isnull=False)
+    return plans.values_list("pk", "holders__nodes")
 
 
 def has_pinned_all(node: Node, nodes: Sequence[Node]) -> bool:
@@ -115,10 +126,11 @@ def _advance(vault: Vault) -> None:
     if plan is None:
         return
     actor = Actor.of_member(plan.requester)
-    if _is_key_requested(vault):
-        _drop_group(plan, actor)
-        plan.delete()
+    if vault.root_keys.exists():
+        cancel_plan(actor=Actor.system("setup"), vault=vault)
         return
+    if _is_key_requested(vault):
+        raise wrong_state("Another request for this vault's key is open. Cancel it to resume the set-up.")
     holders = find_holder_nodes(plan)
     for member in (plan.requester, *holders):
         if not member.user.is_active:

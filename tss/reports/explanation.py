@@ -8,6 +8,7 @@ from django.template.defaultfilters import pluralize
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
+from foundation.audit.display_names import name_actors
 from product import PREVIOUS_VERSION
 from tss.builders.node_versions import supports
 from tss.ceremonies import attempts, presence, rounds, startup
@@ -359,7 +360,9 @@ def _explain_failed(request: TssRequest) -> _StateReport:
 
 
 def _explain_ended(request: TssRequest) -> _StateReport:
-    reason = f": {request.state_reason}" if request.state_reason else f" (state: {request.state})"
+    reason = (
+        f": {name_actors(request.state_reason)}" if request.state_reason else f" (state: {request.state})"
+    )
     outcome = "is no longer possible" if request.state == State.UNSATISFIABLE else "has ended"
     # A new request would meet the same freeze, and the refusals for which this request has waited in vain.
     steps = []

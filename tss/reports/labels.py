@@ -37,6 +37,7 @@ _EVENTS = {
     "transition": "state changed to",
     "approved": "approved",
     "withdrawn": "approval withdrawn",
+    "repeated": "requested again",
     "refused": "held back",
     "introduced": "node pinned",
     "member": "member",
@@ -83,7 +84,7 @@ _TERMS = {
 # match, because the replacement already ends with it.
 _TERM = re.compile(
     rf"\b({'|'.join(map(re.escape, _TERMS))})"
-    r"(?:(?<=Group)(?<!KeyGroup) (?:key share holder )?group)?(?=s?(?!\w))"
+    r"(?:(?<=Group)(?<!KeyGroup) (?:key share holder )?group)?(?=s?(?!\w|\.[a-z]))"
 )
 
 

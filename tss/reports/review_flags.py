@@ -9,6 +9,7 @@ from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Decision, TssRequest
 from tss.reports.lockouts import find_new_lockouts
 from tss.responses import Notice
+from tss.selectors import NEW_GROUP_TYPES, list_replaced_nodes
 from vaults.models import ApiKey, Member, Node
 from vaults.scopes import VOTING_ROLES
 from wire.codec.canonical_json import CanonicalError
@@ -30,12 +31,26 @@ def list_consequences(request: TssRequest) -> list[Notice]:
         found.update(("no_ecdsa", text) for text in warn_of_large_group(parse_intent(request.intent)))
     except CanonicalError, WireError:
         return []
-    return [_build_flag(code, text.removesuffix(".")) for code, text in found.items() if text]
+    flags = [_build_flag(code, text.removesuffix(".")) for code, text in found.items() if text]
+    return flags + _flag_replaced_nodes(request)
 
 
 def describe_consequences(request: TssRequest) -> list[str]:
     """Return the same warnings as sentences, for the requester."""
     return [f"{each['message'][:1].upper()}{each['message'][1:]}." for each in list_consequences(request)]
+
+
+def _flag_replaced_nodes(request: TssRequest) -> list[Notice]:
+    """Flag the replaced nodes that would get a share of a new group. The API can still name such nodes."""
+    if request.type not in NEW_GROUP_TYPES:
+        return []
+    replaced = list_replaced_nodes(request.organisation_id)
+    text = "the node {} gets a share, but a vault has replaced it, so a thief may have it"
+    return [
+        _build_flag("replaced_node", text.format(each.name), [each.node_id])
+        for each in request.voters.all()
+        if each.target and each.node_id in replaced
+    ]
 
 
 def _flag_approvers(request: TssRequest) -> list[Notice]:

@@ -11,6 +11,7 @@ from tss.responses import Timeline, TimelineEntry
 from wire.ceremonies.envelope import ROUND_MESSAGE
 
 _NODE = "node:"
+_VOTE = ("node", "passkey")
 
 
 def build_timeline(request: TssRequest) -> Timeline:
@@ -30,8 +31,12 @@ def build_timeline(request: TssRequest) -> Timeline:
 
 
 def _list_event_entries(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
-    return [
-        {
+    entries: list[TimelineEntry] = []
+    for event in list_events(request):
+        vote = {
+            key: event.detail.pop(key) for key in _VOTE if event.kind == "transition" and key in event.detail
+        }
+        entry: TimelineEntry = {
             "time": milliseconds(event.time),
             "kind": event.kind,
             "state": event.state,
@@ -40,8 +45,14 @@ def _list_event_entries(request: TssRequest, names: dict[str, str]) -> list[Time
             "version": event.version,
             "detail": event.detail,
         }
-        for event in list_events(request)
-    ]
+        # The deciding approval is stored only as the transition that it has caused.
+        is_decided = (event.detail.get("from"), event.state) == (State.AWAITING_APPROVAL, State.APPROVED)
+        if is_decided and (vote or not event.actor.startswith("system:")):
+            node = {"node": event.actor.removeprefix(_NODE)} if event.actor.startswith(_NODE) else {}
+            entries.append(entry | {"kind": "approved", "state": event.detail["from"], "detail": node | vote})
+            del entries[-1]["version"]  # Each version stays unique to one entry.
+        entries.append(entry)
+    return entries
 
 
 def _list_ceremony_entries(request: TssRequest) -> list[TimelineEntry]:

@@ -5,7 +5,7 @@ are written in the same transaction. Exactly one of a concurrent last approval, 
 cancellation and expiry therefore wins, and the others leave no trace.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from django.db import transaction
@@ -44,6 +44,7 @@ TRANSITIONS: dict[State, frozenset[State]] = {
 # A request in these states is open but not running, so it can still be cancelled.
 CANCELLABLE_STATES = (State.AWAITING_APPROVAL, State.APPROVED)
 
+REPEATED = "repeated"
 _END_EVENTS = {State.SUCCEEDED: "succeeded"} | dict.fromkeys((State.FAILED, *_BEFORE_RUNNING), "failed")
 _MAX_REASON = 500
 # Once a request starts or ends, its early messages are either in the mailbox or useless.
@@ -61,13 +62,14 @@ def transition(
     same_attempt: bool = False,
     proven: bool = False,
     rows: Callable[[], None] | None = None,
+    vote: Mapping[str, str] | None = None,
 ) -> TssRequest:
     """Move `request` to the state `to`, by compare-and-swap on the state and version that the caller read.
 
     `retryable` says whether another attempt can help after a failure. `same_attempt` makes a retry resume the
     stalled ceremony (R26). `proven` skips the transition table, because the holders' signatures prove an
     outcome that a restored database has lost (`tss.restore`). `rows` writes related rows, after the swap
-    and before the audit event.
+    and before the audit event. `vote` has further details for the timeline about the deciding vote.
 
     Raises `StaleRowError` if another transaction won, or ServiceError 2029 if the table forbids the
     transition. Any error rolls back the caller's whole transaction.
@@ -88,7 +90,7 @@ def transition(
             attempt=attempt,
             look_at=None,
         )
-        detail = {"from": current, "reason": reason[:_MAX_REASON]}
+        detail = {"from": current, "reason": reason[:_MAX_REASON], **(vote or {})}
         _add_timeline_event(request, kind="transition", actor=actor, detail=detail)
         _emit_webhook(request, _END_EVENTS.get(to, "updated"))
         if to in _END_EVENTS:
@@ -133,6 +135,19 @@ def record_event(*, request: TssRequest, kind: str, actor: Actor, detail: dict[s
         _emit_webhook(request, "updated")
         _record_audit_event(request, actor, kind, {"version": request.version, **detail})
     return request
+
+
+def record_repetition(request: TssRequest, repetition: TssRequest, actor: Actor) -> None:
+    """Record that an ended request was requested again. Raises `StaleRowError` like `record_event`.
+
+    There is no webhook, because a consumer may take any event of an ended request for another failure.
+    """
+    with transaction.atomic(savepoint=False), batch_writes_for(request):
+        compare_and_swap(request)
+        _add_timeline_event(request, kind=REPEATED, actor=actor, detail={"request": repetition.pk})
+        _record_audit_event(
+            request, actor, "repeated", {"version": request.version, "request": repetition.pk}
+        )
 
 
 def _add_timeline_event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:

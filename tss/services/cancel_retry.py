@@ -3,6 +3,7 @@
 from django.db import IntegrityError
 from django.utils import timezone
 
+from foundation.audit.display_names import name_actors
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, transition
 from tss.requests.locking import retry_on_conflict
@@ -30,7 +31,7 @@ def cancel_request(*, actor: Actor, request: TssRequest, reason: str = "") -> Ts
         notify_nodes.wake_holders(fresh)
         if not reason:
             changes.note("tss_request", fresh.pk)
-        text = reason or f"cancelled by {actor.label}"
+        text = reason or name_actors(f"cancelled by {actor.label}")
         return transition(request=fresh, to=State.CANCELLED, actor=actor, reason=text)
 
     return retry_on_conflict(request.id, step)
@@ -60,7 +61,7 @@ def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
             request=fresh,
             to=State.APPROVED,
             actor=actor,
-            reason=f"retried by {actor.label}",
+            reason=name_actors(f"retried by {actor.label}"),
             same_attempt=resumes,
         )
 

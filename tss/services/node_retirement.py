@@ -38,7 +38,7 @@ def explain_use(node: Node) -> str:
     if vault := seats.values_list("group__vault__name", flat=True).first():
         return (
             f"The node is a holder, or is to replace a holder, in the vault {vault}. Remove it from its "
-            "group, or delete that group, before you retire it."
+            "group, or delete that group, on the vault's tab “Key holders”. Then you can retire it."
         )
     requests = TssRequest.objects.filter(organisation__nodes=node, state__in=OPEN_STATES)
     if request := requests.filter(voters__node=node, voters__target=True).first():

@@ -5,12 +5,16 @@ from typing import Any
 
 from django.utils import timezone
 
+from tss.archive import list_events
 from tss.builders import RequestParams
 from tss.builders.params import ImportedKeys
 from tss.documents import parse_intent, parse_manifest
 from tss.models import RequestType, State, TssRequest
 from tss.notes import is_bitcoin_transfer
+from tss.requests.lifecycle import REPEATED, record_repetition
+from tss.requests.locking import retry_on_conflict
 from tss.requests.preconditions import is_past_commit_point
+from tss.selectors import NEW_GROUP_TYPES
 from tss.services.creation import create_request
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies
@@ -18,10 +22,10 @@ from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import GroupType
 from vaults.policies import parse_policy
-from vaults.services import HolderChoice
+from vaults.services import HolderChoice, lock_vault_sql
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.intents.intent import GOVERNANCE_TYPES
+from wire.intents.intent import GOVERNANCE_TYPES, KEY_CREATION_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.policy.vault_policy import OPTIONS
 
@@ -39,11 +43,29 @@ _REMOVED_RULES: dict[str, object] = {
 
 
 def can_resubmit(request: TssRequest) -> bool:
-    """Return whether the request has ended without effect and cannot be retried."""
-    return _has_ended_without_effect(request) and not _belongs_to_transfer(request)
+    """Return whether the request has ended without effect, and its group or key is still to be made."""
+    if not has_ended_without_effect(request) or _belongs_to_transfer(request):
+        return False
+    if request.type in KEY_CREATION_TYPES and request.vault.root_keys.exists():
+        return False
+    return request.type not in NEW_GROUP_TYPES or request.target_group.retired_at is None
 
 
-def _has_ended_without_effect(request: TssRequest) -> bool:
+def find_repetition(request: TssRequest) -> str:
+    """Return the id of the request that has repeated this ended request, or ""."""
+    if not has_ended_without_effect(request):
+        return ""
+    if repeated := [each for each in list_events(request) if each.kind == REPEATED]:
+        return str(repeated[0].detail["request"])
+    if request.type not in NEW_GROUP_TYPES:
+        return ""
+    # The forms and the API can also ask again for the shares of the same group.
+    later = request.target_group.tss_requests.filter(type=request.type, created_at__gt=request.created_at)
+    return later.order_by("created_at").values_list("pk", flat=True).first() or ""
+
+
+def has_ended_without_effect(request: TssRequest) -> bool:
+    """Return whether the request has ended without success, and cannot be retried."""
     if request.state == State.FAILED:
         has_expired = timezone.now() >= request.expires_at
         return not request.retryable or (has_expired and not is_past_commit_point(request))
@@ -60,12 +82,25 @@ def _belongs_to_transfer(request: TssRequest) -> bool:
 def resubmit_request(*, actor: Actor, request: TssRequest) -> TssRequest:
     """Create a new request with the same parameters and the vault's current state. It needs new approvals.
 
-    Raises ServiceError 2029 if the request is open, retryable or successful, and otherwise like
-    `create_request`.
+    A request is repeated only once, and later calls return that repetition. Raises ServiceError 2029 if the
+    request is open, retryable or successful, and otherwise like `create_request`.
     """
+
+    def step(fresh: TssRequest) -> TssRequest:
+        if later := find_repetition(fresh):
+            return TssRequest.objects.get(pk=later)
+        repetition = _create_repetition(actor, fresh)
+        record_repetition(fresh, repetition, actor)
+        return repetition
+
+    # The second of two concurrent callers waits for the lock, and then finds the first one's repetition.
+    return retry_on_conflict(request.pk, step, locks=lock_vault_sql(request.vault_id))
+
+
+def _create_repetition(actor: Actor, request: TssRequest) -> TssRequest:
     if _belongs_to_transfer(request):
         raise wrong_state("The request of a transfer cannot be resubmitted. Create a new transfer instead.")
-    if not can_resubmit(request):
+    if not has_ended_without_effect(request):
         raise wrong_state(
             "The request cannot be resubmitted, because it is still open, can be retried or has succeeded "
             f"(state: {request.state})."

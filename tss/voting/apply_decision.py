@@ -198,7 +198,9 @@ def _approve(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> Non
     # The tally may miss an approval that commits concurrently. The compare-and-swap below then fails and the
     # step is retried, so the later of two concurrent decisions always counts both.
     if request.state == State.AWAITING_APPROVAL and all(tally.won for tally in tally_votes(request)):
-        transition(request=request, to=State.APPROVED, actor=ballot.actor)
+        # The actor of a node's vote is the node, so only a passkey's vote has to name the holder.
+        vote = _describe_vote(voter, ballot) if ballot.kind == SignedBy.PASSKEY else None
+        transition(request=request, to=State.APPROVED, actor=ballot.actor, vote=vote)
     else:
         _record_decision_event(request, "approved", voter, ballot)
         if request.state == State.APPROVED and request.look_at is not None:
@@ -219,12 +221,16 @@ def _withdraw(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> No
 
 
 def _record_decision_event(request: TssRequest, kind: str, voter: Voter, ballot: VerifiedDecision) -> None:
+    record_event(request=request, kind=kind, actor=ballot.actor, detail=_describe_vote(voter, ballot))
+
+
+def _describe_vote(voter: Voter, ballot: VerifiedDecision) -> dict[str, str]:
     detail = {"node": voter.node_id}
     if ballot.decision == Decision.WITHDRAW:
         detail["reason"] = ballot.reason
     if ballot.kind == SignedBy.PASSKEY:
         detail["passkey"] = ballot.signed["credential_id"]
-    record_event(request=request, kind=kind, actor=ballot.actor, detail=detail)
+    return detail
 
 
 def _check_open(request: TssRequest, decision: str) -> None:

@@ -12,6 +12,7 @@ from django.urls import reverse
 from quorate.console.actions import ActionLink
 from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
+from tss.selectors import list_replaced_nodes
 from vaults.models import Group, Node, NodeKind, Organisation, Role, Vault
 from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
@@ -20,6 +21,7 @@ from vaults.services import HolderChoice, create_group
 from wire.holders.manifest import MAX_PARTICIPANTS
 
 NOT_OFFERED = "This choice is not available, or is no longer available. Choose from the list below."
+_REPLACED = "was replaced or is being replaced, and gets no new share because a thief may have it"
 
 
 @dataclass(frozen=True)
@@ -58,14 +60,18 @@ class NodeOffer:
         return self.enrol_advice(" ".join((text, *self.reasons)))
 
 
-def offer_nodes(ctx: MemberContext, explain_exclusion: Callable[[Node], str]) -> NodeOffer:
+def offer_nodes(
+    ctx: MemberContext, explain_exclusion: Callable[[Node], str], holders: Collection[str] = ()
+) -> NodeOffer:
     """Offer the organisation's nodes and then the service signers, unless `explain_exclusion` has a reason.
 
-    A reason is the rest of a sentence that starts with the node's name.
+    A reason is the rest of a sentence that starts with the node's name. A node that any vault has replaced is
+    left out too, unless its id is among the group's current `holders`.
     """
     rows = usable_nodes(organisation=ctx.organisation)
     nodes = sorted(rows.select_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
-    reasons = {node: explain_exclusion(node) for node in nodes}
+    replaced = dict.fromkeys(list_replaced_nodes(ctx.organisation.pk).difference(holders), _REPLACED)
+    reasons = {node: explain_exclusion(node) or replaced.get(node.pk, "") for node in nodes}
     return NodeOffer(
         ctx,
         [node for node in nodes if not reasons[node]],

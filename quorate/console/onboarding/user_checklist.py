@@ -11,6 +11,7 @@ from quorate.console.onboarding.checklists import Checklist, OnboardingStep, Ste
 from quorate.console.onboarding.vault_checklists import list_vault_checklists
 from quorate.console.permissions import Viewer
 from quorate.status.node_setup import NodeProgress, load_progress, node_page_url
+from quorate.vault_setup.key_plans import select_planned_nodes
 from vaults.models import Member, Node, Role
 from vaults.scopes import VOTING_ROLES
 from vaults.selectors import groups_in_use, retired_nodes
@@ -22,7 +23,8 @@ _NOT_REPORTED = "Your node does not report this, because it runs an older releas
 
 def checklist_context(viewer: Viewer) -> dict[str, Any]:
     """Return the context of parts/checklists.html, and of the live updates of parts/onboarding.html."""
-    nodes = load_progress(Node.objects.exclude(pk__in=retired_nodes()).filter(owner__user=viewer.user))
+    own = Node.objects.exclude(pk__in=retired_nodes()).filter(owner__user=viewer.user)
+    nodes = load_progress(own, select_planned_nodes(viewer.organisations))
     has_key = any(each.backed_up is not None for each in nodes) or (
         groups_in_use().filter(vault__organisation__in=viewer.works_in).exists()
     )

@@ -27,7 +27,7 @@ from quorate.console.forms.base import (
 from quorate.console.forms.holder_fields import RequesterVotesField
 from quorate.console.onboarding.role_field import HolderRolesField
 from quorate.console.organisation.member_fields import require_exclusive_user
-from quorate.console.vaults.vault_forms import require_vault_member
+from quorate.console.vaults.vault_forms import check_name_unused, require_vault_member
 from quorate.dashboard.models import KeyPlan
 from quorate.emails import invitation_emails
 from quorate.networks.reader import list_connected_chains, list_readers
@@ -39,6 +39,8 @@ from vaults.models import Member, Organisation, Role, Vault, VaultType
 from wire.holders.manifest import MAX_PARTICIPANTS
 
 _SIGN_ONLY_NETWORKS = ("Solana", "Tron", "Cosmos")
+# A comma or a semicolon separates entries, except in a quoted name such as "Lee, Ann".
+_ENTRY = re.compile(r'(?:"[^"\n]*"|[^\n,;])+')
 
 
 def _list_networks() -> list[tuple[str, list[tuple[str, str]]]]:
@@ -78,7 +80,7 @@ class InvitedHoldersForm(forms.Form):
     )
 
     def clean_holders(self) -> list[str]:
-        entries = [each.strip() for each in re.split(r"[\n,;]", self.cleaned_data["holders"]) if each.strip()]
+        entries = [each.strip() for each in _ENTRY.findall(self.cleaned_data["holders"]) if each.strip()]
         if not 2 <= len(entries) <= MAX_PARTICIPANTS:
             raise forms.ValidationError(f"Enter between 2 and {MAX_PARTICIPANTS} holders, one on each line.")
         return entries
@@ -113,6 +115,10 @@ class VaultSetupForm(InvitedHoldersForm):
         super().__init__(data)
         self.fields["requester_votes"] = RequesterVotesField(organisation)
         self.order_fields(self.field_order)
+        self._organisation = organisation
+
+    def clean_name(self) -> str:
+        return check_name_unused(self._organisation, self.cleaned_data["name"])
 
 
 @form_view

@@ -22,6 +22,7 @@ from quorate.console.onboarding.user_checklist import node_steps
 from quorate.console.organisation.invitation_status import describe_invitation
 from quorate.console.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
 from quorate.status.node_setup import load_progress
+from quorate.vault_setup.key_plans import select_planned_nodes
 from vaults import services
 from vaults.errors import wrong_state
 from vaults.models import Member, Node, Organisation, Role
@@ -34,7 +35,8 @@ def member_list(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id)
     nodes = defaultdict(list)
     for progress in load_progress(
-        Node.objects.exclude(pk__in=retired_nodes()).filter(owner__organisation=ctx.organisation)
+        Node.objects.exclude(pk__in=retired_nodes()).filter(owner__organisation=ctx.organisation),
+        select_planned_nodes([ctx.organisation.pk]),
     ):
         open_steps = [step.title.lower() for step in node_steps(progress) if step.is_open]
         nodes[progress.node.owner_id].append((progress.node.name, open_steps))

@@ -346,7 +346,7 @@ def _list_timeline(
         if detail.get("code") == WRONG_CODE:
             continue
         reason = detail.get("reason", "")
-        detail["reason"] = "" if reason in given else name_nodes(reason, request)
+        detail["reason"] = "" if reason in given else name_nodes(audit_names.name_actors(reason), request)
         if entry["kind"] == "ceremony_ended":
             detail["blamed_node_ids"] = blamed.get(detail["session_id"])
         if entry["kind"] == "ceremony_ended" or entry.get("state") == State.FAILED:
@@ -369,7 +369,7 @@ def _timeline_entry(entry: TimelineEntry, detail: dict[str, Any], names: dict[st
     actor = entry.get("actor", "")
     who = entry.get("name") or names.get(actor) or _ACTOR_NAMES.get(actor.partition(":")[0], actor)
     # The entry already says what was done and by whom, so a reason such as "rejected by Ann: ..." is cut.
-    repeated = re.compile(rf"\A\w+ by {re.escape(who)}(?:: |\Z)")
+    repeated = re.compile(rf"\A\w+ by (?:the \w+ key “)?{re.escape(who)}”?(?:: |\Z)")
     details = [text for each in details if (text := repeated.sub("", each))]
     return {
         "time": datetime.fromtimestamp(entry["time"] / 1000, tz=UTC),

@@ -8,6 +8,7 @@ from django.utils import timezone
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
+from foundation.audit.display_names import name_actors
 from quorate.console.display.fingerprints import node_fingerprint
 from quorate.console.payments import payment_status
 from quorate.webhooks.representation import show_url
@@ -60,7 +61,9 @@ def plain(sentence: str) -> SafeString:
     # Mark up the times in the sentence, so that they are shown in the page's time zone.
     # It is already escaped.
     return mark_safe(  # noqa: S308
-        _TIME.sub(_render_matched_time, pieces(sanitized(labels.humanize_sentence(str(sentence)))))
+        _TIME.sub(
+            _render_matched_time, pieces(sanitized(labels.humanize_sentence(name_actors(str(sentence)))))
+        )
     )
 
 

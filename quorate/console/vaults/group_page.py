@@ -6,10 +6,13 @@ from typing import Any
 from django.db.models import F
 
 from quorate.console.vaults.loss_tolerance import RemainingGroup
+from quorate.dashboard.models import KeyPlan
 from tss.documents import parse_policy
 from tss.models import OPEN_STATES, RequestType, ShareSet, State, TssRequest
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
 from tss.reports.labels import group_name
+from tss.selectors import find_last_request
+from tss.services.resubmit import has_ended_without_effect
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.selectors import deleted_groups, groups_in_use, parse_id
 from wire.intents.intent import ERASE
@@ -57,6 +60,25 @@ def approvals_needed(group: Group) -> int:
     return RemainingGroup(group, ()).needed if is_in_use else group.threshold
 
 
+@dataclass(frozen=True)
+class GroupOrigin:
+    """The request or the set-up from which a group without shares expects them, if it has either."""
+
+    request: TssRequest | None
+    is_planned: bool
+
+    @property
+    def is_unused(self) -> bool:
+        return not self.is_planned and (self.request is None or has_ended_without_effect(self.request))
+
+
+def find_origin(group: Group) -> GroupOrigin | None:
+    """Return the origin of a group that waits for its first shares, and None for any other group."""
+    if group.status != GroupStatus.NEW or group.retired_at:
+        return None
+    return GroupOrigin(find_last_request(group), KeyPlan.objects.filter(group=group).exists())
+
+
 def context(vault: Vault, group: Group) -> dict[str, Any]:
     """Return the template context of the group's page."""
     last_set = group.share_sets.order_by("-epoch").first()
@@ -69,6 +91,7 @@ def context(vault: Vault, group: Group) -> dict[str, Any]:
         "title": f"{name[0].upper()}{name[1:]} of {vault.name}",
         "group_name": name,
         "group": group,
+        "origin": find_origin(group),
         "holders": group.holders.order_by("index"),
         "shares": shares,
         "can_be_put_back": deleted_groups().contains(group),

@@ -8,10 +8,11 @@ from django.urls import reverse
 
 from foundation.app_settings import app_settings
 from quorate.console.forms.base import form_view
+from quorate.console.forms.guided_flow import render_obstacle
 from quorate.console.forms.holder_fields import HoldersForm, create_chosen_group, offer_nodes
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
 from quorate.console.vaults.key_change_context import load_key_change_context
-from quorate.console.vaults.vault_forms import require_vault_member
+from quorate.console.vaults.vault_forms import find_running_setup, require_vault_member
 from tss.api.key_import import KeyImportBody
 from tss.models import RequestType, TssRequest
 from vaults.errors import invalid
@@ -79,6 +80,9 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Main group and an Import request, which gives an empty vault an existing private key."""
     ctx, vault = require_vault_member(request, vault_id)
     command = f"{app_settings.SIGNER_COMMAND} import bring {vault.id} --curve secp256k1"
+    title, back = f"Import a private key into {vault.name}", reverse("admin:vault", args=[vault.id])
+    if obstacle := find_running_setup(vault):
+        return render_obstacle(ctx, obstacle, title=title, back=back)
 
     def create(values: dict[str, Any]) -> TssRequest:
         imported_keys = _parse_node_output(values["printed"], KeyImportBody, command).imported_keys()
@@ -95,9 +99,9 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
         ctx,
         ImportKeyForm(ctx.post_data, offer_nodes(ctx, load_key_change_context(ctx, vault).explain_exclusion)),
         create,
-        title=f"Import a private key into {vault.name}",
+        title=title,
         lead="Anyone who has the private key today can still use it after the import. One holder loads the "
         "key into their node with this command. Paste its output below.",
         command=command,
-        back=reverse("admin:vault", args=[vault.id]),
+        back=back,
     )

@@ -206,7 +206,8 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
             accept_overlap=values.get("accept_overlap", False),
         )
 
-    offer = offer_nodes(ctx, lambda node: state.explain_exclusion(node, group))
+    holders = [holder.node_id for holder in group.holders.all()]
+    offer = offer_nodes(ctx, lambda node: state.explain_exclusion(node, group), holders)
     changes = "".join(
         f" {holder.replacement.name} replaces {holder.node.name}."
         for holder in group.holders.all()

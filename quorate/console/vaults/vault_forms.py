@@ -8,6 +8,7 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from foundation.app_settings import app_settings
+from quorate.console.actions import see_setup
 from quorate.console.forms.base import MemberContext, as_form_errors, form_view, require_member
 from quorate.console.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
 from quorate.console.forms.holder_fields import (
@@ -31,6 +32,8 @@ from quorate.console.vaults.key_change_context import (
 )
 from quorate.console.vaults.signing_groups import SIGNS_INSTEAD
 from quorate.console.views import get_vault_or_404
+from quorate.vault_setup.archiving import is_archived
+from quorate.vault_setup.key_plans import is_planned
 from tss.abilities import CREATE_REQUEST_SCOPE, is_other_person
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
@@ -109,14 +112,20 @@ class NewVaultForm(HoldersForm):
 
     def clean_name(self) -> str:
         # `request_first_key` would continue with the existing vault, which the user does not expect here.
-        name: str = self.cleaned_data["name"]
-        if Vault.objects.filter(
-            organisation=self._organisation, name__in=(name, normalize_text(name))
-        ).exists():
-            raise forms.ValidationError(
-                "A vault with this name exists. Choose another name, or open that vault under “Vaults”."
-            )
+        return check_name_unused(self._organisation, self.cleaned_data["name"])
+
+
+def check_name_unused(organisation: Organisation, name: str) -> str:
+    """Return the name for a new vault. Raises ValidationError, which says where the vault of that name is."""
+    vault = organisation.vaults.filter(name__in=(name, normalize_text(name))).first()
+    if vault is None:
         return name
+    advice = "open that vault under “Vaults”"
+    if is_archived(vault):
+        advice = "rename or unarchive that vault, which is under “Vaults”, in the archive"
+    elif is_planned(vault):
+        advice = "continue its set-up in the setup checklist, where an administrator can replace lost links"
+    raise forms.ValidationError(f"A vault with this name exists. Choose another name, or {advice}.")
 
 
 @form_view
@@ -177,6 +186,7 @@ def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
         _keygen_request_factory(ctx, form, vault.name),
         guide=_KEYGEN_GUIDE,
         obstacle=_find_existing_key(state)
+        or find_running_setup(vault)
         or state.find_policy_obstacle(RequestType.KEY_GEN)
         or _find_too_few_holders(offer, state.policy.required_approvals),
         left_out=offer.left_out,
@@ -194,6 +204,15 @@ def _find_existing_key(state: KeyChangeContext) -> Obstacle | None:
     if state.unfinished:
         return state.find_busy_obstacle(state.unfinished[0].target_group, RequestType.KEY_GEN)
     return None
+
+
+def find_running_setup(vault: Vault) -> Obstacle | None:
+    """Return the obstacle if a set-up is waiting for the holders whom an administrator has chosen."""
+    text = (
+        "An administrator is setting up this vault, and its key will be requested when the invited holders "
+        "have paired. To use other holders, an administrator first changes or cancels the set-up."
+    )
+    return Obstacle(text, (see_setup(),)) if is_planned(vault) else None
 
 
 def _keygen_request_factory(

@@ -26,6 +26,7 @@ from quorate.console.views import TemplateAndContext, get_vault_or_404, live_upd
 from quorate.networks.reader import list_readers
 from quorate.status import vault_health
 from quorate.vault_setup.archiving import is_archived
+from quorate.vault_setup.key_plans import is_planned
 from tss.abilities import owns
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.nodes import backup_status
@@ -162,7 +163,9 @@ def holders(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndC
     return "console/vault_holders.html", {
         **_tab_context(viewer, vault, "holders"),
         "holder_acts": actions.key_holder_actions(viewer, vault),
-        "groups": [(group, group_page.approvals_needed(group), times.get(group.pk)) for group in groups],
+        "groups": [
+            (x, group_page.approvals_needed(x), times.get(x.pk), group_page.find_origin(x)) for x in groups
+        ],
         "signing_groups": signing_groups(_in_use(groups)),
         "former_groups": group_page.former_groups(vault),
     }
@@ -246,6 +249,7 @@ def _live_context(viewer: Viewer, vault: Vault, address: str, max_age: timedelta
     return {
         "vault": vault,
         "is_live": True,
+        "is_planned": not vault.root_keys.all() and is_planned(vault),
         "health": vault_health.assess([vault])[vault.pk],
         "balances": vault_balances.load_balances(vault, address, max_age),
         "waiting": waiting,

@@ -209,8 +209,7 @@ def test_timeline_lists_approvals_transitions_and_rounds_in_time_order(keyed: Si
         entry["kind"] for entry in entries if entry["kind"] not in ("ceremony_began", "ceremony_ended")
     ] == [
         "created",
-        "approved",
-        "approved",
+        *["approved"] * 3,
         "transition",
         "transition",
         *["round_complete"] * 4,
@@ -224,7 +223,11 @@ def test_timeline_lists_approvals_transitions_and_rounds_in_time_order(keyed: Si
         "Succeeded",
     ]
     assert entries == sorted(entries, key=lambda entry: entry["time"])
-    assert [entry["name"] for entry in entries if entry["kind"] == "approved"] == ["Holder A", "Holder B"]
+    assert [entry["name"] for entry in entries if entry["kind"] == "approved"] == [
+        "Holder A",
+        "Holder B",
+        "Holder C",
+    ]
 
 
 def test_timeline_shows_a_signing_attempt_after_its_last_approval(keyed: SimulatedCoordinator) -> None:

@@ -134,3 +134,33 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
         admin.check()
         ben.check()
         connection.close()
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_role_follows_a_corrected_address_and_the_invitee_sees_their_username(monkeypatch):
+    coordinator = SimulatedCoordinator.make()
+    create_member(coordinator, "ada", "admin")
+    session = recently_logged_in("ada").cookies[django_settings.SESSION_COOKIE_NAME]
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
+    connection.close()
+    with serve() as origin, chromium() as browser, tab(browser, origin) as admin, tab(browser, origin) as ann:
+        admin.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
+        admin.open(reverse("desk:set_up_vault", args=[coordinator.organisation.pk]))
+        holders, roles = admin.page.locator("[name=holders]"), admin.page.locator(".q-roles select")
+        holders.fill('"Lee, Ann" <ann@exampel.com>\nben@example.com')
+        roles.first.select_option("admin")
+        for text, expected in (
+            ("cleo@example.com\nben@example.com", ["", ""]),
+            ('"Lee, Ann" <ann@exampel.com>\nben@example.com', ["admin", ""]),
+            ('"Lee, Ann" <ann@example.com>\nben@example.com', ["admin", ""]),
+            ('cleo@example.com\n"Lee, Ann" <ann@example.com>', ["", "admin"]),
+        ):
+            holders.fill(text)
+            assert [each.input_value() for each in roles.all()] == expected, text
+        admin.page.get_by_label("Vault name").fill("Reserve")
+        admin.page.get_by_role("button", name="Invite the holders").click()
+        ann.page.goto(admin.page.locator(".q-secret").last.inner_text())
+        expect(ann.page.get_by_label("Your username")).to_have_value("ann@example.com")
+        ann.keep_all("invitation-username")
+        assert commit(lambda: Member.objects.get(name="Lee, Ann").role) == "admin"
+        admin.check()

@@ -10,11 +10,13 @@ from django.contrib.auth.models import User
 from django.test import Client as Browser
 from django.urls import reverse
 
+from foundation.audit.sequencer import current_rows
 from product import VERSION
 from quorate.dashboard import tasks
 from quorate.dashboard.models import KeyPlan
 from quorate.vault_setup import key_plans
-from tests.quorate.console.browsing import database_snapshot, text_of
+from quorate.vault_setup.archiving import archive_vault
+from tests.quorate.console.browsing import database_snapshot, submit_form, text_of, words
 from tests.quorate.console.conftest import browser_of, recently_logged_in
 from tests.quorate.console.onboarding.setup_steps import checklist, link_passkey, report
 from tests.services.smtp import find_link
@@ -22,6 +24,7 @@ from tests.tss.racing import racers
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner
 from tss.models import TssRequest
+from tss.services import cancel_request
 from vaults import policies
 from vaults import services as vaults
 from vaults.errors import ServiceError
@@ -111,7 +114,7 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
         ({"holders": "ben@example.com\nroot"}, "permissions outside this organisation"),
         ({"holders": f"ben@example.com\n{'x' * 101} <x@example.com>"}, "“x@example.com” cannot be invited"),
         ({"threshold": 4}, "cannot exceed"),
-        ({"name": "Treasury"}, "already has a vault"),
+        ({"name": "Treasury"}, "A vault with this name exists"),
         ({"network": "chain 0"}, "valid choice"),
     ],
 )
@@ -278,3 +281,40 @@ def test_each_new_holder_gets_the_chosen_role(coordinator, ada):
     )
     roles = Member.objects.order_by("name").values_list("role", flat=True)
     assert list(roles) == ["admin", "approver", "operator", "admin", "approver"]
+
+
+def test_the_forms_for_a_key_lead_to_the_running_setup(coordinator, ada, olga):
+    submit(ada, coordinator)
+    vault = Vault.objects.get(name="Payroll")
+    form = {"key_share_holders": [x.node_id for x in coordinator.signers], "threshold": 2, "act": "send"}
+    for name in ("first_key", "import"):
+        assert "is setting up this vault" in words(submit_form(olga, name, vault.pk, **form), 400)
+    assert "Continue the set-up" in text_of(olga, "vault", vault.pk)
+    assert "can replace lost links" in words(submit(ada, coordinator), 400)
+    archive_vault(actor=SYSTEM, vault=vault)
+    assert "in the archive" in words(submit(ada, coordinator), 400)
+    assert "still missing" not in text_of(olga, "vault", vault.pk)
+
+
+def test_a_request_through_the_api_pauses_the_setup_and_only_a_key_ends_it(coordinator, ada):
+    submit(ada, coordinator)
+    vault = Vault.objects.get(name="Payroll")
+    group = coordinator.new_group(vault=vault)
+    request = coordinator.request(group, vault=vault)
+    key_plans.advance_plans()
+    assert "Cancel it to resume the set-up" in text_of(ada, "setup")
+    cancel_request(actor=SYSTEM, request=request)
+    key_plans.advance_plans()
+    assert KeyPlan.objects.get().problem == ""
+    coordinator.succeeded(group, vault=vault)
+    key_plans.advance_plans()
+    assert not KeyPlan.objects.exists()
+    assert current_rows().filter(act="vault.key_plan_cancelled").exists()
+
+
+def test_a_quoted_name_may_have_a_comma_and_a_holder_pairs_only_within_the_setup(coordinator, ada):
+    holders = '"Lee, Ann" <lee@example.com>, ben@example.com; cleo@example.com'
+    for link in shown_links(submit(ada, coordinator, holders=holders))[:2]:
+        report(join(link), [])
+    assert Member.objects.get(user__email="lee@example.com").name == "Lee, Ann"
+    assert "their real nodes: ben." in text_of(browser_of("lee@example.com"), "setup")
