@@ -2,13 +2,18 @@
 
 from typing import Any
 
+# The statuses of a request and of a transaction that fit the last word of an event's type.
+_STATUSES = {
+    "created": ("PendingKeyHolderConfirmation", "Submitted"),
+    "updated": ("KeyGenerating", "Broadcasting"),
+    "succeeded": ("Success", "Completed"),
+    "failed": ("KeyGeneratingFailed", "Failed"),
+}
 _TSS_REQUEST: dict[str, Any] = {
     "data_type": "TSSRequest",
     "tss_request_id": "20240711114129000132315000003970",
     "source_key_share_holder_group": None,
     "target_key_share_holder_group_id": "00000000-0000-4000-8000-000000000002",
-    "type": "KeyGen",
-    "status": "Success",
     "description": "test event",
     "created_timestamp": 1720690000000,
 }
@@ -26,7 +31,6 @@ _TRANSACTION: dict[str, Any] = {
     "transaction_id": "00000000-0000-4000-8000-000000000003",
     "wallet_id": "00000000-0000-4000-8000-000000000004",
     "type": "Withdrawal",
-    "status": "Submitted",
     "creditable": False,
     "chain_id": "SETH",
     "token_id": "SETH",
@@ -43,12 +47,14 @@ _TRANSACTION: dict[str, Any] = {
 
 def sample_data(type: str) -> dict[str, Any]:
     """Return the data for a test event of the given type. The field `test` marks it as a test."""
+    action = type.rpartition(".")[2]
     if ".tss_request." in type:
-        data = _TSS_REQUEST
+        kind = "Refresh" if type.startswith("quorate.") else "KeyGen"
+        data = _TSS_REQUEST | {"type": kind, "status": _STATUSES[action][0]}
     elif type.startswith("mpc_vaults."):
         data = _VAULT
     elif type.startswith("wallets.transaction."):
-        data = _TRANSACTION
+        data = _TRANSACTION | {"status": _STATUSES[action][1]}
     else:
         data = {"data_type": "Test"}
     return data | {"test": True}

@@ -1,14 +1,18 @@
 """Queries for webhook endpoints, deliveries and attempts, scoped to their organisation."""
 
+import json
 from collections.abc import Collection
+from datetime import UTC, datetime
 from functools import reduce
 from operator import or_
 from typing import Any
 
 from django.db.models import OuterRef, Q, QuerySet, Subquery
+from django.utils import timezone
 
+from foundation.audit.sequencer import current_rows
 from foundation.events.models import Attempt, Delivery, WebhookEndpoint
-from foundation.events.subscriptions import MATCHING
+from foundation.events.subscriptions import MATCHING, expand
 from vaults.errors import not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id
@@ -38,6 +42,20 @@ def get_endpoint(*, organisation: Organisation, endpoint_id: str) -> WebhookEndp
     if row is None:
         raise not_found("webhook endpoint")
     return row
+
+
+def was_subscribed(endpoint: WebhookEndpoint) -> Q:
+    """Match the events to which the endpoint was subscribed when they happened, as the audit log tells."""
+    acts = ("webhook_endpoint.created", "webhook_endpoint.updated")
+    log = current_rows().filter(subject=f"webhook_endpoint:{endpoint.pk}", act__in=acts).order_by("-sequence")
+    periods, until = [], timezone.now()
+    for row in log:
+        detail = json.loads(row.detail)
+        if names := detail.get("subscribed_events", detail.get("events")):
+            since = datetime.fromtimestamp(row.time / 1000, UTC)
+            periods.append(Q(type__in=expand(names), created_at__gte=since, created_at__lt=until))
+            until = since
+    return reduce(or_, periods) if periods else Q(created_at__gte=endpoint.created_at)
 
 
 def deliveries(

@@ -8,6 +8,7 @@ import json
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from urllib.parse import urlsplit
 
 from django.db import transaction
 from django.utils import timezone
@@ -126,6 +127,20 @@ def update_endpoint(
     return endpoint
 
 
+@transaction.atomic
+def delete_endpoint(*, actor: Actor, endpoint: WebhookEndpoint) -> None:
+    """Delete an inactive endpoint with its deliveries. Raises ServiceError 2029 if it is active.
+
+    An active endpoint gets deliveries in other transactions, which would fail if it disappeared.
+    """
+    rows = WebhookEndpoint.objects.filter(pk=endpoint.pk, status=EndpointStatus.INACTIVE)
+    if not (locked := rows.select_for_update().first()):
+        raise wrong_state("Only a disabled endpoint can be deleted. Disable it first.")
+    rows.delete()
+    revocations.note_endpoint(locked)
+    _audit(actor, "deleted", locked, {"host": urlsplit(locked.url).hostname or ""})
+
+
 def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int) -> WebhookEndpoint:
     """Switch the endpoint to new signing secrets. The old secrets also sign for `overlap_hours`.
 
@@ -182,12 +197,13 @@ def resend_since(
     since: datetime,
     until: datetime | None = None,
     delivered: bool = False,
+    only_subscribed: bool = False,
 ) -> int:
     """Resend the events that an endpoint missed in a time range, and return their number.
 
     This includes events from while the endpoint was inactive. If `delivered` is true, successful deliveries
-    are resent as well. Raises ServiceError 2006 if the range is empty or has too many events, or 2029 if the
-    endpoint is inactive.
+    are resent as well. `only_subscribed` leaves out the events from before their subscription. Raises
+    ServiceError 2006 if the range is empty or has too many events, or 2029 if the endpoint is inactive.
     """
     _check_active(endpoint)
     end = until or timezone.now()
@@ -200,6 +216,8 @@ def resend_since(
     if not delivered:
         existing = existing.exclude(status=DeliveryStatus.SUCCESS)
     missed = events.filter(type__in=subscriptions.expand(endpoint.subscribed_events))
+    if only_subscribed:
+        missed = missed.filter(selectors.was_subscribed(endpoint))
     # A test event may have been meant for another endpoint.
     missed = missed.exclude(deliveries__endpoint=endpoint).exclude(data__has_key="test")
     with transaction.atomic():

@@ -118,7 +118,10 @@ def create_user(
     """
     username = validate_name(username, field="username", max_length=150)
     password_hash = password.hash if isinstance(password, GeneratedPassword) else make_password(password)
+    taken = duplicate("username", f"the name {username} is already taken, in any letter case")
     with transaction.atomic():
+        if User.objects.filter(username__iexact=User.normalize_username(username)).exists():
+            raise taken
         try:
             with transaction.atomic():
                 user = User.objects.create(
@@ -128,7 +131,7 @@ def create_user(
                     is_superuser=site_admin,
                 )
         except IntegrityError:
-            raise duplicate("username", f"{username} is already taken") from None
+            raise taken from None
         detail = {"username": username, "site_admin": site_admin}
         actor.record_user_event("user.created", user, detail)
 

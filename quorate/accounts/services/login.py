@@ -17,7 +17,8 @@ from wire.user_input import normalize
 from wire.votes.webauthn_assertion import PasskeyError, verify_assertion
 
 _WRONG_CREDENTIALS_MESSAGE = (
-    "The username, password or code is incorrect. "
+    "The username, password or code is incorrect. A code works only once, so wait for the next if you have "
+    "just used it. "
     "If you have no authenticator app, use a passkey or a recovery code."
 )
 

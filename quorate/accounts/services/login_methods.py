@@ -4,6 +4,7 @@ from django.conf import settings
 from django.contrib.auth.models import User
 
 from quorate.accounts.errors import AccountError
+from vaults.models import Member, Role
 
 # Prefetch these relations to describe many users.
 RELATIONS = ("passkeys", "one_time_codes", "provider_accounts")
@@ -18,6 +19,13 @@ def list_methods(user: User) -> list[str]:
         "single sign-on": any(x.issuer == settings.OIDC["ISSUER"] for x in user.provider_accounts.all()),
     }
     return [name for name, works in methods.items() if works]
+
+
+def is_last_administrator(member: Member) -> bool:
+    """Return whether the member is an administrator, and no other one of the organisation can log in."""
+    active = Member.objects.filter(organisation=member.organisation_id, role=Role.ADMIN, user__is_active=True)
+    others = active.exclude(pk=member.pk).select_related("user")
+    return member.role == Role.ADMIN and not any(list_methods(each.user) for each in others)
 
 
 def check_one_remains(user_id: int) -> None:

@@ -18,6 +18,7 @@ from quorate.accounts.models import Invitation, OneTimeCodes, Passkey, ProviderA
 from quorate.accounts.services import lockout, passwords
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from vaults.actors import Actor
+from vaults.errors import wrong_state
 from vaults.revocations import changes, kinds
 
 LIFETIME = timedelta(hours=1)
@@ -26,9 +27,12 @@ LIFETIME = timedelta(hours=1)
 def create_recovery_code(*, actor: Actor, user: User) -> str:
     """Create a recovery code that is valid for one hour, and invalidate the user's earlier codes.
 
-    Only its hash is stored, so the code cannot be retrieved again.
+    Only its hash is stored, so the code cannot be retrieved again. Raises ServiceError 2029 for a disabled
+    account, whose code would not work.
     """
     with transaction.atomic():
+        if not lock_user(user.pk).is_active:
+            raise wrong_state("A disabled account cannot be recovered. Enable it first.", "enabled")
         _, code = issue_code(user, LIFETIME)
         actor.record_user_event("recovery.begun", user, {})
     return code

@@ -123,17 +123,17 @@ def recover(request: HttpRequest) -> HttpResponse:
 @json_view
 @require_POST
 def check_link(request: HttpRequest) -> HttpResponse:
-    """Say why a link's code is unusable, or where its user continues after having redeemed it."""
+    """Return the username of a link's code, why the code is unusable, or where its user continues."""
     fields = parse_json_body(request)
     code = fields.text("code")
     fields.end()
     if request.user.pk and recovery.is_used_code_of(request.user.pk, code):
         return JsonResponse({"next": "/account/passkeys"})
     try:
-        recovery.check_code(code=code, address=client_ip(request))
+        row = recovery.check_code(code=code, address=client_ip(request))
     except AccountError as error:
         return JsonResponse({"error": error.message})
-    return JsonResponse({})
+    return JsonResponse({"username": row.user.username})
 
 
 @html_view

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from string import Formatter
 from typing import Any
+from urllib.parse import urlsplit
 
 from django.core.exceptions import ValidationError
 from django.db.models import QuerySet
@@ -16,7 +17,7 @@ from django.urls import reverse
 from foundation.audit import display_names
 from foundation.audit.models import AuditRow
 from foundation.events.models import WebhookEndpoint
-from quorate.console.audit.audit_sentences import FALLBACK, LAST_APPROVAL, RETRY, SENTENCES
+from quorate.console.audit.audit_sentences import ENDPOINT_SWITCHED, FALLBACK, LAST_APPROVAL, RETRY, SENTENCES
 from quorate.networks.reader import list_readers
 from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment
@@ -70,6 +71,8 @@ def _describe(row: AuditRow, names: Mapping[str, Phrase]) -> AuditEvent:
     template = SENTENCES.get(row.act, FALLBACK)
     if row.act == "tss_request.approved" and "node" not in detail:
         template = RETRY if detail.get("reason") else LAST_APPROVAL
+    if row.act == "webhook_endpoint.updated" and detail.keys() <= {"status", "disabled_reason"}:
+        template = ENDPOINT_SWITCHED.get(detail.get("status", ""), template)
     try:
         first, *rest = _fill(template, fields)
     except KeyError:
@@ -78,9 +81,10 @@ def _describe(row: AuditRow, names: Mapping[str, Phrase]) -> AuditEvent:
     if first.text.startswith(("the ", "a ", "an ")):
         first = replace(first, text=first.text[0].upper() + first.text[1:])
     time = datetime.fromtimestamp(row.time / 1000, tz=UTC)
-    # A reason such as "cancelled by member:<id>" only repeats the sentence.
+    # A reason such as "cancelled by Ann" only repeats the sentence.
     reason = str(detail.get("reason") or "")
-    return AuditEvent(row, time, (first, *rest, Phrase(".")), "" if reason.endswith(row.actor) else reason)
+    is_repeated = reason.startswith(("cancelled by ", "retried by "))
+    return AuditEvent(row, time, (first, *rest, Phrase(".")), "" if is_repeated else reason)
 
 
 def _parse_detail(row: AuditRow) -> dict[str, Any]:
@@ -115,6 +119,12 @@ def _group_phrase(group: Group) -> Phrase:
     return Phrase(text, reverse("admin:group", args=[group.vault_id, group.pk]))
 
 
+def name_endpoint(endpoint: WebhookEndpoint) -> str:
+    """Return the endpoint's description and host. The rest of its URL may contain a token."""
+    described = f" “{endpoint.description}”" * bool(endpoint.description)
+    return f"the webhook endpoint{described} on {urlsplit(endpoint.url).hostname}"
+
+
 def _api_key_phrase(key: ApiKey) -> Phrase:
     text = f"the API key “{key.name}”{f' of {key.member.name}' if key.member else ''}"
     return Phrase(text, reverse("desk:api_keys", args=[key.organisation_id]))
@@ -142,7 +152,7 @@ _LINKED: dict[str, tuple[QuerySet[Any], Callable[[Any], Phrase]]] = {
     ),
     "webhook_endpoint": (
         WebhookEndpoint.objects.all(),
-        lambda row: Phrase("a webhook endpoint", reverse("desk:webhook", args=[row.pk])),
+        lambda row: Phrase(name_endpoint(row), reverse("desk:webhook", args=[row.pk])),
     ),
 }
 # These are the nouns for the other kinds of labels, and for labels whose row does not exist.
@@ -185,6 +195,8 @@ def _unlinked_names(remaining: set[str]) -> Iterator[tuple[str, Phrase]]:
         if kind == "system":
             shell_user = key.removeprefix("shell/")
             text = "Quorate" if shell_user == key else f"the operator {shell_user} (command line)"
+        elif kind == "webhook_endpoint":
+            text = "a webhook endpoint that has been deleted"
         elif label in known and kind in _NAMED_WITHOUT_NOUN:
             text = known[label]
         elif key and kind.isidentifier():

@@ -1,28 +1,48 @@
 """The filters of the audit log's page and of its exports."""
 
+import re
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
 from django import forms
-from django.db.models import Case, Model, OuterRef, Q, QuerySet, Subquery, UUIDField, Value, When
+from django.db.models import Case, F, Model, OuterRef, Q, QuerySet, Subquery, UUIDField, Value, When
 from django.db.models.functions import Cast, Replace, Substr
-from django.db.models.lookups import In
+from django.db.models.lookups import In, IsNull
 from django.http import QueryDict
 
 from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import current_rows
-from quorate.console.audit.audit_sentences import SENTENCES
+from foundation.events.models import WebhookEndpoint
+from quorate.console.audit.audit_events import name_endpoint
+from quorate.console.audit.audit_sentences import ENDPOINT_SWITCHED, LAST_APPROVAL, RETRY, SENTENCES
 from quorate.console.forms.date_range import DateRangeForm, TimeZoneField, in_period
+from quorate.console.organisation.member_fields import name_choices
+from quorate.console.requests import shown_words
 from quorate.payments.drivers import list_drivers
 from quorate.rpc.models import RpcKey
+from quorate.waas.models import Environment
 from tss.models import Ceremony, TssRequest
+from tss.reports.labels import label_for, request_title
 from vaults.models import ApiKey, Group, Member, Node, Organisation, ReadToken, Vault
 from vaults.selectors import parse_id
 
 # A page compares about this many events with a text or a vault, and then offers the older events.
 _MAX_EXAMINED = 20_000
+# These words join the names in almost every sentence, so they narrow no search.
+_JOINING_WORDS = ("the", "in", "of")
+# The nouns by which sentences introduce the labels that start like this.
+_NOUNS = {
+    "api_key:": "api key",
+    "rpc_key:": "rpc key",
+    "read_token:": "read-only token",
+    "node:": "node",
+    "vault:": "vault",
+    "transfer:": "transfer to",
+    "system:": "quorate",
+    "system:shell/": "operator command line",
+}
 _OF_A_VAULT: tuple[tuple[str, type[Model]], ...] = (
     *(("vault", Vault), ("group", Group), ("rpc_key", RpcKey), ("tss_request", TssRequest)),
     ("ceremony", Ceremony),
@@ -49,9 +69,9 @@ class AuditFilterForm(DateRangeForm):
     def __init__(self, query: QueryDict, organisation: Organisation) -> None:
         super().__init__(query)
         self._organisation = organisation
-        for name, model in (("person", Member), ("vault", Vault)):
-            choices = model.objects.filter(organisation=organisation).order_by("name")
-            self.fields[name].queryset = choices  # type: ignore[attr-defined]
+        fields: dict[str, Any] = self.fields
+        name_choices(fields["person"], organisation.members.all())
+        fields["vault"].queryset = organisation.vaults.order_by("name")
 
     def matching_rows(self) -> QuerySet[AuditRow]:
         """Return the organisation's audit rows that match the filters, or none if a filter is invalid."""
@@ -78,12 +98,15 @@ class AuditFilterForm(DateRangeForm):
 
     def _filter_without_index(self, rows: QuerySet[AuditRow]) -> QuerySet[AuditRow]:
         values = self.cleaned_data
+        words, requests = values["text"].split(), TssRequest.objects.filter(organisation=self._organisation)
+        earlier = requests.filter(in_period("created_at", values | {"since": None}))
+        titles = shown_words.read_newest(earlier, request_title) if words else {}
         # SQLite stores a UUID without its hyphens, and Postgres reads it in either form.
         rows = rows.alias(
             of_request=_subject_id("tss_request:"),
             of_ceremony=_subject_id("ceremony:"),
             of_transfer=Cast(Replace(_subject_id("transfer:"), Value("-")), UUIDField()),
-        ).filter(*(_mentions(word, self._organisation) for word in values["text"].split()))
+        ).filter(*(_mentions(word, self._organisation, titles) for word in words))
         return rows.filter(_concerns_vaults([values["vault"].pk])) if values["vault"] else rows
 
     def _select_by_index(self) -> QuerySet[AuditRow]:
@@ -105,27 +128,57 @@ def _beyond(row: AuditRow, column: str, lookup: str) -> Q:
     return Q(**{f"time__{side}e": row.time}) & (Q(**{f"time__{side}": row.time}) | by_sequence)
 
 
-def _mentions(word: str, organisation: Organisation) -> Q:
-    """Match the word in an event's type, its sentence, its subject's id or the names that it shows."""
+def _mentions(typed: str, organisation: Organisation, titles: dict[str, list[str]]) -> Q:
+    """Match the word in an event's type, sentence, details, its subject's id or the names that it shows.
+
+    `titles` has the words of the newest requests' titles.
+    """
+    word = typed.strip(',."“”()') or typed
     folded, own = word.casefold(), {"organisation": organisation}
+    if folded in _JOINING_WORDS:
+        return Q()
 
     def find(rows: QuerySet[Any], key: str = "pk", *more_names: str) -> list[Any]:
         # SQLite folds the case of ASCII letters only.
         found = rows.values_list(key, "name", *more_names)
         return [pk for pk, *names in found if any(folded in (name or "").casefold() for name in names)]
 
+    groups = Group.objects.filter(vault__organisation=organisation).only("type")
+    endpoints = WebhookEndpoint.objects.filter(organisation_id=organisation.pk)
     keys = {
         "member": find(Member.objects.filter(**own), "pk", "user__username"),
         "user": find(Member.objects.filter(**own), "user", "user__username"),
         "api_key": find(ApiKey.objects.filter(**own), "pk", "member__name"),
         "read_token": find(ReadToken.objects.filter(member__organisation=organisation)),
         "rpc_key": find(RpcKey.objects.filter(vault__organisation=organisation)),
-        "node": find(Node.objects.filter(**own)),
+        "node": find(Node.objects.filter(Q(**own) | Q(organisation=None))),
+        "organisation": find(Organisation.objects.filter(pk=organisation.pk)),
+        "wallet_environment": find(Environment.objects.filter(**own)),
+        "group": [x.pk for x in groups if folded in label_for(x.type).casefold()],
+        "webhook_endpoint": [x.pk for x in endpoints if folded in name_endpoint(x).casefold()],
     }
     named = [f"{kind}:{key}" for kind, found in keys.items() for key in found]
     acts = [act for act, sentence in SENTENCES.items() if folded in sentence.casefold()]
+    acts += ["tss_request.approved"] * (folded in f"{LAST_APPROVAL} {RETRY}")
     match = Q(act__in=acts) | Q(act__icontains=word) | Q(subject__icontains=word)
     match |= Q(actor__in=named) | Q(subject__in=named)
+    for start in (start for start, noun in _NOUNS.items() if folded in noun.split()):
+        match |= Q(actor__startswith=start) | Q(subject__startswith=start)
+    # The details are JSON, whose keys the sentences do not show.
+    match |= Q(detail__iregex=rf':"?[^":]*{re.escape(word)}[^":]*("[,}}]|[,}}])')
+    match |= Q(
+        *(Q(detail__contains=f'"{x}"') for x, text in ENDPOINT_SWITCHED.items() if folded in text.split()),
+        _connector=Q.OR,
+    )
+    titled = (
+        shown_words.match_newest(titles, word) | shown_words.match_type(word) | shown_words.match_index(word)
+    )
+    requests = TssRequest.objects.filter(titled, **own)
+    match |= _belongs_to(None, requests.filter(pk=OuterRef("of_request")))
+    match |= _belongs_to(None, requests.filter(ceremonies=OuterRef("of_ceremony")))
+    for driver in list_drivers():
+        attempts = driver.attempts.filter(request__in=requests, transfer=OuterRef("of_transfer"))
+        match |= _belongs_to(None, attempts.annotate(vault=F("transfer__vault")))
     vaults = find(Vault.objects.filter(**own))
     return match | _concerns_vaults(vaults) if vaults else match
 
@@ -176,9 +229,11 @@ def find_vaults(rows: Sequence[AuditRow], organisation: Organisation) -> dict[st
     return found
 
 
-def _belongs_to(ids: list[UUID], subject: QuerySet[Any]) -> Q:
+def _belongs_to(ids: list[UUID] | None, subject: QuerySet[Any]) -> Q:
+    """Match if the subject is in one of the vaults. With None, it only has to exist."""
     # For EXISTS, Postgres may read all of the vault's rows into a hash table.
-    return Q(In(Subquery(subject.order_by().values("vault")[:1], output_field=UUIDField()), ids))
+    vault = Subquery(subject.order_by().values("vault")[:1], output_field=UUIDField())
+    return Q(IsNull(vault, False) if ids is None else In(vault, ids))
 
 
 def _subject_id(prefix: str) -> Case:

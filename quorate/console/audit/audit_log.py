@@ -23,7 +23,18 @@ from vaults.models import Organisation, Role
 
 _PAGE_SIZE = 100
 # Spreadsheets refer to columns by position, so new columns go at the end.
-_COLUMNS = ("number", "time", "who", "did", "to what", "details", "sentence", "organisation", "vault")
+_COLUMNS = (
+    "number",
+    "time",
+    "who",
+    "did",
+    "to what",
+    "details",
+    "sentence",
+    "organisation",
+    "vault",
+    "time zone",
+)
 # Verifying more rows would take too long for a page. The operator can run `audit verify` instead.
 _MAX_VERIFIED_ROWS = 200_000
 
@@ -82,7 +93,7 @@ def _csv_rows(rows: QuerySet[AuditRow], organisation: Organisation) -> Iterator[
         for row, event in zip(batch, describe_events(batch), strict=True):
             who, what = (names.get(label, label) for label in (row.actor, row.subject))
             owners = organisation.name, vaults.get(row.subject) or vaults.get(row.actor, "")
-            yield row.sequence, event.time, who, row.act, what, row.detail, event.sentence, *owners
+            yield row.sequence, event.time, who, row.act, what, row.detail, event.sentence, *owners, "UTC"
 
 
 def _as_json(row: AuditRow) -> str:

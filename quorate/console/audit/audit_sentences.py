@@ -52,11 +52,12 @@ _ORGANISATIONS = {
     "rpc_key.granted": "{actor} created {subject}",
     "rpc_key.revoked": "{actor} revoked {subject}",
     "api.denied": "{actor} was denied the API request {subject}",
-    "webhook_endpoint.created": "{actor} added {subject} on {host}",
+    "webhook_endpoint.created": "{actor} added {subject}",
     "webhook_endpoint.updated": "{actor} changed {subject}",
     "webhook_endpoint.secret_rotated": "{actor} rotated the secret of {subject}",
     "webhook_endpoint.resent": "{actor} sent events again to {subject}",
     "webhook_endpoint.disabled": "{actor} disabled {subject}",
+    "webhook_endpoint.deleted": "{actor} deleted the webhook endpoint on {host}",
     "webhook_event.test_sent": "{actor} sent a test webhook of the type {type}",
     "audit.alarm": "{actor} raised an alarm about {subject} of the audit log ({verdict})",
 }
@@ -130,6 +131,7 @@ _REQUESTS = {
     "tss_request.rejected": "{actor} rejected {subject}",
     "tss_request.refused": "{actor} refused to take part in {subject}",
     "tss_request.introduced": "{actor} pinned a new holder's node for {subject}",
+    "tss_request.repeated": "{actor} requested {subject} again",
     "tss_request.cancelled": "{actor} cancelled {subject}",
     "tss_request.expired": "{subject} expired",
     "tss_request.unsatisfiable": "{subject} is no longer possible",
@@ -168,3 +170,8 @@ LAST_APPROVAL = "{actor} gave the last approval that was needed for {subject}"
 RETRY = "{actor} retried {subject}"
 # This sentence is for an event that a newer release has written, or whose details lack a field.
 FALLBACK = "{actor} caused the event “{act}” for {subject}"
+# These replace the sentence of an update that has changed only an endpoint's status.
+ENDPOINT_SWITCHED = {
+    "STATUS_ACTIVE": "{actor} enabled {subject}",
+    "STATUS_INACTIVE": "{actor} disabled {subject}",
+}

@@ -3,6 +3,7 @@
 from typing import Any
 
 from django import forms
+from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
@@ -15,6 +16,7 @@ from quorate.console.forms.base import (
     require_member,
 )
 from quorate.console.forms.date_range import end_of_day
+from quorate.console.organisation.member_fields import label_members, name_choices
 from vaults import services
 from vaults.models import ApiKey, Member, ReadToken
 from vaults.scopes import ALL_SCOPES, READ_SCOPES, SWEEP_SCOPE, WALLET_SCOPES, has_scope
@@ -87,17 +89,19 @@ class NewApiKeyForm(forms.Form):
     )
 
 
+def _select_owners(ctx: MemberContext) -> QuerySet[Member]:
+    """Select the members who can get a key or a token. That of a disabled member would not work."""
+    return ctx.organisation.members.filter(user__is_active=True).select_related("user")
+
+
 @form_view
 def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Register the API client's public key, or generate a key pair and show its secret once."""
     ctx = require_member(request, organisation_id)
-    members = {str(member.pk): member for member in Member.objects.filter(organisation=ctx.organisation)}
+    members = {str(member.pk): member for member in _select_owners(ctx)}
     form = NewApiKeyForm(ctx.post_data)
     field: Any = form.fields["member"]
-    field.choices = [
-        ("", "No member (service account)"),
-        *((key, member.name) for key, member in members.items()),
-    ]
+    field.choices = [("", "No member (service account)"), *label_members(members.values()).items()]
     if form.is_valid() and check_recent_login(request, form):
         values = form.cleaned_data
         arguments: dict[str, Any] = {
@@ -133,7 +137,9 @@ def show_key(request: HttpRequest, key_id: str) -> HttpResponse:
 
 def _render_key(ctx: MemberContext, key: ApiKey, secret: str = "") -> HttpResponse:
     title = f"API key {key.name}"
-    return ctx.render("api_key", title=title, key=key, secret=secret, response_key=find_response_key(key))
+    blocked = [scope for scope in key.scopes if not has_scope(key, scope)]
+    context = {"key": key, "secret": secret, "response_key": find_response_key(key), "blocked": blocked}
+    return ctx.render("api_key", title=title, **context)
 
 
 @form_view
@@ -146,7 +152,10 @@ def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
             services.revoke_api_key(actor=ctx.actor, api_key=api_key)
             return HttpResponseRedirect(back)
     lead = "API clients that use this key lose access immediately. This cannot be undone."
-    return ctx.render_form(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke key", back=back)
+    owner = api_key.member.name if api_key.member else "a service account"
+    about = f"The key of {owner} with the public key {api_key.public_key[:12]}…"
+    title = f"Revoke {api_key.name}"
+    return ctx.render_form(form, title=title, about=about, lead=lead, button="Revoke key", back=back)
 
 
 class NewTokenForm(forms.Form):
@@ -159,12 +168,13 @@ class NewTokenForm(forms.Form):
 
     def __init__(self, ctx: MemberContext) -> None:
         super().__init__(ctx.post_data)
-        self.fields["member"] = forms.ModelChoiceField(
-            ctx.organisation.members.order_by("name"),
+        self.fields["member"] = owner = forms.ModelChoiceField(
+            Member.objects.none(),
             label="Owner",
             initial=ctx.member,
             help_text="The token does not work while this member is disabled.",
         )
+        name_choices(owner, _select_owners(ctx))
         self.fields["vaults"] = forms.ModelMultipleChoiceField(
             ctx.organisation.vaults.only("name", "organisation").order_by("name"),
             required=False,

@@ -25,7 +25,7 @@ from quorate.status.node_setup import load_progress
 from quorate.vault_setup.key_plans import select_planned_nodes
 from vaults import services
 from vaults.errors import wrong_state
-from vaults.models import Member, Node, Organisation, Role
+from vaults.models import Member, Node, Organisation
 from vaults.selectors import retired_nodes
 
 
@@ -70,8 +70,6 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
             saved = _save_changes(ctx, member, form)
             if request.POST.get("act") == "code":
                 require_exclusive_user(ctx, user)
-                if not saved.user.is_active:
-                    raise wrong_state("A disabled account cannot be recovered. Enable it first.", "enabled")
                 code = recovery.create_recovery_code(actor=ctx.actor, user=user)
                 return _render_recovery_link(ctx, member, code)
             messages.success(request, "The member is saved.")
@@ -114,9 +112,7 @@ def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> M
 
 def _check_not_last_administrator(member: Member) -> None:
     """Raise ServiceError if the member is an administrator, and no other administrator can log in."""
-    active = Member.objects.filter(organisation=member.organisation_id, role=Role.ADMIN, user__is_active=True)
-    others = active.exclude(pk=member.pk).select_related("user")
-    if member.role == Role.ADMIN and not any(login_methods.list_methods(each.user) for each in others):
+    if login_methods.is_last_administrator(member):
         raise wrong_state(
             "this member is the last administrator, because no other administrator can log in. Appoint "
             "another administrator, and wait until Members shows their login method"

@@ -19,9 +19,10 @@ from quorate.console.forms.base import (
     require_member,
 )
 from quorate.console.forms.guided_flow import Obstacle, render_obstacle
+from quorate.console.organisation.member_fields import label_members
 from tss.services.node_retirement import explain_use, retire_node
 from vaults import services
-from vaults.models import Member, Node
+from vaults.models import Node
 
 
 class NodeOwnerForm(forms.Form):
@@ -35,11 +36,9 @@ class NodeOwnerForm(forms.Form):
 
     def __init__(self, data: Any, ctx: MemberContext, **options: Any) -> None:
         super().__init__(data, **options)
-        self.members = {
-            str(member.pk): member for member in Member.objects.filter(organisation=ctx.organisation)
-        }
+        self.members = {str(each.pk): each for each in ctx.organisation.members.select_related("user")}
         field: Any = self.fields["owner"]
-        field.choices = [("", "No owner"), *((key, member.name) for key, member in self.members.items())]
+        field.choices = [("", "No owner"), *label_members(self.members.values()).items()]
 
 
 class NewNodeForm(NodeOwnerForm):

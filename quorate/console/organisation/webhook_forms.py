@@ -1,4 +1,4 @@
-"""The forms of the webhook pages: an endpoint's settings, and the period whose events are resent."""
+"""The forms of the webhook pages: an endpoint's settings, a period to resend, and a secret's rotation."""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -161,3 +161,16 @@ class ResendForm(forms.Form):
 
     since = _TimeField(label="Since")
     until = _TimeField(label="Until (optional)", required=False)
+
+
+class RotateSecretForm(forms.Form):
+    """The overlap of a rotation. `generation` is that of the secret which the user wants to replace."""
+
+    generation = forms.IntegerField(widget=forms.HiddenInput, min_value=0, max_value=2**31 - 1)
+    overlap_hours = forms.IntegerField(
+        label="Hours for which the old secret also signs",
+        help_text="Give your receiver the new secret within this time. Enter 0 if the old secret has leaked.",
+        min_value=0,
+        max_value=services.MAX_OVERLAP_HOURS,
+        initial=24,
+    )

@@ -27,7 +27,7 @@ from quorate.console.forms.base import (
     get_or_404,
     require_member,
 )
-from quorate.console.organisation.webhook_forms import EndpointForm, ResendForm
+from quorate.console.organisation.webhook_forms import EndpointForm, ResendForm, RotateSecretForm
 from quorate.webhooks import representation, selectors, services, signing
 from vaults.errors import ServiceError, wrong_state
 
@@ -60,6 +60,41 @@ def edit_webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     form, save = EndpointForm(ctx.post_data, endpoint), partial(services.update_endpoint, endpoint=endpoint)
     back = reverse("desk:webhook", args=[endpoint.pk])
     return _edit(ctx, form, save, title="Edit webhook", button="Save", back=back, endpoint=endpoint)
+
+
+@form_view
+def delete_webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
+    ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
+    form = forms.Form(ctx.post_data)
+    if form.is_valid():
+        with as_form_errors(form):
+            services.delete_endpoint(actor=ctx.actor, endpoint=endpoint)
+            messages.success(request, "The webhook is deleted.")
+            return HttpResponseRedirect(reverse("desk:webhooks", args=[endpoint.organisation_id]))
+    return ctx.render_form(
+        form,
+        title="Delete webhook",
+        about=endpoint.url,
+        lead="This deletes the endpoint with its secrets and its list of deliveries, and cannot be undone.",
+        button="Delete webhook",
+        back=reverse("desk:webhook", args=[endpoint.pk]),
+    )
+
+
+@form_view
+def rotate_webhook_secret(request: HttpRequest, endpoint_id: str) -> HttpResponse:
+    ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
+    form = RotateSecretForm(ctx.post_data, initial={"generation": endpoint.secret_generation})
+    back = reverse("desk:webhook", args=[endpoint.pk])
+    if form.is_valid():
+        # A second rotation from an old page would end the overlap of the secret that the receiver still uses.
+        endpoint.secret_generation = form.cleaned_data.pop("generation")
+        with as_form_errors(form):
+            services.rotate_secret(actor=ctx.actor, endpoint=endpoint, **form.cleaned_data)
+            messages.success(request, "The secret is rotated. Copy the new secret under “Verification”.")
+            return HttpResponseRedirect(back)
+    title = "Rotate the signing secret"
+    return ctx.render_form(form, title=title, about=endpoint.url, button="Rotate secret", back=back)
 
 
 def _edit(
@@ -121,7 +156,9 @@ def _perform_action(ctx: MemberContext, endpoint: WebhookEndpoint, form: forms.F
     """Do what the pressed button says, and return the confirmation. Raises ServiceError."""
     action = form.data.get("act", "")
     if action == "resend":
-        count = services.resend_since(actor=ctx.actor, endpoint=endpoint, **form.cleaned_data)
+        count = services.resend_since(
+            actor=ctx.actor, endpoint=endpoint, only_subscribed=True, **form.cleaned_data
+        )
         sent = f"{count} event{pluralize(count)} will be sent again. Reload this page to see the result."
         return sent if count else "The endpoint has missed no event in this period."
     if action == "test":

@@ -6,7 +6,7 @@ from typing import Any
 from django.contrib import admin, messages
 from django.contrib.admin.options import IncorrectLookupParameters
 from django.core.exceptions import PermissionDenied
-from django.db.models import Model, QuerySet
+from django.db.models import Model, Q, QuerySet
 from django.http import HttpRequest
 from django.template.loader import render_to_string
 from django.urls import reverse
@@ -16,6 +16,7 @@ from foundation.audit.read_only_admin import ReadOnlyAdmin
 from quorate.console import selectors
 from quorate.console.payments.payment_status import prefetch_transfers, request_status
 from quorate.console.permissions import Viewer, get_viewer
+from quorate.console.requests import shown_words
 from quorate.console.requests.request_page import vote_meters
 from quorate.console.requests.request_progress import DONE, STOPPED, Step, number_steps
 from quorate.console.search import request_list
@@ -26,6 +27,7 @@ from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.reports import labels
 from tss.representation import compatible_status, tallies_or_empty
 from tss.responses import STATUSES, list_states
+from vaults.models import Vault
 
 # The statuses of a request that succeeds, in their order.
 _LIFECYCLE = tuple(map(compatible_status, (*OPEN_STATES, State.SUCCEEDED)))
@@ -76,6 +78,17 @@ class StatusFilter(_ListedValueFilter):
         return queryset.filter(state__in=list_states([status])) if status else queryset
 
 
+class VaultFilter(_ListedValueFilter):
+    title = parameter_name = "vault"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
+        vaults = _viewer_of(request).filter_visible(Vault.objects.all(), "organisation").order_by("name")
+        return [(str(pk), neutral(name)) for pk, name in vaults.values_list("pk", "name")]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
+        return queryset.filter(vault=self.value()) if self.value() else queryset
+
+
 class ApiValueFilter(admin.ChoicesFieldListFilter):
     """A list filter that offers a column's values as the API writes them, and refuses other values."""
 
@@ -97,11 +110,20 @@ class TssRequestAdmin(ReadOnlyAdmin):
     organisation_path = "organisation"
     list_display = ("summary", "api_type", "status", "approvals_so_far", "created")
     list_display_links = None
-    list_filter = (WaitingForMeFilter, StatusFilter, ("type", ApiValueFilter), ("state", ApiValueFilter))
+    list_filter = (
+        WaitingForMeFilter,
+        StatusFilter,
+        ("type", ApiValueFilter),
+        ("state", ApiValueFilter),
+        VaultFilter,
+    )
     list_per_page = 50
     # `get_search_results` does the search. Django shows the field only if this is not empty.
     search_fields = ("type", "state")
-    search_help_text = "Type, status, request id, recipient, amount or note, such as “KeyGen Success”"
+    search_help_text = (
+        "Type, status, vault, request id, recipient, amount or note, such as “KeyGen Success”. Full "
+        f"titles and the statuses of payments are searched in the newest {shown_words.NEWEST} filtered rows."
+    )
     change_form_template = "admin/request_row.html"
     # The column is packed. The request's page shows its content.
     exclude = ("archive",)
@@ -118,18 +140,26 @@ class TssRequestAdmin(ReadOnlyAdmin):
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
     ) -> tuple[QuerySet[Any], bool]:
-        """Filter by each word that is a type or a status, and search for the rest as the console does."""
+        """Find the rows that show every word, and those that the console's search finds."""
         if len(search_term) > request_list.MAX_SEARCH_LENGTH:
             messages.error(request, f"Search for at most {request_list.MAX_SEARCH_LENGTH} characters.")
             return queryset.none(), False
-        words = normalize_query(search_term).split()
-        for word in words:
-            queryset = queryset.filter(**_SEARCH_TERMS.get(word.lower(), {}))
-        if text := " ".join(word for word in words if word.lower() not in _SEARCH_TERMS):
-            if not request_list.is_index_complete(_viewer_of(request)):
+        viewer, typed = _viewer_of(request), normalize_query(search_term).split()
+        if not typed:
+            return queryset, False
+        newest = shown_words.read_newest(queryset, _describe_row)
+        words = []
+        for word in typed:
+            if lookup := _SEARCH_TERMS.get(bare := "".join(shown_words.split_words(word))):
+                queryset = queryset.filter(Q(**lookup) | shown_words.match_newest(newest, bare))
+            else:
+                words.append(word)
+        if text := " ".join(words):
+            if not request_list.is_index_complete(viewer):
                 messages.warning(request, "The newest requests are still being added to the search.")
             # Each way to match has its own index, which one query with OR could not use.
-            matches = [each.order_by().values("pk") for each in match_requests(queryset, text)]
+            ways = (*match_requests(queryset, text), *_match_shown(viewer, queryset, text, newest))
+            matches = [each.order_by().values("pk") for each in ways]
             queryset = queryset.filter(pk__in=matches[0].union(*matches[1:]) if matches else [])
         return queryset, False
 
@@ -194,6 +224,28 @@ class TssRequestAdmin(ReadOnlyAdmin):
     @admin.display(description="created", ordering="created_at")
     def created(self, row: TssRequest) -> str:
         return moment(row.created_at)
+
+
+def _describe_row(row: TssRequest) -> str:
+    return f"{labels.request_title(row)} {request_status(row).label}"
+
+
+def _match_shown(
+    viewer: Viewer, rows: QuerySet[TssRequest], text: str, newest: dict[str, list[str]]
+) -> Iterator[QuerySet[TssRequest]]:
+    """Yield the rows in which each word is shown in the table, or is in the search index."""
+    vaults = viewer.filter_visible(Vault.objects.all(), "organisation").values_list("pk", "name")
+    shown = {}
+    for word in shown_words.split_words(text):
+        named = [pk for pk, name in vaults if word in shown_words.split_words(name)]
+        of_vault = Q(vault__in=named) if named else Q()
+        shown[word] = shown_words.match_type(word) | shown_words.match_state(word) | of_vault
+    anywhere = {word: match | shown_words.match_index(word) for word, match in shown.items()}
+    if any(shown.values()):
+        yield rows.filter(*anywhere.values())
+    if anywhere:
+        recent = (match | shown_words.match_newest(newest, word) for word, match in anywhere.items())
+        yield rows.filter(*recent, pk__in=newest)
 
 
 def _needs_vote(viewer: Viewer, request: TssRequest) -> bool:

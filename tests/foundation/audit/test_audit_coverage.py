@@ -12,6 +12,7 @@ from config.middleware.response_signing import public_key
 from foundation.audit import services as audit
 from foundation.audit import throttle
 from foundation.audit.sequencer import current_rows
+from foundation.events.models import WebhookEndpoint
 from product import VERSION
 from quorate.webhooks import services as webhooks
 from tests.tss.node_api_client import SYNC, post_as_node, sync, sync_body
@@ -65,6 +66,7 @@ ACTS = {
     "freeze_vault": ["vault.frozen"],
     "create_endpoint": ["webhook_endpoint.created"],
     "update_endpoint": ["webhook_endpoint.updated"],
+    "delete_endpoint": ["webhook_endpoint.deleted"],
     "rotate_secret": ["webhook_endpoint.secret_rotated"],
     "send_test_event": ["webhook_event.test_sent"],
     "resend": ["webhook_endpoint.resent"],
@@ -214,6 +216,10 @@ def call_webhook_services(book: ServiceRecorder, coordinator: SimulatedCoordinat
         webhooks.create_endpoint, **ours, url="https://hooks.example.com/", subscribed_events=[type]
     )
     book.do(webhooks.update_endpoint, actor=ACTOR, endpoint=endpoint, description="for tests")
+    unused = WebhookEndpoint.objects.create(
+        organisation_id=endpoint.organisation_id, status="STATUS_INACTIVE"
+    )
+    book.do(webhooks.delete_endpoint, actor=ACTOR, endpoint=unused)
     book.do(webhooks.rotate_secret, actor=ACTOR, endpoint=endpoint, overlap_hours=1)
     book.do(webhooks.send_test_event, **ours, type=type)
     book.do(webhooks.resend, actor=ACTOR, delivery=endpoint.deliveries.get())

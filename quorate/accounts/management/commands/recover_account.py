@@ -6,7 +6,7 @@ from django.core.management.base import CommandParser
 
 from foundation.runtime.commands import QuorateCommand
 from quorate.accounts.services import recovery
-from vaults.management.command_helpers import find_user, print_json, shell_actor
+from vaults.management.command_helpers import as_command_errors, find_user, print_json, shell_actor
 
 
 class Command(QuorateCommand):
@@ -24,6 +24,13 @@ class Command(QuorateCommand):
         user = find_user(options["username"])
         if options["remove_credentials"]:
             recovery.remove_credentials(actor=shell_actor(), user=user)
-        code = recovery.create_recovery_code(actor=shell_actor(), user=user)
+            if not user.is_active:
+                # The operator can thus lock a thief out before the account is enabled again.
+                print_json(
+                    self.stdout, credentials_removed=True, next="Enable the account, and run this again."
+                )
+                return
+        with as_command_errors():
+            code = recovery.create_recovery_code(actor=shell_actor(), user=user)
         minutes = int(recovery.LIFETIME.total_seconds() // 60)
         print_json(self.stdout, page="/account/recover", code=code, valid_minutes=minutes)

@@ -14,9 +14,14 @@ if (code) {
   field.closest("label").hidden = true;
   document.querySelector("input[name=password]").focus();
   // Report a dead link before the user chooses a password. If this check fails, the form reports it later.
-  const { next, error } = await post("/account/recover/check", { code: field.value }).catch(() => ({}));
+  const { next, error, username } = await post("/account/recover/check", { code: field.value }).catch(() => ({}));
   if (next) location.replace(next);
-  else if (error && field.form.ariaBusy !== "true") {
+  else if (username) {
+    // A password manager saves the new password under this name.
+    const name = document.querySelector("input[autocomplete=username]");
+    name.value = username;
+    name.closest("label").hidden = false;
+  } else if (error && field.form.ariaBusy !== "true") {
     document.querySelector("[data-status]").textContent = error;
     document.querySelector("[data-usable]").hidden = true;
     document.querySelector("[data-unusable]").hidden = false;

@@ -16,10 +16,13 @@ from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import append_pending, current_rows
 from quorate.console.audit.audit_events import describe_events
 from quorate.console.audit.audit_sentences import SENTENCES
+from quorate.webhooks import services as webhooks
+from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.console.audit_actions import recorded_actions
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.tss.request_helpers import create_member
+from tests.tss.sign_requests import request_signature
 from tests.tss.simulation import SYSTEM
 from tss.models import TssRequest
 from vaults import services as vaults
@@ -171,3 +174,28 @@ def test_the_number_of_queries_does_not_grow_with_the_events(keyed, ada):
         TssRequest.objects.filter(pk=request.pk).update(state="Cancelled")
         create_member(keyed, f"member{number}", "approver")
     assert count_queries() == few
+
+
+def test_every_sentence_is_found_by_its_own_words(keyed, ada):
+    request_signature(keyed, usdc_transfer())
+    keyed.request(type="Refresh")
+    rename(keyed.actor, keyed.vault, "Reserve")
+    endpoint = webhooks.create_endpoint(
+        actor=keyed.actor,
+        organisation=keyed.organisation,
+        url="https://hooks.example.com/secret",
+        subscribed_events=["*"],
+        description="Ledger",
+    )
+    for status in ("STATUS_INACTIVE", "STATUS_ACTIVE"):
+        webhooks.update_endpoint(actor=keyed.actor, endpoint=endpoint, status=status)
+    shown = sentences(ada, keyed)
+    assert shown[0].endswith("enabled the webhook endpoint “Ledger” on hooks.example.com.")
+    missed = [
+        x
+        for x in set(shown)
+        if x not in sentences(ada, keyed, text=x[:101].rpartition(" ")[0] if x[100:] else x)
+    ]
+    assert not missed, "\n".join(missed)
+    assert ["Rotate key shares" in each for each in sentences(ada, keyed, text="Rotate key")] == [True]
+    assert sentences(ada, keyed, text="secret") == []

@@ -1,15 +1,23 @@
 """An API key's page has everything that a client needs."""
 
 import re
+import sys
+from html import unescape
 
 import pytest
 from coincurve import PrivateKey
 from django.urls import reverse
 
+import client
 from config.middleware.response_signing import next_public_key
 from tests.quorate.console.browsing import submit_form, words
+from tests.quorate.console.live_server import serve
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client, send
-from vaults.models import ApiKey
+from vaults import services as vaults
+from vaults.errors import ServiceError
+from vaults.models import ApiKey, Member
 
 
 @pytest.mark.django_db(transaction=True)
@@ -47,3 +55,46 @@ def test_the_python_client_is_offered_only_for_a_key_that_it_can_use(coordinator
         page = words(ada.get(submit_form(ada, "new_key", coordinator.organisation.pk, **form).url))
         assert ("from quorate_client import" in page) == is_offered
         assert ("only Ed25519 keys" in page) != is_offered
+
+
+@pytest.mark.django_db(transaction=True)
+def test_the_script_on_the_page_makes_a_call_that_fails_with_a_wrong_secret(
+    coordinator, ada, monkeypatch, capsys
+):
+    monkeypatch.setitem(sys.modules, "quorate_client", client)
+    with serve() as origin:
+        url, form = (
+            reverse("desk:new_key", args=[coordinator.organisation.pk]),
+            {"name": "a", "scopes": "read"},
+        )
+        page = ada.post(url, form, headers={"host": origin.removeprefix("http://")})
+        script = unescape(re.search(r'id="script">(.*?)</code>', page.text, re.S)[1])
+        monkeypatch.setenv("API_SECRET", re.search("[0-9a-f]{64}", words(page))[0])
+        exec(script, {})  # noqa: S102
+        assert "Connected. Vaults: ['Treasury']" in capsys.readouterr().out
+        monkeypatch.setenv("API_SECRET", "11" * 32)
+        with pytest.raises(client.QuorateError):
+            exec(script, {})  # noqa: S102
+
+
+def test_a_key_says_what_its_owner_can_no_longer_do(coordinator, ada):
+    olga, organisation = create_member(coordinator, "olga", "operator"), coordinator.organisation.pk
+    form = {"name": "payouts", "scopes": "all", "member": olga.pk}
+    submit_form(ada, "new_key", organisation, **form)
+    url = reverse("desk:api_key", args=[ApiKey.objects.get(name="payouts").pk])
+    vaults.change_role(actor=SYSTEM, member=olga, role="approver")
+    assert re.search("Approver, does not allow these scopes of the key: .*group.create", words(ada.get(url)))
+    vaults.set_enabled(actor=SYSTEM, user=olga.user, enabled=False)
+    assert "does not work while its owner is disabled" in words(ada.get(url))
+    assert "none while its owner is disabled" in words(ada.get(reverse("desk:api_keys", args=[organisation])))
+    for name, more in (("new_key", {}), ("new_token", {"days": 1})):
+        assert "Select a valid choice" in words(submit_form(ada, name, organisation, **form, **more), 400)
+
+
+def test_members_with_one_name_are_told_apart_and_usernames_differ_by_more_than_case(coordinator, ada):
+    Member.objects.update(name="Kim")
+    for name in ("new_key", "new_token", "new_node", "log"):
+        page = words(ada.get(reverse(f"desk:{name}", args=[coordinator.organisation.pk])))
+        assert ("Kim (ada)" in page, "Kim (ann)" in page) == (True, True), name
+    with pytest.raises(ServiceError, match="ADA is already taken"):
+        vaults.create_user(actor=SYSTEM, username="ADA", password=None)

@@ -2,6 +2,7 @@
 
 import pytest
 from django.conf import settings
+from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from quorate.accounts.models import Passkey, RecoveryCode
@@ -86,4 +87,26 @@ def test_the_list_of_keys_shows_what_a_key_can_do_now(coordinator, ada):
     assert "olga read and write" in words(ada.get(url))
     vaults.change_role(actor=SYSTEM, member=owner, role="approver")
     vaults.set_enabled(actor=SYSTEM, user=owner.user, enabled=False)
-    assert "olga disabled read only" in words(ada.get(url))
+    assert "olga disabled none while its owner is disabled" in words(ada.get(url))
+
+
+@pytest.mark.parametrize("action", [("disable-user",), ("change-role", "--role", "operator")])
+def test_a_command_locks_out_the_last_working_administrator_only_by_force(coordinator, action):
+    boss, deputy = (create_member(coordinator, name, "admin") for name in ("boss", "deputy"))
+    Passkey.objects.create(user=boss.user, credential_id="01", credential=CREDENTIAL)
+    before = stored(boss)
+    with pytest.raises(CommandError, match=r"last administrator .* --force"):
+        call_command("access", *action, "--username", "boss")
+    assert stored(boss) == before
+    call_command("access", *action, "--username", "deputy")
+    call_command("access", *action, "--username", "boss", "--force")
+    assert stored(boss) == stored(deputy) != before
+
+
+def test_the_operator_gets_no_code_for_a_disabled_account_but_can_remove_its_credentials(carl):
+    Passkey.objects.create(user=carl.user, credential_id="01", credential=CREDENTIAL)
+    vaults.set_enabled(actor=SYSTEM, user=carl.user, enabled=False)
+    with pytest.raises(CommandError, match="Enable it first"):
+        call_command("recover_account", "--username", "carl")
+    call_command("recover_account", "--username", "carl", "--remove-credentials")
+    assert (Passkey.objects.count(), RecoveryCode.objects.count()) == (0, 0)

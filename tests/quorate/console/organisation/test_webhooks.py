@@ -18,7 +18,7 @@ from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.console.organisation.webhook_forms import PRESETS, EndpointForm, ResendForm
 from quorate.webhooks import services
 from quorate.webhooks.custom_headers import unseal
-from tests.quorate.console.browsing import response_text, submit_form, words
+from tests.quorate.console.browsing import hidden_fields, response_text, submit_form, words
 from tests.quorate.console.conftest import browser_of
 from tests.quorate.console.live_server import serve
 from tests.quorate.webhooks.conftest import deliver, delivery_states, emit, receiver, tenant
@@ -247,3 +247,56 @@ def test_an_operator_repairs_a_failing_endpoint_and_resends_its_events(tenant, m
     assert test["data"]["test"] is True
     assert [each["event_id"] for each in resent] == [str(each.event_id) for each in events]
     assert {each.headers["Authorization"] for each in new.received} == {TOKEN}
+
+
+def test_resending_leaves_out_the_events_from_before_their_subscription(tenant):
+    endpoint, admin = add_endpoint(tenant, events=["quorate.node.*"]), member(tenant, "admin")
+    update = partial(services.update_endpoint, actor=ACTOR, endpoint=endpoint)
+    emit(tenant)
+    update(subscribed_events=["mpc_vaults.*"])
+    update(status="STATUS_INACTIVE")
+    missed = emit(tenant)
+    update(status="STATUS_ACTIVE", subscribed_events=["mpc_vaults.*", "quorate.node.*"])
+    assert (
+        submit_form(admin, "webhook", endpoint.pk, act="resend", since="2026-01-01 00:00").status_code == 302
+    )
+    assert [each.event for each in Delivery.objects.all()] == [missed]
+
+
+def test_an_old_page_rotates_the_secret_no_second_time(tenant):
+    endpoint, admin = add_endpoint(tenant), member(tenant, "admin")
+    pages = [
+        hidden_fields(admin.get(reverse("desk:rotate_webhook_secret", args=[endpoint.pk]))) for _ in range(2)
+    ]
+    rotate = partial(submit_form, admin, "rotate_webhook_secret", endpoint.pk, overlap_hours=1)
+    assert rotate(**pages[0]).status_code == 302
+    rotated = WebhookEndpoint.objects.get()
+    assert "was just rotated" in words(rotate(**pages[1]), 400)
+    assert WebhookEndpoint.objects.get().secret_generation == rotated.secret_generation > 1
+    assert rotated.previous_secret_until > timezone.now()
+
+
+def test_only_a_disabled_endpoint_is_deleted_and_the_audit_log_keeps_its_host(tenant):
+    endpoint, admin, _ = add_endpoint(tenant), member(tenant, "admin"), emit(tenant)
+    assert "Disable it first" in words(submit_form(admin, "delete_webhook", endpoint.pk), 400)
+    submit_form(admin, "webhook", endpoint.pk, act="STATUS_INACTIVE")
+    assert submit_form(member(tenant, "auditor"), "delete_webhook", endpoint.pk).status_code == 403
+    assert submit_form(admin, "delete_webhook", endpoint.pk).status_code == 302
+    assert (WebhookEndpoint.objects.count(), Delivery.objects.count()) == (0, 0)
+    log = words(admin.get(reverse("desk:log", args=[tenant.organisation.pk])))
+    assert "deleted the webhook endpoint on hooks.example.com" in log
+
+
+@pytest.mark.parametrize(
+    ("type", "status"),
+    [
+        ("wallets.mpc.tss_request.created", "PendingKeyHolderConfirmation"),
+        ("wallets.mpc.tss_request.failed", "KeyGeneratingFailed"),
+        ("quorate.tss_request.succeeded", "Success"),
+        ("wallets.transaction.succeeded", "Completed"),
+        ("wallets.transaction.failed", "Failed"),
+    ],
+)
+def test_a_test_event_has_the_status_of_its_type(tenant, type, status):
+    submit_form(member(tenant, "admin"), "webhook", add_endpoint(tenant).pk, act="test", type=type)
+    assert Delivery.objects.get().event.data["status"] == status

@@ -7,13 +7,18 @@ import pytest
 from django.contrib import admin
 from django.urls import reverse
 
+from quorate.console.requests import shown_words
 from quorate.search import index
+from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.console.conftest import browser_of
 from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.sign_requests import request_signature
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import State, TssRequest
+from tss.reports.labels import request_title
 from tss.representation import serialize_request
 from tss.responses import STATUSES
+from vaults import services as vaults
 
 TABLE = reverse("admin:tss_tssrequest_changelist")
 
@@ -159,3 +164,35 @@ def test_a_request_with_corrupt_documents_is_still_shown(coordinator, ann):
 def test_a_nul_character_in_a_filter_or_an_id_is_refused(coordinator, ann):
     assert [ann.get(TABLE, {name: "\0"}).status_code for name in ("type", "type__exact")] == [400, 400]
     assert ann.get(f"{TABLE}%00/change/").status_code == 302
+
+
+@pytest.mark.paired
+def test_the_search_finds_every_word_of_a_row_and_a_filter_chooses_the_vault(coordinator, ann, monkeypatch):
+    rejected = coordinator.request(description="Quarterly ceremony")
+    coordinator.signers[1].decide(rejected, "reject")
+    done = coordinator.succeeded()
+    signed = coordinator.sign(
+        coordinator.start(coordinator.approve(request_signature(coordinator, usdc_transfer())))
+    )
+    vault = vaults.create_vault(
+        actor=coordinator.actor, organisation=coordinator.organisation, name="Reserve", type="Org-Controlled"
+    )
+    other = coordinator.request(coordinator.new_group(vault=vault), vault=vault)
+    while index.index_next_requests():
+        pass
+    assert listed(ann, q=f"{request_title(signed)} Signed, not broadcast") == [signed.pk]
+    monkeypatch.setattr(shown_words, "NEWEST", 0)  # These words are found in requests of any age.
+    expected = {
+        "Rejected": [rejected],
+        "quarterly REJECTED Treasury": [rejected],
+        "KeyGen, Success": [done],
+        "Generate key Succeeded": [done],
+        "Generate key": [other, done, rejected],
+        "Reserve awaiting approval": [other],
+        "Reserve Rejected": [],
+    }
+    assert {text: listed(ann, q=text) for text in expected} == {
+        text: [each.pk for each in rows] for text, rows in expected.items()
+    }
+    assert listed(ann, vault=vault.pk) == [other.pk]
+    assert ann.get(TABLE, {"vault": SimulatedCoordinator.make().vault.pk}).status_code == 302

@@ -1,7 +1,7 @@
 """The `access` command, which manages users, roles, node owners, API keys, tokens and the service signer."""
 
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
@@ -9,6 +9,7 @@ from django.contrib.auth.models import User
 from django.core.management.base import CommandError, CommandParser
 
 from foundation.runtime.commands import QuorateCommand
+from quorate.accounts.services import login_methods
 from vaults import services
 from vaults.management.command_helpers import (
     as_command_errors,
@@ -20,7 +21,7 @@ from vaults.management.command_helpers import (
     resolve_organisation,
     shell_actor,
 )
-from vaults.models import ApiKey, Node, ReadToken, Role
+from vaults.models import ApiKey, Member, Node, ReadToken, Role
 from vaults.services.api_keys import normalize_key_hex
 from vaults.services.organisations import complete_member
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
@@ -58,12 +59,14 @@ class Command(QuorateCommand):
         email = actions.add_parser("set-email", help="set or remove a user's e-mail address")
         email.add_argument("--username", required=True, help="the user's login name")
         email.add_argument("--email", default="", help="the new address; omit it to remove the address")
-        for action, help_text in (
-            ("disable-user", "disable a user; their sessions and API keys stop working immediately"),
-            ("enable-user", "enable a disabled user"),
-        ):
-            actions.add_parser(action, help=help_text).add_argument(
-                "--username", required=True, help="the user's login name"
+        disable = actions.add_parser(
+            "disable-user", help="disable a user; their sessions and API keys stop working immediately"
+        )
+        for subparser in (disable, actions.add_parser("enable-user", help="enable a disabled user")):
+            subparser.add_argument("--username", required=True, help="the user's login name")
+        for subparser in (role, disable):
+            subparser.add_argument(
+                "--force", action="store_true", help="do it even to the last administrator who can log in"
             )
         administrator = actions.add_parser(
             "site-administrator", help="grant or revoke superuser access to the data of all organisations"
@@ -141,8 +144,21 @@ def _add_member(options: dict[str, Any]) -> dict[str, Any]:
     return {"member_id": str(member.id), "role": member.role, **secret}
 
 
+def _check_administrator_remains(members: Iterable[Member], options: dict[str, Any]) -> None:
+    """Raise CommandError if one of the members is the only administrator who can log in, unless forced."""
+    for member in () if options["force"] else members:
+        can_log_in = member.user.is_active and login_methods.list_methods(member.user)
+        if can_log_in and login_methods.is_last_administrator(member):
+            raise CommandError(
+                f"{member.name} is the last administrator of {member.organisation.name} who can log in. "
+                "Appoint another administrator first, or add --force, for example to lock out a thief."
+            )
+
+
 def _change_role(options: dict[str, Any]) -> dict[str, Any]:
     member = find_member(resolve_organisation(options["organisation"]), options["username"])
+    if options["role"] != Role.ADMIN:
+        _check_administrator_remains([member], options)
     services.change_role(actor=shell_actor(), member=member, role=options["role"])
     # The `site_administrator` privilege is shown because it is separate: changing the role does not remove
     # it.
@@ -169,7 +185,10 @@ def _set_email(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _set_enabled(options: dict[str, Any], *, enabled: bool) -> dict[str, Any]:
-    user = services.set_enabled(actor=shell_actor(), user=find_user(options["username"]), enabled=enabled)
+    user = find_user(options["username"])
+    if not enabled:
+        _check_administrator_remains(user.memberships.all(), options)
+    services.set_enabled(actor=shell_actor(), user=user, enabled=enabled)
     return {"username": user.username, "enabled": user.is_active}
 
 
