@@ -8,7 +8,7 @@ from django.conf import settings
 from django.contrib.auth.models import User
 from django.contrib.sessions.backends.db import SessionStore
 from django.core.management import call_command
-from django.db import transaction
+from django.db import connection, transaction
 from django.test import Client as Browser
 from django.urls import reverse
 from django.utils import timezone
@@ -403,6 +403,7 @@ def test_only_the_record_of_a_new_database_covers_all_of_its_past(team, monkeypa
     assert time > 1
 
 
+@pytest.mark.skipif(connection.vendor == "sqlite", reason="SQLite has no server that could restart")
 def test_a_restart_of_the_database_needs_one_comparison_with_the_record(team, monkeypatch):
     AccessCheck.objects.update(instance="before the restart")
     with patch.object(access, "catch_up", wraps=access.catch_up) as comparison:
