@@ -10,7 +10,8 @@ from wire.user_input import UserInputError, check_length
 DOCUMENT_FIELDS = frozenset({"call_data", "data", "holders", "printed", "rows"})
 # Stored passwords may have any length, and the identity provider decides on the length of its token.
 _CREDENTIAL_FIELDS = frozenset({"again", "logout_token", "password", "present"})
-_LONG_FIELDS = DOCUMENT_FIELDS | _CREDENTIAL_FIELDS
+# An edit form sends all its earlier values back in one field, whose signature is checked first.
+_LONG_FIELDS = DOCUMENT_FIELDS | _CREDENTIAL_FIELDS | {"shown"}
 
 
 class FieldLimitMiddleware(MiddlewareMixin):

@@ -8,6 +8,7 @@ from quorate.accounts.models import (
     ProviderAccount,
     ProviderSession,
     RecoveryCode,
+    Submission,
 )
 
 register_table(Passkey, SUPERUSERS_ONLY, ("user", "created_at", "used_at"))
@@ -24,6 +25,7 @@ register_table(
 register_table(
     Invitation, "member__organisation", ("member", "email", "delivery", "attempts"), exclude=("sealed_code",)
 )
+register_table(Submission, SUPERUSERS_ONLY, ("created_at", "location"))
 register_table(ProviderAccount, SUPERUSERS_ONLY, ("user", "issuer", "subject"))
 register_table(
     ProviderSession,

@@ -1,7 +1,7 @@
 """Authentication models: passkeys, TOTP secrets, rate limits, recovery codes, invitations and SSO sessions.
 
-Only `quorate.accounts.services` changes these rows, except for the delivery state of an invitation. Users are
-Django's standard users, and their permissions come from `vaults.models.Member`.
+Only `quorate.accounts.services` changes these rows, except for submissions and the delivery state of an
+invitation. Users are Django's standard users, and their permissions come from `vaults.models.Member`.
 """
 
 from typing import ClassVar
@@ -176,3 +176,18 @@ class ProviderSession(models.Model):
 
     def __str__(self) -> str:
         return f"session of account {self.account_id}"
+
+
+class Submission(models.Model):
+    """A submitted form, which `views.submit_once` does not carry out again.
+
+    `location` is the page with the result, and is "" while the outcome is unknown.
+    """
+
+    key = models.CharField(max_length=64, primary_key=True)
+    created_at = models.DateTimeField(default=timezone.now, db_index=True)
+    location = models.TextField(blank=True)
+    advice = models.TextField(blank=True)
+
+    def __str__(self) -> str:
+        return self.key

@@ -57,8 +57,13 @@ class QuorateAdminSite(AdminSite):
     def has_permission(self, request: HttpRequest) -> bool:
         return get_viewer(request) is not None
 
-    def get_urls(self) -> list[Any]:
+    def admin_view(self, view: Any, cacheable: bool = False) -> Any:
         # Imported late, because models cannot be imported until all apps are loaded.
+        from quorate.accounts.views.submit_once import submit_once
+
+        return super().admin_view(submit_once(view), cacheable)
+
+    def get_urls(self) -> list[Any]:
         from quorate.console import urls, views
 
         console_urls = [

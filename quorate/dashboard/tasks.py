@@ -59,7 +59,7 @@ def _index_batch() -> None:
 
 @shared_task(name="dashboard.tasks.prune")
 def prune_sessions_and_emails() -> None:
-    """Delete expired login sessions and the records of old e-mails, and warn of an unfinished upgrade."""
+    """Delete expired sessions and old records of e-mails and forms, and warn of an unfinished upgrade."""
     if not upgrades.is_finished(VERSION):
         logger.warning(upgrades.REMINDER)
     retention.prune()

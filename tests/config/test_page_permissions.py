@@ -169,7 +169,7 @@ ORGANISATION = {
     "webhooks": "attempt delivery outboxevent webhookendpoint",
 }
 SITE = {
-    "accounts": "onetimecodes passkey provideraccount providersession recoverycode",
+    "accounts": "onetimecodes passkey provideraccount providersession recoverycode submission",
     "bitcoin": "networkcursor scannedblock",
     "deposits": "chaincursor",
     "payments": "accesscheck chainfinality commitcounter",

@@ -20,6 +20,7 @@ from quorate.accounts.views.base import (
     require_login,
     require_recent_login,
 )
+from quorate.accounts.views.submit_once import submit_once
 from vaults.models import Node
 from wire.holders.fingerprint import grouped_code
 from wire.holders.passkey_credential import PasskeyCredential
@@ -54,6 +55,7 @@ def register(request: HttpRequest) -> HttpResponse:
 @html_view
 @login_required
 @require_POST
+@submit_once
 def remove(request: HttpRequest, passkey_id: int) -> HttpResponse:
     """Delete one of the user's passkeys. This requires a recent login."""
     try:

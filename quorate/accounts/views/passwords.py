@@ -15,12 +15,14 @@ from quorate.accounts.views.base import (
     render_page,
     require_recent_login,
 )
+from quorate.accounts.views.submit_once import show_once, submit_once
 
 
 @html_view
 @login_required
 @sensitive_post_parameters("present", "password", "again")
 @require_http_methods(["GET", "POST"])
+@submit_once
 def password(request: HttpRequest) -> HttpResponse:
     """Show the form. A POST changes the password and ends all of the user's other sessions."""
     recent = sessions.may_change_credentials(request)
@@ -38,4 +40,4 @@ def password(request: HttpRequest) -> HttpResponse:
         return render_page(request, "password", error.status, error=error.message, recent=recent)
     # Django binds each session to the password hash. Updating only this session invalidates the others.
     auth.update_session_auth_hash(request, user)
-    return render_page(request, "password", changed=True)
+    return show_once(render_page(request, "password", changed=True), "/account/", "Your password is changed.")

@@ -17,6 +17,7 @@ from quorate.accounts.views.base import (
     require_login,
     require_recent_login,
 )
+from quorate.accounts.views.submit_once import submit_once
 
 # The session key of a new secret that has not been confirmed with its first code yet.
 _PENDING_SESSION_ENTRY = "codes_begun"
@@ -26,6 +27,7 @@ _PENDING_SESSION_ENTRY = "codes_begun"
 @login_required
 @sensitive_post_parameters("code")
 @require_http_methods(["GET", "POST"])
+@submit_once
 def totp_settings(request: HttpRequest) -> HttpResponse:
     """Show the user's TOTP status. A POST begins or confirms the setup, or removes the authenticator app."""
     if request.method == "GET":

@@ -12,6 +12,7 @@ from quorate.bitcoin.scanning import rescans as bitcoin
 from quorate.console.deposits.address_forms import handle_form
 from quorate.console.forms.base import MemberContext, as_form_errors, form_view
 from quorate.console.forms.networks import read_network
+from quorate.console.forms.review import matches_review
 from quorate.console.vaults.vault_forms import require_vault_member
 from quorate.deposits.evm import rescans
 from quorate.deposits.evm.selectors import followed_chains
@@ -40,10 +41,10 @@ class RescanForm(ChainForm):
 def rescan(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Show the size of a rescan, and start it when the same blocks are submitted again."""
     ctx, vault = require_vault_member(request, vault_id, _SCOPE)
-    form, size, blocks = RescanForm(ctx.post_data), "", ""
+    form, size = RescanForm(ctx.post_data), ""
     if network := read_network(request):
         del form.fields["chain_id"], form.fields["to_block"]
-    if form.is_valid() and request.POST.get("act") != (blocks := str([*form.cleaned_data.values()])):
+    if form.is_valid() and not matches_review(request, form, form.cleaned_data):
         with as_form_errors(form):
             size = _describe_size(ctx, vault, network, form.cleaned_data)
     return handle_form(
@@ -58,7 +59,6 @@ def rescan(request: HttpRequest, vault_id: str) -> HttpResponse:
         caution="Each deposit that is found sends a webhook, even if you have credited it in another way.",
         about=size,
         button="Start the rescan" if size else "Review",
-        act=blocks if size else "",
     )
 
 

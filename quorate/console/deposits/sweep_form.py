@@ -10,6 +10,7 @@ from django.utils.html import format_html
 from chains.amounts import format_decimal
 from chains.evm_networks import evm_chain, labelled_name
 from quorate.console.forms.base import as_form_errors, form_view, get_or_404
+from quorate.console.forms.review import matches_review
 from quorate.console.forms.typed_fields import AmountField
 from quorate.console.payments.pay_form import first_senders
 from quorate.console.requests.sign_forms import PaymentForm
@@ -131,14 +132,17 @@ def sweep(request: HttpRequest, vault_id: str) -> HttpResponse:
     if form.is_valid() and action != "change":
         with as_form_errors(form):
             plan = plan_sweep(vault, form.build_order(), ctx.actor, find_senders)
-            if action == "send" or plan.exists:
+            indexes = [each.path[-1] for each in plan.senders]
+            is_reviewed = matches_review(request, form, sorted(indexes))
+            if (action == "send" and is_reviewed) or plan.exists:
                 started = create_sweep(plan, ctx.actor)
                 return HttpResponseRedirect(reverse("desk:sweep_progress", args=[vault.pk, started.pk]))
-            indexes = [each.path[-1] for each in plan.senders]
             ids = WatchedAddress.objects.filter(vault=vault, index__in=indexes).values_list("pk", flat=True)
             held = load_holdings(ids, chain_id, asset.contract, max(1, plan.order.min_amount))
             return ctx.render(
                 "sweep_review",
+                status=400 if action == "send" else 200,
+                is_changed=action == "send",
                 title=title,
                 form=form,
                 rows=[(row.address, format_decimal(row.balance, asset.decimals)) for row in held],

@@ -1,7 +1,8 @@
 """Shared helpers of the form views: permission checks, rendering, and service errors shown as field errors.
 
 A GET shows a form and a POST performs the action. All views use the session, CSRF protection and the Content
-Security Policy.
+Security Policy. A submission is carried out once (`submit_once`), does what its page has shown (`review`),
+and saves only its own changes (`edit_form`).
 """
 
 import re
@@ -18,9 +19,11 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import Model, QuerySet
 from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
+from django.utils.datastructures import MultiValueDict
 from django.views.decorators.http import require_http_methods
 
 from quorate.accounts import sessions
+from quorate.accounts.views.submit_once import CSRF_FIELD, show_once
 from quorate.console.account_urls import LOGIN
 from quorate.console.permissions import Viewer, get_viewer
 from tss.builders import RequestParams
@@ -34,6 +37,7 @@ from vaults.scopes import role_allows
 from vaults.selectors import parse_id
 
 View = Callable[..., HttpResponse]
+_TYPED_SESSION_ENTRY = "typed"
 # A service's message that starts like this needs the field as its subject.
 _PREDICATE = re.compile(r"(?:must|is|are|has|have|does|may|can|cannot|lists|makes|contains|needs|would)\b")
 
@@ -88,6 +92,11 @@ class MemberContext:
             status=status,
         )
 
+    def render_secret(self, template: str, location: str, if_lost: str, **context: Any) -> HttpResponse:
+        """Render the only page that shows a new secret. Reloading it leads to `location`."""
+        advice = f"What it showed cannot be shown again. If you have lost that, {if_lost}."
+        return show_once(self.render(template, **context), location, advice)
+
     def render_form(self, form: forms.Form, template: str = "form", **context: Any) -> HttpResponse:
         """Render the generic page for one form.
 
@@ -96,8 +105,23 @@ class MemberContext:
         """
         login = self.login_url_unless_recent
         recent = not (context.get("needs_recent") and login)
+        if context.get("needs_recent"):
+            self._keep_across_login(form, recent)
         status = 400 if form.errors else 200
         return self.render(template, form=form, status=status, recent=recent, login_url=login, **context)
+
+    def _keep_across_login(self, form: forms.Form, is_recent: bool) -> None:
+        """Store what was typed if the user must log in again, and fill it in when they come back."""
+        session, path = self.request.session, self.request.get_full_path()
+        if form.is_bound and not is_recent:
+            typed = {name: values for name, values in self.request.POST.lists() if name != CSRF_FIELD}
+            session[_TYPED_SESSION_ENTRY] = {path: typed}
+        elif is_recent and path in session.get(_TYPED_SESSION_ENTRY, ()):
+            data = MultiValueDict[str, str](session.pop(_TYPED_SESSION_ENTRY)[path])
+            form.initial = {
+                name: field.widget.value_from_datadict(data, MultiValueDict(), name)
+                for name, field in form.fields.items()
+            }
 
 
 def require_member(request: HttpRequest, organisation_id: Any, scope: str = "") -> MemberContext:

@@ -24,6 +24,7 @@ from quorate.console.forms.base import (
     form_view,
     require_member,
 )
+from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.holder_fields import RequesterVotesField
 from quorate.console.onboarding.role_field import HolderRolesField
 from quorate.console.organisation.member_fields import require_exclusive_user
@@ -164,6 +165,7 @@ def change_invited_holders(request: HttpRequest, vault_id: str) -> HttpResponse:
             "threshold": plan.threshold,
         }
     form = InvitedHoldersForm(ctx.post_data, initial=initial)
+    merge_edit(request, form, together=("holders", "roles"))
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form), transaction.atomic():
             return _invite_holders(ctx, vault, form.cleaned_data)
@@ -244,7 +246,13 @@ def _invite_holders(ctx: MemberContext, vault: Vault, values: dict[str, Any]) ->
     )
     nodes = key_plans.find_holder_nodes(plan)
     if links := [(each, link) for each in members if not nodes[each] and (link := _invite(ctx, each))]:
-        return ctx.render("holder_links", title=f"Links for the holders of {vault.name}", links=links)
+        return ctx.render_secret(
+            "holder_links",
+            reverse("desk:people", args=[ctx.organisation.pk]),
+            "open each holder's invitation here and create a new link",
+            title=f"Links for the holders of {vault.name}",
+            links=links,
+        )
     return HttpResponseRedirect(reverse("admin:setup"))
 
 

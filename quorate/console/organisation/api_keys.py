@@ -7,6 +7,7 @@ from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
+from quorate.accounts.views.submit_once import show_once
 from quorate.console.forms.base import (
     MemberContext,
     as_form_errors,
@@ -118,7 +119,9 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
                 key = services.register_api_key(public_key=values["public_key"], **arguments)
                 return HttpResponseRedirect(reverse("desk:api_key", args=[key.pk]))
             generated = services.generate_api_key(**arguments)
-            return _render_key(ctx, generated.api_key, generated.secret)
+            advice = "The secret is shown only once. If you have lost it, revoke the key and create another."
+            location = reverse("desk:api_key", args=[generated.api_key.pk])
+            return show_once(_render_key(ctx, generated.api_key, generated.secret), location, advice)
     return ctx.render_form(
         form,
         title="New API key",
@@ -191,7 +194,13 @@ def new_token(request: HttpRequest, organisation_id: str) -> HttpResponse:
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):
             made = services.create_read_token(actor=ctx.actor, **form.cleaned_data)
-            return ctx.render("read_token", title=f"Read-only token {made.token.name}", made=made)
+            return ctx.render_secret(
+                "read_token",
+                back,
+                "revoke the token and create another",
+                title=f"Read-only token {made.token.name}",
+                made=made,
+            )
     return ctx.render_form(
         form, title="New read-only token", button="Create token", back=back, needs_recent=True
     )

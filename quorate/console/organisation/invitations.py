@@ -124,8 +124,10 @@ def _issue_invitation(
         task_queue.enqueue_on_commit(invitation_emails.SEND_TASK, invitation.pk)
         messages.success(ctx.request, f"The invitation is being sent to {invitation.email}.")
         return HttpResponseRedirect(reverse("desk:people", args=[member.organisation_id]))
-    return ctx.render(
+    return ctx.render_secret(
         "recovery_link",
+        reverse("desk:invitation", args=[member.pk]),
+        "create a new link, which replaces it",
         title=f"Invitation link for {member.name}",
         member=member,
         link=recovery.recovery_link(ctx.base_url, code),
@@ -138,15 +140,12 @@ def _issue_invitation(
 def add_own_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Give a member who was invited to add a signer node the link with which that node joins."""
     ctx = require_member(request, organisation_id, "mpc_key_group.read")
-    form, code = forms.Form(ctx.post_data), ""
+    form, title = forms.Form(ctx.post_data), "Add your signer node"
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):
             code = invitations.create_own_enrolment_code(ctx.member)
-    return ctx.render_form(
-        form,
-        "own_node",
-        title="Add your signer node",
-        code=code,
-        link=invitations.node_link(ctx.base_url, code),
-        allowed=invitations.may_add_own_node(ctx.member),
-    )
+            link = invitations.node_link(ctx.base_url, code)
+            return ctx.render_secret(
+                "own_node", request.path, "get a new link", title=title, code=code, link=link
+            )
+    return ctx.render_form(form, "own_node", title=title, allowed=invitations.may_add_own_node(ctx.member))

@@ -17,7 +17,7 @@ from quorate.console.forms.base import (
     form_view,
     require_member,
 )
-from quorate.console.forms.edit_form import EditForm
+from quorate.console.forms.edit_form import merge_edit
 from quorate.console.onboarding.user_checklist import node_steps
 from quorate.console.organisation.invitation_status import describe_invitation
 from quorate.console.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
@@ -49,7 +49,7 @@ def member_list(request: HttpRequest, organisation_id: str) -> HttpResponse:
     return ctx.render("members", title="Members", rows=rows)
 
 
-class EditMemberForm(EditForm):
+class EditMemberForm(forms.Form):
     role = ROLE_FIELD
     email = forms.EmailField(label="E-mail", required=False)
     enabled = forms.BooleanField(
@@ -64,7 +64,8 @@ class EditMemberForm(EditForm):
 def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     """Edit a member's role, e-mail address and login permission, or create a recovery link for the member."""
     ctx, member = load_member(request, member_id)
-    user, form = member.user, EditMemberForm(ctx.post_data, _read_fields(member))
+    user, form = member.user, EditMemberForm(ctx.post_data, initial=_read_fields(member))
+    merge_edit(request, form)
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form), transaction.atomic():
             saved = _save_changes(ctx, member, form)
@@ -73,8 +74,6 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
                 code = recovery.create_recovery_code(actor=ctx.actor, user=user)
                 return _render_recovery_link(ctx, member, code)
             messages.success(request, "The member is saved.")
-            if any(form.cleaned_data[name] != value for name, value in _read_fields(saved).items()):
-                messages.warning(request, "Somebody else has changed this member too. Their change stays.")
             return HttpResponseRedirect(reverse("desk:people", args=[member.organisation_id]))
     return ctx.render_form(
         form,
@@ -97,7 +96,7 @@ def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> M
     Organisation.objects.select_for_update(no_key=True).get(pk=member.organisation_id)
     recovery.lock_user(member.user_id)
     member = Member.objects.select_related("user").get(pk=member.pk)
-    user, changes = member.user, form.read_changes(_read_fields(member))
+    user, changes = member.user, {name: form.cleaned_data[name] for name in form.changed_data}
     if "role" in changes or changes.get("enabled") is False:
         _check_not_last_administrator(member)
     if "role" in changes:
@@ -122,4 +121,11 @@ def _check_not_last_administrator(member: Member) -> None:
 def _render_recovery_link(ctx: MemberContext, member: Member, code: str) -> HttpResponse:
     """Show the recovery link. This response is the only place where the code appears."""
     link = recovery.recovery_link(ctx.base_url, code)
-    return ctx.render("recovery_link", title=f"One-time link for {member.name}", member=member, link=link)
+    return ctx.render_secret(
+        "recovery_link",
+        ctx.request.path,
+        "create a new link",
+        title=f"One-time link for {member.name}",
+        member=member,
+        link=link,
+    )

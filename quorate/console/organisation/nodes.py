@@ -18,6 +18,7 @@ from quorate.console.forms.base import (
     get_or_404,
     require_member,
 )
+from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.guided_flow import Obstacle, render_obstacle
 from quorate.console.organisation.member_fields import label_members
 from tss.services.node_retirement import explain_use, retire_node
@@ -70,8 +71,10 @@ def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
                 name=form.cleaned_data["name"],
                 owner=form.members.get(form.cleaned_data["owner"]),
             )
-            return ctx.render(
+            return ctx.render_secret(
                 "enrolment_code",
+                request.get_full_path(),
+                "create another code",
                 title=f"Enrol {form.cleaned_data['name']}",
                 code=code,
                 link=invitations.node_link(ctx.base_url, code),
@@ -92,6 +95,7 @@ def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
 def assign_owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     ctx, node = _require_administrator(request, tss_node_id)
     form = NodeOwnerForm(ctx.post_data, ctx, initial={"owner": str(node.owner_id or "")})
+    merge_edit(request, form)
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):
             member = form.members.get(form.cleaned_data["owner"])

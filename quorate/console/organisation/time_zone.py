@@ -7,6 +7,7 @@ from django.urls import reverse
 
 from quorate.console.forms.base import form_view, require_member
 from quorate.console.forms.date_range import TimeZoneField
+from quorate.console.forms.edit_form import merge_edit
 from vaults import services
 
 
@@ -18,6 +19,7 @@ class TimeZoneForm(forms.Form):
 def edit_time_zone(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx, back = require_member(request, organisation_id), reverse("desk:home")
     form = TimeZoneForm(ctx.post_data, initial={"time_zone": ctx.organisation.time_zone})
+    merge_edit(request, form)
     if form.is_valid():
         name = form.cleaned_data["time_zone"]
         services.set_time_zone(actor=ctx.actor, organisation=ctx.organisation, name=name)

@@ -113,6 +113,7 @@ class EndpointForm(forms.Form):
                 headers[name] = value or MASK
             elif value:
                 self.add_error(name_field.name, "Enter the name of this header.")
+        values.pop("shown", None)
         events, stored = values.get("subscribed_events", []), self.initial.get("subscribed_events", [])
         return values | {
             "headers": headers,

@@ -27,6 +27,7 @@ from quorate.console.forms.base import (
     get_or_404,
     require_member,
 )
+from quorate.console.forms.edit_form import merge_edit
 from quorate.console.organisation.webhook_forms import EndpointForm, ResendForm, RotateSecretForm
 from quorate.webhooks import representation, selectors, services, signing
 from vaults.errors import ServiceError, wrong_state
@@ -58,6 +59,7 @@ def new_webhook(request: HttpRequest, organisation_id: str) -> HttpResponse:
 def edit_webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
     form, save = EndpointForm(ctx.post_data, endpoint), partial(services.update_endpoint, endpoint=endpoint)
+    merge_edit(request, form, together=[name for name in form.fields if name.startswith("header_")])
     back = reverse("desk:webhook", args=[endpoint.pk])
     return _edit(ctx, form, save, title="Edit webhook", button="Save", back=back, endpoint=endpoint)
 

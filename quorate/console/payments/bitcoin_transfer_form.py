@@ -1,11 +1,13 @@
 """The Pay form on a connected Bitcoin network, and what the payout and replacement forms share with it."""
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from types import MappingProxyType
 from typing import Any
 
 from django import forms
 from django.contrib import messages
+from django.db import transaction
 from django.http import HttpResponse
 from django.urls import reverse
 
@@ -141,7 +143,7 @@ class BitcoinPaymentForm(BitcoinTransferForm):
 
 def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **context: Any) -> HttpResponse:
     """Handle a form that creates transfers. The coins and the fee are chosen anew on every POST."""
-    rate, funds, cautions, network = 0, [], list[str](), form.network
+    rate, funds, cautions, amounts_paid, network = 0, [], list[str](), list[int](), form.network
     if form.is_valid() and ctx.request.POST.get("act") != "change":
         with as_form_errors(form):
             if earlier := _find_earlier(form):
@@ -156,8 +158,9 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **
         parts = form.build_order().create_in_parts(rate, ctx.actor)
         funds[0]["total"] = format_btc(sum(each.amount for each in parts))
         cautions.extend(filter(None, (_describe_parts(parts), _describe_cautions(network, parts))))
-        if ctx.request.POST.get("act") == "send" and parts[0].coins_left:
-            messages.info(ctx.request, _describe_parts(parts))
+        amounts_paid.extend(each.amount for each in parts)
+        if parts[0].coins_left:
+            transaction.on_commit(partial(messages.info, ctx.request, _describe_parts(parts)))
         request: TssRequest = parts[0].attempts.earliest("id").request
         return request
 
@@ -174,7 +177,7 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **
         "funds": funds,
         "caution": lambda: " ".join(cautions),
     }
-    return preview_or_submit(ctx, form, create, **defaults | found | context)
+    return preview_or_submit(ctx, form, create, terms=amounts_paid, **defaults | found | context)
 
 
 def _describe_parts(parts: Sequence[BitcoinTransfer]) -> str:

@@ -111,6 +111,7 @@ def fill_gap(request: HttpRequest, transfer_id: str) -> HttpResponse:
         ctx,
         form,
         create,
+        terms=nonce,
         title="Fill a nonce gap",
         lead="A gap filler is a transfer of nothing to the address itself. It costs only its fee, and lets "
         "the transfers behind it be mined.",

@@ -99,7 +99,14 @@ def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
             )
             chain = form.cleaned_data["chain"]
             context = _solana_key_context(created) if chain == _SOLANA else {"url": created.url(chain)}
-            return ctx.render("rpc_key", title=f"RPC key {created.key.name}", vault=vault, **context)
+            return ctx.render_secret(
+                "rpc_key",
+                reverse("desk:tools", args=[vault.id]),
+                "revoke the key and create another",
+                title=f"RPC key {created.key.name}",
+                vault=vault,
+                **context,
+            )
     return ctx.render_form(
         form,
         title="New RPC key",

@@ -10,6 +10,7 @@ from django.db import transaction
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
+from chains.decoders.effects import PaymentEffect
 from quorate.console import selectors
 from quorate.console.forms.base import (
     MemberContext,
@@ -18,6 +19,7 @@ from quorate.console.forms.base import (
     form_view,
     require_member,
 )
+from quorate.console.forms.review import FEE_MARGIN_PERCENT, matches_review
 from quorate.console.forms.typed_fields import NoteField
 from quorate.console.payments import transfer_details
 from quorate.console.permissions import get_viewer
@@ -34,6 +36,7 @@ from tss.reports.explanation import explain_request
 from tss.reports.review_flags import describe_consequences
 from tss.services.resubmit import check_resubmitted_tokens
 from vaults.errors import ServiceError
+from wire.summaries.effects import is_fee
 
 
 class RequestForm(forms.Form):
@@ -60,12 +63,16 @@ def preview_or_submit(
     form: forms.Form,
     create: Callable[[dict[str, Any]], TssRequest],
     templates: tuple[str, str] = ("form", "preview"),
+    terms: object = (),
     **context: Any,
 ) -> HttpResponse:
     """Handle a form that creates a request: first show a preview, and submit it on a second button press.
 
     `create` creates the request from the form's cleaned data. It runs inside a transaction, which is rolled
     back for the preview. `templates` names the pages of the form and of the preview.
+
+    A submission that would create anything other than its preview gets a new preview. `terms` is what the
+    preview promises beyond the request's summary, and is read after `create` has run.
     """
     form_template, preview_template = templates
     action = ctx.request.POST.get("act")
@@ -75,16 +82,18 @@ def preview_or_submit(
         with transaction.atomic():
             is_confirmed = not isinstance(form, RequestForm) or form.check_submission()
             request = create(form.cleaned_data)
-            if action == "send" and is_confirmed:
-                return HttpResponseRedirect(reverse("admin:request", args=[request.id]))
             preview = _preview_context(ctx, request)
+            shown, fee = _list_terms(preview)
+            is_reviewed = matches_review(ctx.request, form, (shown, terms), fee)
+            if action == "send" and is_confirmed and is_reviewed:
+                return HttpResponseRedirect(reverse("admin:request", args=[request.id]))
             # All checks have run by now. The rollback ensures that no approver is asked yet.
             transaction.set_rollback(True)
     except ServiceError as error:
         add_service_error(form, error)
         return ctx.render_form(form, form_template, button="Review", **context)
     if action == "send":
-        preview |= {"status": 400, "is_unconfirmed": True}
+        preview |= {"status": 400, "is_unconfirmed": not is_confirmed, "is_changed": not is_reviewed}
     return ctx.render(preview_template, form=form, **preview, **context)
 
 
@@ -112,7 +121,23 @@ def _preview_context(ctx: MemberContext, new_request: TssRequest) -> dict[str, A
         "meters": request_page.vote_meters(ctx.viewer, request),
         "expires_at": request.expires_at,
         "transfers": transfers,
+        "fee_margin": FEE_MARGIN_PERCENT,
     }
+
+
+def _list_terms(preview: dict[str, Any]) -> tuple[object, int]:
+    """Return what a preview promises, and its fees.
+
+    Each submission has new ids and times, and may get other nonces and coins, so these are left out.
+    """
+    request, meaning = preview["asked"], preview["meaning"]
+    votes = [(each.need, [(x.node_id, x.counts) for x in each.ballots]) for each in preview["meters"]]
+    common = request.description, votes, meaning.members, meaning.changes, preview["consequences"]
+    if request.type != RequestType.SIGN:
+        return (common, labels.replace_ids_with_names(meaning.sentence, request)), 0
+    effects = [effect for payload in meaning.intent.decoded_payloads for effect in payload.effects]
+    fee = sum(each.amount for each in effects if isinstance(each, PaymentEffect) and is_fee(each))
+    return (common, sorted(repr(each) for each in effects if not is_fee(each))), fee
 
 
 def _sign_context(request: TssRequest, *, is_batch: bool) -> dict[str, Any]:

@@ -4,12 +4,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from django import forms
-from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.console.address_book.edits import content_id
 from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.holder_fields import RequesterVotesField
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
 from quorate.console.vaults.policy_overview import CREATOR_LABELS
@@ -23,14 +22,6 @@ from wire.policy.vault_policy import CREATORS, VaultPolicy
 
 _HOUR_MS = 3600 * 1000
 _CREATORS_FIELD_PREFIX = "may_"
-_SETTINGS = (
-    "required_approvals",
-    "export_approvals",
-    "request_lifetime",
-    "erase_grace",
-    "requester_votes",
-    "shared_nodes",
-)
 
 
 class VaultPolicyForm(RequestForm):
@@ -54,7 +45,6 @@ class VaultPolicyForm(RequestForm):
         label="Grace period (minimum hours to keep old shares after new shares are activated)", min_value=0
     )
     shared_nodes = forms.BooleanField(label="Allow a node to hold shares in several groups", required=False)
-    version = forms.CharField(widget=forms.HiddenInput, required=False)
 
     def __init__(self, data: Any, policy: VaultPolicy) -> None:
         current = policy.to_json()
@@ -68,7 +58,6 @@ class VaultPolicyForm(RequestForm):
                 "request_lifetime": policy.request_lifetime // _HOUR_MS,
                 "erase_grace": policy.erase_grace // _HOUR_MS,
                 "requester_votes": policy.requester_votes,
-                "version": _settings_version(policy),
             },
         )
         self._policy = policy
@@ -108,28 +97,17 @@ class VaultPolicyForm(RequestForm):
         }
 
 
-def _settings_version(policy: VaultPolicy) -> str:
-    """Return an id that changes whenever a setting of this form changes."""
-    creators = sorted(policy.creators.items())
-    return content_id([creators, *(getattr(policy, name) for name in _SETTINGS)])
-
-
 @form_view
 def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a PolicyChange request for the edited settings. A vault without a key is changed directly."""
     ctx, vault = require_vault_member(request, vault_id)
     policy, back = policies.current_policy(vault), reverse("admin:vault_policy", args=[vault.id])
-    # The form submits every setting, so an outdated form would put the old values back.
-    if request.POST.get("version", "") not in ("", _settings_version(policy)):
-        messages.warning(
-            request,
-            "The vault policy has changed since you opened the form, so nothing was submitted. These are the "
-            "current settings. Make your change again.",
-        )
-        return HttpResponseRedirect(request.path)
     form = VaultPolicyForm(ctx.post_data, policy)
     title = f"Vault policy of {vault.name}"
-    if vault.root_keys.exists():
+    if not (has_key := vault.root_keys.exists()):
+        del form.fields["description"]
+    merge_edit(request, form)
+    if has_key:
 
         def create(values: dict[str, Any]) -> TssRequest:
             return ctx.create_request(
@@ -141,7 +119,6 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
 
         lead = "The Main group must approve this change under the current vault policy."
         return preview_or_submit(ctx, form, create, title=title, lead=lead, back=back, spares_signed=True)
-    del form.fields["description"]
     if form.is_valid():
         with as_form_errors(form):
             set_first_policy(actor=ctx.actor, vault=vault, changes=form.policy_changes(form.cleaned_data))

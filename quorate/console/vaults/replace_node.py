@@ -21,6 +21,7 @@ from quorate.console.forms.guided_flow import (
     run_flow,
 )
 from quorate.console.forms.holder_fields import NOT_OFFERED, NodeOffer, offer_nodes
+from quorate.console.forms.review import require_review
 from quorate.console.requests.follow_ups import new_group_url
 from quorate.console.requests.request_actions import RequestForm
 from quorate.console.requests.request_progress import Step, number_steps
@@ -176,6 +177,8 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     offer = offer_nodes(ctx, lambda each: next(filter(None, (s.explain_exclusion(each) for s in vacant)), ""))
     is_undo = request.POST.get("act") == "undo"
     form = forms.Form(ctx.post_data) if is_undo else ReplacementNodeForm(ctx.post_data, offer)
+    if not is_undo:
+        require_review(request, form, [seat.group.pk for seat in vacant])
     if form.is_valid():
         # Naming the holder's own node cancels the choice.
         changed, new_id = (undoable, node.pk) if is_undo else (vacant, form.cleaned_data["new_tss_node_id"])

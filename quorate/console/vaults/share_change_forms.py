@@ -3,11 +3,13 @@
 from typing import Any
 
 from django import forms
+from django.db import transaction
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.console.actions import ActionLink
 from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.guided_flow import (
     BACK_UP,
     ERASE_OLD_SHARES,
@@ -130,35 +132,30 @@ def _find_refresh_obstacle(state: KeyChangeContext, group: Group) -> Obstacle | 
     return state.find_banned_holder(group)
 
 
-class RefreshScheduleForm(GroupRequestForm):
-    """The form for a group's refresh schedule. An empty `every_days` disables the schedule."""
-
-    every_days = forms.IntegerField(
-        label="Interval (days)",
-        help_text="Leave empty to turn scheduled rotation off.",
-        min_value=1,
-        max_value=365,
-        required=False,
-    )
-    field_order: tuple[str, ...] = ("target_group_id", "every_days")
-
-
 @form_view
 def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Set how often the coordinator automatically requests a Refresh of a group."""
     ctx, vault = require_vault_member(request, vault_id, "mpc_key_group.update")
     groups = groups_with_shares(vault)
-    form, back = RefreshScheduleForm(ctx.post_data, groups), reverse("admin:vault", args=[vault.id])
+    form, back = forms.Form(ctx.post_data), reverse("admin:vault", args=[vault.id])
     title = f"Schedule key share rotation for {vault.name}"
     if not groups:
         return render_obstacle(ctx, KeyChangeContext(ctx, vault).no_key_obstacle(), title=title, back=back)
-    del form.fields["description"]
-    if form.is_valid():
-        group = next(
-            candidate for candidate in groups if str(candidate.id) == form.cleaned_data["target_group_id"]
+    fields = {f"days_{group.id}": group for group in groups}
+    for name, group in fields.items():
+        form.fields[name] = forms.IntegerField(
+            label=f"Interval in days for the {label_for(group.type)} ({group_label(group)})",
+            help_text="Leave empty to turn scheduled rotation off.",
+            initial=group.refresh_every and group.refresh_every.days,
+            min_value=1,
+            max_value=365,
+            required=False,
         )
-        with as_form_errors(form):
-            schedule_refresh(actor=ctx.actor, group=group, every_days=form.cleaned_data["every_days"])
+    merge_edit(request, form)
+    if form.is_valid():
+        with as_form_errors(form), transaction.atomic():
+            for name in form.changed_data:
+                schedule_refresh(actor=ctx.actor, group=fields[name], every_days=form.cleaned_data[name])
             return HttpResponseRedirect(back)
     lead = (
         "The coordinator requests a key share rotation at this interval. Each rotation still needs approval "
@@ -173,7 +170,7 @@ class ReshareForm(RequestForm, OverlapCheckedForm):
     field_order: tuple[str, ...] = ("key_share_holders", "threshold", "accept_overlap", "description")
 
     def __init__(self, data: Any, offer: NodeOffer, group: Group, main: Group | None) -> None:
-        checked = [holder.replacement_id or holder.node_id for holder in group.holders.all()]
+        checked = sorted(holder.replacement_id or holder.node_id for holder in group.holders.all())
         super().__init__(data, offer, checked, initial={"threshold": group.threshold})
         self._main = main if group.type == GroupType.RECOVERY else None
         if self._main is None:
@@ -221,9 +218,11 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         "a holder is new, all of them first pair their nodes in one call.",
         (BACK_UP, ERASE_OLD_SHARES),
     )
+    form = ReshareForm(ctx.post_data, offer, group, state.main)
+    merge_edit(request, form)
     return run_flow(
         ctx,
-        ReshareForm(ctx.post_data, offer, group, state.main),
+        form,
         create,
         guide=guide,
         obstacle=state.find_policy_obstacle(RequestType.RESHARE)

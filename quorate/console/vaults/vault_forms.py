@@ -10,6 +10,7 @@ from django.urls import reverse
 from foundation.app_settings import app_settings
 from quorate.console.actions import see_setup
 from quorate.console.forms.base import MemberContext, as_form_errors, form_view, require_member
+from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
 from quorate.console.forms.holder_fields import (
     NOT_OFFERED,
@@ -21,6 +22,7 @@ from quorate.console.forms.holder_fields import (
     group_label,
     offer_nodes,
 )
+from quorate.console.forms.review import require_review
 from quorate.console.permissions import get_viewer
 from quorate.console.requests.request_actions import RequestForm
 from quorate.console.vaults.group_page import find_group
@@ -166,6 +168,7 @@ def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
         RenameVaultForm(ctx.post_data, initial={"name": vault.name}),
         reverse("admin:vault", args=[vault.id]),
     )
+    merge_edit(request, form)
     if form.is_valid():
         with as_form_errors(form):
             services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
@@ -375,11 +378,12 @@ def delete_group(request: HttpRequest, vault_id: str, group_id: str) -> HttpResp
     form, back = forms.Form(ctx.post_data), reverse("admin:vault_holders", args=[vault.id])
     if group.retired_at is not None:
         return HttpResponseRedirect(back)
+    signing = selectors.signing_groups([each for each in groups_with_shares(vault) if each != group])
+    require_review(request, form, (group.type, group.status, [each.pk for each in signing]))
     if form.is_valid():
         with as_form_errors(form):
             guarded_group_changes.delete_group(actor=ctx.actor, group=group)
             return HttpResponseRedirect(back)
-    signing = selectors.signing_groups([each for each in groups_with_shares(vault) if each != group])
     return ctx.render_form(
         form,
         title=f"Delete a {label_for(group.type)} of {vault.name}",

@@ -4,19 +4,23 @@ import json
 import re
 from collections.abc import Iterator
 from html import unescape
+from io import IOBase
 from typing import Any
+from urllib.parse import urlsplit
 
 from django.apps import apps
 from django.contrib.contenttypes.models import ContentType
 from django.contrib.sessions.models import Session
+from django.core.files import File
 from django.db import connection
 from django.http import HttpResponseBase
 from django.test import Client as Browser
 from django.test.utils import CaptureQueriesContext
-from django.urls import reverse
+from django.urls import resolve, reverse
 from django.utils.html import strip_tags
 
 from foundation.audit.sequencer import append_pending, current_rows
+from quorate.accounts.models import Submission
 from tss.models import TssRequest
 from vaults.models import Group
 
@@ -27,6 +31,8 @@ OF_A_REQUEST = (
 )
 TABS = ("vault", "transfers", "vault_receive", "vault_holders", "vault_policy", "vault_recovery")
 OF_A_VAULT = (*TABS, "vault_addresses", "balances", "vault_statement", "vault_statement_csv")
+_SHOWING_FORMS = {"person", "rename", "time_zone", "owner", "rules", "schedule", "reshare", "edit_webhook"}
+_SHOWING_FORMS |= {"invited_holders", "delete_group", "replace"}
 
 
 def read_page(browser: Browser, name: str, *args: str, query: str = "") -> str:
@@ -44,12 +50,12 @@ def page_urls(request: TssRequest) -> Iterator[str]:
 
 
 def database_snapshot() -> str:
-    """Return every row, except sessions and content types, which Django recreates on demand."""
+    """Return every row, except sessions, content types and the record of submitted forms."""
     append_pending()  # A page that shows audit events does this too.
     rows = {
         model._meta.label: list(model._default_manager.order_by("pk").values())
         for model in apps.get_models()
-        if model not in (Session, ContentType)
+        if model not in (Session, ContentType, Submission)
     }
     return json.dumps(rows, default=repr)
 
@@ -61,7 +67,25 @@ def count_queries(browser: Browser, name: str, *args: str) -> int:
 
 
 def submit_form(browser: Browser, job: str, /, *args: Any, **form: Any) -> HttpResponseBase:
-    return browser.post(reverse(f"desk:{job}", args=args), form)
+    return post_form(browser, reverse(f"desk:{job}", args=args), form)
+
+
+def post_form(browser, url, form, **options):
+    """Submit values from a page that is up to date: a review for `act="send"`, or else the form's page."""
+    if resolve(urlsplit(url).path).url_name in _SHOWING_FORMS and not form.keys() & {"review", "shown"}:
+        form = read_shown(browser.get(url)) | form
+    if form.get("act") == "send" and "review" not in form:
+        form = read_shown(browser.post(url, {**form, "act": ""})) | form
+        for each in form.values():
+            if isinstance(each, IOBase | File):
+                each.seek(0)
+    return browser.post(url, form, **options)
+
+
+def read_shown(response):
+    """Return the hidden fields that tell the next submission what this page has shown."""
+    fields = hidden_fields(response, response.status_code)
+    return {name: fields[name] for name in ("review", "shown") if name in fields}
 
 
 def response_text(answer: Any, status: int = 200) -> str:
@@ -105,6 +129,6 @@ def hidden_fields(response, status=200):
 def open_member(browser, member):
     """Open a member's page, and return a function that submits it with the given fields changed."""
     url = reverse("desk:person", args=[member.pk])
-    shown = hidden_fields(browser.get(url))
-    values = {name: shown[f"initial-{name}"] for name in ("role", "email", "enabled")}
-    return lambda **changes: browser.post(url, shown | values | changes)
+    response = browser.get(url)
+    values = read_shown(response) | response.context["form"].initial
+    return lambda **changes: browser.post(url, values | changes)

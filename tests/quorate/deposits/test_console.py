@@ -18,6 +18,7 @@ from quorate.deposits.evm.ledger import Ledger
 from quorate.deposits.models import Deposit
 from quorate.payments.evm import accounts, balance_cache
 from quorate.payments.models import AddressCounter, Sweep, Transfer
+from tests.quorate.console.browsing import post_form
 from tests.quorate.console.live_server import serve
 from tests.quorate.deposits.recorded import SENDER, allocate, deposit, imitate, record_block, visible_text
 from tests.quorate.deposits.sweeping import Customers, advance
@@ -143,7 +144,8 @@ def test_any_address_is_found_watched_and_paid_from_by_its_index(vault, ada):
     assert "Index 7000 1 USDC on Ethereum" in find()
     url = reverse("desk:pay", args=[vault.pk])
     assert ada.get(f"{url}?from=x").status_code == 404
-    ada.post(
+    post_form(
+        ada,
         f"{url}?from=7000",
         {"to": RECIPIENT, "amount": "1", "asset": "ETH chain 1", "account": 7000, "act": "send"},
     )
@@ -169,7 +171,7 @@ def test_the_form_starts_one_sweep_that_funds_and_empties_the_chosen_addresses(p
     ):
         assert text in visible_text(ada.post(url, fields | changes))
     assert not Sweep.objects.exists()
-    (progress,) = {ada.post(url, fields | {"act": "send"}).url for _ in range(2)}
+    (progress,) = {post_form(ada, url, fields | {"act": "send"}).url for _ in range(2)}
     for _ in range(3):
         customers.step()
     assert "The sweep is finished. It has moved 2000 USDC" in visible_text(ada.get(progress))
@@ -178,7 +180,7 @@ def test_the_form_starts_one_sweep_that_funds_and_empties_the_chosen_addresses(p
     page = visible_text(ada.get(reverse("admin:request", args=[pipeline.newest_request().pk])))
     assert "Move 2,000 USDC to this vault's address 0" in page
 
-    ada.post(url, fields | {"act": "send", "token": "b" * 32, "senders": customers.addresses[2:]})
+    post_form(ada, url, fields | {"act": "send", "token": "b" * 32, "senders": customers.addresses[2:]})
     Member.objects.filter(name="ada").update(role="auditor")
     advance()
     assert "may no longer" in Sweep.objects.latest("created_at").senders.get().skip_reason

@@ -1,6 +1,7 @@
 """A member's view of the address book's pages, and entries to fill them with."""
 
 import re
+from functools import partial
 from html import unescape
 from urllib.parse import urlencode
 
@@ -10,6 +11,7 @@ from django.utils.html import strip_tags
 
 from chains.addresses import evm_checksum_address
 from mpc.encoding import tagged_hash
+from tests.quorate.console.browsing import post_form
 from tests.tss.request_helpers import overwrite_policy
 from tss.documents import parse_policy
 from tss.models import TssRequest
@@ -33,7 +35,7 @@ class Pages:
 
     def visit(self, name, data=None, *, status=200, **query):
         url = reverse(f"desk:{name}", args=[self.coordinator.vault.id])
-        send = self.browser.get if data is None else self.browser.post
+        send = self.browser.get if data is None else partial(post_form, self.browser)
         response = send(f"{url}?{urlencode(query)}", data, follow=True)
         self.html = response.content.decode()
         assert response.status_code == status, self.text

@@ -227,19 +227,6 @@ def test_an_import_is_checked_again_if_the_draft_changes_meanwhile(pages, monkey
     assert address(4) in pages.visit("book")
 
 
-def test_an_outdated_policy_form_does_not_put_old_settings_back(pages):
-    pages.visit("rules")
-    form = {
-        "version": pages.value("version"),
-        "required_approvals": 2,
-        "request_lifetime": 5,
-        "erase_grace": 1,
-    }
-    overwrite_policy(pages.coordinator, required_approvals=3)
-    assert "has changed since you opened the form" in pages.visit("rules", form | {"act": "send"})
-    assert not TssRequest.objects.filter(type="PolicyChange").exists()
-
-
 @pytest.mark.story
 def test_5000_recipients_are_imported_paged_and_searched_with_constant_queries(pages):
     def count_queries():

@@ -15,6 +15,7 @@ from django.utils import timezone
 from quorate.deposits.models import ChainCursor
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.quorate.console.forms.form_urls import urls_of_forms
+from tests.quorate.console.forms.html_forms import Submission
 from tests.tss.request_helpers import overwrite_policy
 from tss.services import cancel_request
 
@@ -86,7 +87,7 @@ class FormFinder(HTMLParser):
 
 def submit(browser, url, form, name, value):
     """Submit the form for real with one awkward value, and undo whatever that changes."""
-    values = form["values"] | ({"act": ["send"]} if form["values"].get("act") == [""] else {})
+    values = form["values"]
     with transaction.atomic():
         if form["kinds"][name] == "file":
             response = browser.post(url, values | {name: SimpleUploadedFile("upload.csv", value)})
@@ -98,6 +99,8 @@ def submit(browser, url, form, name, value):
                 response = browser.post(url, body, content_type="application/x-www-form-urlencoded")
             else:
                 response = browser.get(f"{url.partition('?')[0]}?{body}")
+        if b'name="act" value="send"' in getattr(response, "content", b""):
+            response = Submission(browser, url, {}).continue_with(response).send()
         transaction.set_rollback(True)
     return response
 

@@ -15,7 +15,13 @@ from foundation.audit.sequencer import current_rows
 from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.accounts.models import RecoveryCode
 from quorate.rpc.models import RpcKey
-from tests.quorate.console.browsing import open_member, preview_and_submit, response_text, submit_form
+from tests.quorate.console.browsing import (
+    open_member,
+    post_form,
+    preview_and_submit,
+    response_text,
+    submit_form,
+)
 from tests.quorate.console.conftest import recently_logged_in
 from tests.tss.request_helpers import assign_nodes, create_member, node_ids_of, overwrite_policy
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
@@ -67,9 +73,7 @@ def test_forms_request_a_new_group_and_request_cancel_and_resubmit_a_refresh(
     busy = response_text(submit_form(olga, "refresh", keyed.vault.id, target_group_id=group), 400)
     assert "The Main group has an open request" in busy
 
-    assert (
-        submit_form(olga, "schedule", keyed.vault.id, target_group_id=group, every_days=30).status_code == 302
-    )
+    assert submit_form(olga, "schedule", keyed.vault.id, **{f"days_{group}": 30}).status_code == 302
     assert Group.objects.get(pk=group).refresh_every == timedelta(days=30)
 
     assert submit_form(olga, "cancel", refresh.id).status_code == 302
@@ -88,7 +92,7 @@ def test_a_lost_holder_is_replaced_step_by_step(keyed: SimulatedCoordinator, olg
     lost = keyed.signers[1]
     address = reverse("desk:replace", args=[lost.node_id])
     assert "The old node is still a holder of this group." in response_text(olga.get(address))
-    assert olga.post(address, {"new_tss_node_id": dora.node_id}).status_code == 302
+    assert post_form(olga, address, {"new_tss_node_id": dora.node_id}).status_code == 302
     holder = Holder.objects.get(group=keyed.group, node=lost.node_id)
     assert (holder.status, holder.replacement_id) == ("Changed", dora.node_id)
     page = response_text(olga.get(address))

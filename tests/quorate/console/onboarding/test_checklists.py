@@ -9,7 +9,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from quorate.waas.models import Environment
-from tests.quorate.console.browsing import read_page, text_of
+from tests.quorate.console.browsing import post_form, read_page, text_of
 from tests.quorate.console.conftest import browser_of
 from tests.quorate.console.onboarding.setup_steps import checklist, link_passkey, report
 from tests.tss.real_nodes import CoordinatorWithRealNodes
@@ -187,13 +187,13 @@ def test_a_vault_is_unfrozen_from_the_console(keyed, ann):
     vault_id, own = str(keyed.vault.id), keyed.signers[0]
     create_member(keyed, "olga", "operator")
     olga, form = browser_of("olga"), reverse("desk:unfreeze", args=[vault_id])
-    assert b"This vault is not frozen." in olga.post(form, {"act": "send"}).content
+    assert b"This vault is not frozen." in post_form(olga, form, {"act": "send"}).content
     word = SignedFreeze(vault_id, own.card, time.time_ns() // 1_000_000 - 1000, "").signed_by(own.sign)
     freeze_vault(actor=SYSTEM, node=own.row, word=word)
     assert "ask an operator or an administrator" in read_page(ann, "vault", vault_id)
     assert f'href="{form}"' in read_page(olga, "vault", vault_id)
 
-    assert olga.post(form, {"act": "send"}).status_code == 302
+    assert post_form(olga, form, {"act": "send"}).status_code == 302
     request = TssRequest.objects.get(type="PolicyChange")
     assert f'{request.id}/">Open the request that lifts the freeze' in text_of(ann, "vault", vault_id)
     for signer in keyed.signers[:2]:

@@ -16,7 +16,7 @@ from quorate.dashboard import tasks
 from quorate.dashboard.models import KeyPlan
 from quorate.vault_setup import key_plans
 from quorate.vault_setup.archiving import archive_vault
-from tests.quorate.console.browsing import database_snapshot, submit_form, text_of, words
+from tests.quorate.console.browsing import database_snapshot, post_form, submit_form, text_of, words
 from tests.quorate.console.conftest import browser_of, recently_logged_in
 from tests.quorate.console.onboarding.setup_steps import checklist, link_passkey, report
 from tests.services.smtp import find_link
@@ -176,14 +176,14 @@ def test_changing_the_invited_holders_replaces_the_planned_group(coordinator, ad
     tasks.advance_plans_and_index()
     page = reverse("desk:invited_holders", args=[KeyPlan.objects.get().pk])
     form = {"holders": ",".join((*ADDRESSES[:2], "eve@example.com")), "threshold": 3}
-    (link,) = shown_links(ada.post(page, form))
+    (link,) = shown_links(post_form(ada, page, form))
     tasks.advance_plans_and_index()
     assert not groups()
     pair([*signers[:2], join(link)])
     tasks.advance_plans_and_index()
     group = TssRequest.objects.get().target_group
     assert ({each.name for each in group.holders.all()}, group.threshold) == ({"ben", "cleo", "eve"}, 3)
-    assert b"an open request for its key" in ada.post(page, form).content
+    assert b"an open request for its key" in post_form(ada, page, form).content
 
 
 @pytest.mark.parametrize("problem", ["is disabled", "become an auditor", "no longer an administrator"])
@@ -222,7 +222,7 @@ def test_a_node_that_joined_with_a_misdirected_invitation_can_be_left_out(coordi
     tasks.advance_plans_and_index()
     page = reverse("desk:invitation", args=[stranger.row.owner_id])
     assert b"A node has already joined" in ada.post(page, {"act": "revoke"}, follow=True).content
-    ada.post(reverse("desk:owner", args=[stranger.node_id]), {"owner": ""})
+    post_form(ada, reverse("desk:owner", args=[stranger.node_id]), {"owner": ""})
     tasks.advance_plans_and_index()
     assert not groups()
     real = add_node_from_checklist(ada, "Create a new link", "ben")

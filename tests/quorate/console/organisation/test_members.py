@@ -36,21 +36,21 @@ def test_an_old_page_undoes_nothing(coordinator, ada, carl):
     assert "Somebody else" not in list_members(ada, coordinator)
     assert save(email="carl@example.com").status_code == 302
     assert stored(carl) == ("auditor", "carl@example.com", False)
-    assert "Somebody else has changed this member too" in list_members(ada, coordinator)
+    assert "Somebody else has changed “Account enabled” to “no” meanwhile" in list_members(ada, coordinator)
 
 
 def test_a_field_that_somebody_else_has_changed_is_replaced_only_on_the_second_submission(ada, carl):
     save = open_member(ada, carl)
     vaults.change_role(actor=SYSTEM, member=carl, role="auditor")
     refused = save(role="operator", email="carl@example.com")
-    assert "Somebody else has changed this to “auditor”" in words(refused, 400)
+    assert "Somebody else has changed “Role” to “Auditor" in words(refused, 400)
     assert stored(carl) == ("auditor", "", True)
     assert save(**hidden_fields(refused, 400), role="operator", email="carl@example.com").status_code == 302
     assert stored(carl) == ("operator", "carl@example.com", True)
 
 
 def test_a_submission_that_does_not_say_what_it_showed_is_refused(ada, carl):
-    assert "out of date" in words(submit_form(ada, "person", carl.pk, role="admin", enabled="on"), 400)
+    assert "out of date" in words(submit_form(ada, "person", carl.pk, role="admin", shown=""), 400)
     assert stored(carl) == ("approver", "", True)
 
 

@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
 from quorate.console.templatetags.quorate import plain
+from tests.quorate.console.browsing import post_form
 from tests.quorate.console.conftest import browser_of
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM
@@ -21,7 +22,9 @@ LATE = datetime(2026, 3, 31, 22, 30, tzinfo=UTC)
 
 
 def choose(browser, coordinator, name):
-    return browser.post(reverse("desk:time_zone", args=[coordinator.organisation.pk]), {"time_zone": name})
+    return post_form(
+        browser, reverse("desk:time_zone", args=[coordinator.organisation.pk]), {"time_zone": name}
+    )
 
 
 def read(browser, name, *ids, **query):

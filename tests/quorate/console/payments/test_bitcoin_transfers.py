@@ -75,11 +75,11 @@ def test_a_deposit_appears_on_every_page(bitcoin, olga, monkeypatch):
     (row,) = exported(olga, bitcoin.pipeline.coordinator)
     assert (row["amount deposited"], row["address"], row["address id"]) == ("1.5", address, "c-7")
     assert post(bitcoin, olga, "first_free_index", index=2000).status_code == 403
-    for reviewed in ("", "[4]"):
-        review = post(bitcoin, olga, "rescan", from_block=3, act=reviewed)
+    for reviewed in ({}, hidden_fields(post(bitcoin, olga, "rescan", from_block=4))):
+        review = post(bitcoin, olga, "rescan", from_block=3, **reviewed)
         assert "will read 7 blocks, from 3 to 9" in words(review)
     assert bitcoin.total("rescan") is None
-    shown = words(olga.get(post(bitcoin, olga, "rescan", from_block=3, act=review.context["act"]).url))
+    shown = words(olga.get(post(bitcoin, olga, "rescan", from_block=3, **hidden_fields(review)).url))
     assert "A rescan is at block 3 of 9. It first fetches 2 more block headers" in shown
     assert "Cancel the rescan" in shown
     assert "Cancel the rescan" not in words(olga.get(post(bitcoin, olga, "cancel_rescan").url))

@@ -4,7 +4,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from tests.quorate.console.browsing import page, words
+from tests.quorate.console.browsing import page, post_form, words
 from tests.quorate.console.health_tiles import health_tiles
 from tests.signers.world import now_ms
 from tests.tss.history.sides import BATCH, fork_policy, lost_changes, report_version, upload
@@ -27,16 +27,16 @@ def submit_and_approve(client, coordinator, name):
     assert form in page(client, "vault", coordinator.vault.id).text
     assert client.get(form).status_code == 200
     assert "This cannot be undone" in client.post(form).text
-    assert client.post(form, {"act": "send"}).status_code == 302
+    assert post_form(client, form, {"act": "send"}).status_code == 302
     request = TssRequest.objects.get(type="PolicyChange", state="AwaitingApproval")
-    assert client.post(form, {"act": "send"}).url == reverse("admin:request", args=[request.id])
+    assert post_form(client, form, {"act": "send"}).url == reverse("admin:request", args=[request.id])
     assert "Open the request" in overview(client, coordinator)
     assert "request that lifts the freeze" not in overview(client, coordinator)
     approved = coordinator.approve(request)
     assert reload_request(request).state == "Approved"
     assert "✓ Holders approve (complete)" in words(page(client, "request", request.id))
     coordinator.start_job(approved)
-    assert client.post(form, {"act": "send"}).url == reverse("admin:vault", args=[coordinator.vault.id])
+    assert post_form(client, form, {"act": "send"}).url == reverse("admin:vault", args=[coordinator.vault.id])
     page(client, "vault", coordinator.vault.id)  # This shows the message of the redirect.
     advice = "Make new backups of the nodes and the database" in words(page(client, "request", request.id))
     assert advice == (name == "prove_history")
@@ -115,17 +115,17 @@ def test_a_freeze_is_lifted_only_after_the_settlement(keyed, olga):
     freeze_vault(actor=SYSTEM, node=signer.row, word=word)
     form = reverse("desk:unfreeze", args=[keyed.vault.id])
     assert "Settle the conflict first" in overview(olga, keyed)
-    assert "Then lift the freeze" in olga.post(form, {"act": "send"}).text
+    assert "Then lift the freeze" in post_form(olga, form, {"act": "send"}).text
     submit_and_approve(olga, keyed, "settle_conflict")
     assert "This vault is frozen" in overview(olga, keyed)
-    assert olga.post(form, {"act": "send"}).status_code == 302
+    assert post_form(olga, form, {"act": "send"}).status_code == 302
     assert "request that lifts the freeze" in overview(olga, keyed)
 
 
 def test_an_operator_lets_a_recovery_group_decide_the_switch(keyed, recovery_group, unproved, olga):
     form = reverse("desk:prove_history", args=[keyed.vault.id])
     assert "The Recovery group of Erin, Frida, Holder C" in words(olga.get(form))
-    olga.post(form, {"group": str(recovery_group.pk), "act": "send"})
+    post_form(olga, form, {"group": str(recovery_group.pk), "act": "send"})
     request = TssRequest.objects.get(type="PolicyChange")
     assert (request.source_group, intent(request).rule_type) == (recovery_group, "Recovery")
     assert "A Recovery group decides this" in words(page(olga, "request", request.pk))
