@@ -68,7 +68,7 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     merge_edit(request, form)
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form), transaction.atomic():
-            saved = _save_changes(ctx, member, form)
+            _save_changes(ctx, member, form)
             if request.POST.get("act") == "code":
                 require_exclusive_user(ctx, user)
                 code = recovery.create_recovery_code(actor=ctx.actor, user=user)
@@ -90,8 +90,8 @@ def _read_fields(member: Member) -> dict[str, Any]:
     return {"role": member.role, "email": member.user.email, "enabled": member.user.is_active}
 
 
-def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> Member:
-    """Save what the form has changed in the caller's transaction, and return the member as it is now."""
+def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> None:
+    """Save what the form has changed, in the caller's transaction."""
     # Without this lock, two administrators could demote each other at the same moment.
     Organisation.objects.select_for_update(no_key=True).get(pk=member.organisation_id)
     recovery.lock_user(member.user_id)
@@ -106,7 +106,6 @@ def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> M
     if "enabled" in changes:
         require_exclusive_user(ctx, user)
         services.set_enabled(actor=ctx.actor, user=user, enabled=changes["enabled"])
-    return member
 
 
 def _check_not_last_administrator(member: Member) -> None:

@@ -12,7 +12,7 @@ from quorate.console.forms.guided_flow import render_obstacle
 from quorate.console.forms.holder_fields import HoldersForm, create_chosen_group, offer_nodes
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
 from quorate.console.vaults.key_change_context import load_key_change_context
-from quorate.console.vaults.vault_forms import find_running_setup, require_vault_member
+from quorate.console.vaults.vault_forms import find_first_key_obstacle, require_vault_member
 from tss.api.key_import import KeyImportBody
 from tss.models import RequestType, TssRequest
 from vaults.errors import invalid
@@ -81,7 +81,8 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id)
     command = f"{app_settings.SIGNER_COMMAND} import bring {vault.id} --curve secp256k1"
     title, back = f"Import a private key into {vault.name}", reverse("admin:vault", args=[vault.id])
-    if obstacle := find_running_setup(vault):
+    state = load_key_change_context(ctx, vault)
+    if obstacle := find_first_key_obstacle(state):
         return render_obstacle(ctx, obstacle, title=title, back=back)
 
     def create(values: dict[str, Any]) -> TssRequest:
@@ -97,7 +98,7 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
 
     return preview_or_submit(
         ctx,
-        ImportKeyForm(ctx.post_data, offer_nodes(ctx, load_key_change_context(ctx, vault).explain_exclusion)),
+        ImportKeyForm(ctx.post_data, offer_nodes(ctx, state.explain_exclusion)),
         create,
         title=title,
         lead="Anyone who has the private key today can still use it after the import. One holder loads the "

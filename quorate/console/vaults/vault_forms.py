@@ -188,8 +188,7 @@ def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
         form,
         _keygen_request_factory(ctx, form, vault.name),
         guide=_KEYGEN_GUIDE,
-        obstacle=_find_existing_key(state)
-        or find_running_setup(vault)
+        obstacle=find_first_key_obstacle(state)
         or state.find_policy_obstacle(RequestType.KEY_GEN)
         or _find_too_few_holders(offer, state.policy.required_approvals),
         left_out=offer.left_out,
@@ -198,24 +197,19 @@ def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-def _find_existing_key(state: KeyChangeContext) -> Obstacle | None:
-    """Return the obstacle if the vault has a key, or an unfinished request for one."""
+def find_first_key_obstacle(state: KeyChangeContext) -> Obstacle | None:
+    """Return the obstacle if the vault has a key, an unfinished request for one, or a running set-up."""
     if state.main is not None:
         return Obstacle(
             "This vault already has its key.", (state.link("See its holders", "admin:vault_holders"),)
         )
     if state.unfinished:
         return state.find_busy_obstacle(state.unfinished[0].target_group, RequestType.KEY_GEN)
-    return None
-
-
-def find_running_setup(vault: Vault) -> Obstacle | None:
-    """Return the obstacle if a set-up is waiting for the holders whom an administrator has chosen."""
     text = (
         "An administrator is setting up this vault, and its key will be requested when the invited holders "
         "have paired. To use other holders, an administrator first changes or cancels the set-up."
     )
-    return Obstacle(text, (see_setup(),)) if is_planned(vault) else None
+    return Obstacle(text, (see_setup(),)) if is_planned(state.vault) else None
 
 
 def _keygen_request_factory(

@@ -23,7 +23,7 @@ from quorate.deposits.models import AddressBalance, ChainCursor, Rate, VaultScan
 from quorate.payments.evm import addresses
 from quorate.rpc.rpc_keys import create_key
 from quorate.vault_setup import archiving, key_plans
-from quorate.webhooks.services import create_endpoint
+from quorate.webhooks.services import create_endpoint, update_endpoint
 from tests.quorate.bitcoin.conftest import NETWORK, PAYEE, bitcoin
 from tests.quorate.console.browsing import database_snapshot, words
 from tests.quorate.console.conftest import recently_logged_in
@@ -159,7 +159,13 @@ case("retire_node")(lambda world, ada: Case(node_ids_of(*world.coordinator.join(
 case("invitation")(lambda world, ada: Case([create_member(world.coordinator, "cy").pk], outcome=ADDED))
 case("edit_webhook")(lambda world, ada: Case([endpoint(ada).pk], {"description": "A"}, {"description": "B"}))
 case("webhook")(lambda world, ada: Case([endpoint(ada).pk], button="Send test event", outcome=ADDED))
+case("rotate_webhook_secret")(lambda world, ada: Case([endpoint(ada).pk]))
 case("replace_transfer")(lambda world, ada: Case([world.broadcast().pk]))
+
+
+@case("delete_webhook")
+def _(world, ada):
+    return Case([update_endpoint(actor=SYSTEM, endpoint=endpoint(ada), status="STATUS_INACTIVE").pk])
 
 
 @case("book_presets")
@@ -558,7 +564,7 @@ def test_a_form_acts_once_and_an_old_page_does_nothing_unseen(name, world, build
     elif form.change:
         form.change()
     before, response = database_snapshot(), bobs.send()
-    assert response.status_code in ((200, 302) if form.outcome == ADDED else (302, 400))
+    assert response.status_code in ((200, 302) if form.outcome == ADDED else (302, 400, 404))
     assert (database_snapshot() != before) == (form.outcome == ADDED)
     if form.outcome == REVIEWED:
         assert "something has changed since your review" in words(response, 400)
