@@ -79,6 +79,11 @@ def refuse_on_error() -> Iterator[None]:
         raise RefusalError("internal_error", message) from error
 
 
+def name_state(state: str) -> str:
+    """Return the words for a state that the coordinator reports."""
+    return {"Unsatisfiable": "no longer possible", "AwaitingApproval": "awaiting approval"}.get(state, state)
+
+
 def format_utc(milliseconds: int) -> str:
     """Format a Unix time in milliseconds as a readable date and time in UTC."""
     return f"{format_unix_seconds(milliseconds // 1000)} UTC"

@@ -25,7 +25,12 @@ class AutomaticBackups:
 
     @property
     def has_password(self) -> bool:
-        return self.password_file.exists() or bool(self._store.setting(_SETTING))
+        return self.password_file.exists() or bool(self.sealed_password)
+
+    @property
+    def sealed_password(self) -> str:
+        """Return the encrypted password in hex, or "" if the store has none."""
+        return self._store.setting(_SETTING)
 
     @property
     def is_confirmed(self) -> bool:
@@ -34,7 +39,7 @@ class AutomaticBackups:
 
     def password(self) -> UnlockSecret:
         """Return the password. Raises NodeError if there is none."""
-        sealed = bytes.fromhex(self._store.setting(_SETTING))
+        sealed = bytes.fromhex(self.sealed_password)
         if self.password_file.exists() or not sealed:
             return encryption.read_password_file(self.password_file, new=True)
         return UnlockSecret(encryption.PASSWORD, self._data_key.open(self._associated_data, sealed))

@@ -18,7 +18,7 @@ from signers.backups.contents import BackupContents, BackupPart, SavedShare
 from signers.backups.file_format import BackupFile, BackupLabel, BackupSet
 from signers.backups.retention import LOST_PERIOD
 from signers.backups.saved_copy import SavedCopy
-from signers.backups.snapshot import take_snapshot
+from signers.backups.snapshot import take_snapshot, vault_sets
 from signers.checks.rules.local_policy import POLICY_FILE
 from signers.checks.share_sets import retired_shares
 from signers.errors import NodeError, format_utc
@@ -94,7 +94,8 @@ def run_restore_test(
     """Restore a temporary copy of `node` from `backup`, compare their shares, and delete the copy.
 
     Only a successful test is recorded. Raises NodeError, with the code `backup_superseded` if the node has a
-    share that the backup lacks. The test of a file that `is_new_kit` says nothing about older copies.
+    share that the backup lacks, and `backup_newer` the other way round. The test of a file that `is_new_kit`
+    says nothing about older copies.
     """
     if backup.label.node_id != node.identity.node_id:
         raise NodeError(
@@ -114,11 +115,19 @@ def run_restore_test(
     ):
         missing = _find_missing_share(current.live_shares(), restored.shares())
         lacks_activated = any(each not in restored.activated for each in current.activated)
+    for share in vault_sets(backup.sets()):
+        if all(each.epoch < share.epoch for each in node.store.shares.of_group(share.group_id)):
+            vault = node.store.vault_names.label(share.vault_id)
+            raise NodeError(
+                "backup_newer",
+                f"{backup.name} is NEWER than this node, so keep it: it has the {share.role} share of epoch"
+                f" {share.epoch} in vault {vault}, which this node lacks",
+            )
     if missing is not None:
         raise NodeError(
             "backup_superseded",
             f"{backup.name} lacks the {missing.role} share of epoch {missing.epoch} in vault"
-            f" {missing.vault_id}, which this node has: make a new backup",
+            f" {node.store.vault_names.with_id(missing.vault_id)}, which this node has: make a new backup",
         )
     if lacks_activated:
         raise NodeError(

@@ -12,6 +12,7 @@ from mpc.encoding import tagged_hash
 from signers.backups.file_format import BackupFile
 from signers.backups.retention import may_be_live
 from signers.backups.snapshot import vault_sets
+from signers.checks.holders.holdings import list_missed_shares
 from signers.errors import NodeError
 from signers.store.backup_records import (
     BACKUP,
@@ -63,6 +64,28 @@ class SavedCopy:
     @property
     def is_outdated(self) -> bool:
         return bool(self.hash_shares()) and not self.place
+
+    @property
+    def missed(self) -> str:
+        """Return a warning if the node knows of shares that are later than its own, and so than its kits'."""
+        missed = ", and ".join(list_missed_shares(self._store))
+        return missed and (
+            f"Your key share is OUTDATED, and so is every kit of it: your node has {missed}. Keep all your"
+            " kits, and ask your administrator to press Rotate key shares."
+        )
+
+    @property
+    def warning(self) -> str:
+        """Return a warning if no confirmed copy has the newest shares that the node knows of, or else ""."""
+        if (missed := self.missed) or not self.is_outdated:
+            return missed
+        held = {parse_certificate(x.certificate).hash().hex() for x in self._store.shares.to_back_up()}
+        if self.mirror[0] and held.issubset(load_event_sets(self._store, BACKUP)):
+            return ""
+        return (
+            "Your current key shares have no confirmed copy away from this computer. Keep your old backup"
+            " until every holder has saved a new one."
+        )
 
     @property
     def is_obsolete(self) -> bool:

@@ -69,6 +69,7 @@ def _load_for_type(store: NodeStore, intent: Intent) -> VaultContext:
     if intent.type == POLICY_CHANGE:
         freezes = store.freezes.active(intent.vault_id)
         lifts_freeze = any(freeze.is_lifted_by(intent) for freeze in freezes)
+        lifts_freeze |= bool(intent.lifts) and store.history.has(intent.digest().hex())
         anchor = store.anchors.unauthenticated(intent.vault_id) if intent.is_switch else None
         return VaultContext(
             lifts_freeze=lifts_freeze,

@@ -28,7 +28,7 @@ from signers.checks.rules.local_policy import (
     LocalRule,
 )
 from signers.checks.rules.rule_refusals import NOT_NOW
-from signers.errors import RefusalError, format_utc
+from signers.errors import RefusalError, format_utc, name_state
 from signers.store.tables.requests import CODE, OPERATOR, RULE
 from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE
 from wire.codec.fields import WireError
@@ -109,7 +109,7 @@ def check_not_ended(final_state: str, exclusions: Exclusions, own_id: str) -> No
         vote_counting.check_no_veto(exclusions, own_id)
         raise RefusalError(
             ALREADY_ENDED,
-            f"this request has ended ({final_state}) and cannot run again: create a new request",
+            f"this request has ended ({name_state(final_state)}) and cannot run again: create a new request",
         )
 
 

@@ -8,7 +8,7 @@ import click
 
 from chains.address_types import ADDRESS_TYPES, COSMOS_PREFIX
 from signers.cli.arguments import vault_argument
-from signers.cli.context import CliContext, pass_context
+from signers.cli.context import CliContext, await_first_key, pass_context
 from signers.errors import NodeError, format_utc
 from signers.store.store import NodeStore
 from wire.address_list import DEFAULT_COUNT, MAX_COUNT, AddressQuery, list_addresses
@@ -50,6 +50,7 @@ def addresses(context: CliContext, /, vault: str, as_json: bool, attest: bool, *
     The addresses are derived from the root keys in this node's own store.
     """
     with context.unlock_node() as node:
+        await_first_key(node.store, vault)
         anchor_record = node.store.anchors.get(vault, node.data_key)
         exported_at = node.store.anchors.exported().get(vault)
         attested = {"attested": _build_attestation(node.store, vault)} if attest else {}

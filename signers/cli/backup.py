@@ -91,11 +91,11 @@ def drill(context: CliContext, path: Path, backup_password_file: Path | None) ->
         backup_restore.run_restore_test(node, backup_file, read_backup_password(backup_password_file))
         _notify_coordinator(node)
         copy = SavedCopy(node.store)
-        is_unsaved = copy.is_outdated and not copy.mirror[0]
+        is_unsaved, missed = copy.is_outdated and not copy.mirror[0], copy.missed
     click.echo(f"The restore test passed: a node restored from {path.name} has the same keys as this node.")
     _print_summary(backup_file)
-    if is_unsaved:
-        click.echo(_CONFIRM_HINT)
+    if missed or is_unsaved:
+        click.echo(missed or _CONFIRM_HINT)
 
 
 @backup.command()
@@ -118,7 +118,8 @@ def confirm(context: CliContext, place: str, folder: Path | None) -> None:
         else:
             SavedCopy(node.store).confirm(place)
         _notify_coordinator(node)
-    click.echo(f"Every automatic backup in {folder} counts as saved." if folder else "Your shares are saved.")
+        outcome = SavedCopy(node.store).missed or "Your shares are saved."
+    click.echo(f"Every automatic backup in {folder} counts as saved." if folder else outcome)
 
 
 @backup.command()

@@ -2,9 +2,11 @@
 
 import logging
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from itertools import count
 from pathlib import Path
 from typing import NoReturn
 
@@ -20,6 +22,9 @@ from signers.store.engine.encryption import KEY_FILE, UnlockSecret
 from signers.store.engine.opening import DATABASE_FILE
 from signers.store.store import NodeStore
 from signers.workflow.node import SignerNode, open_store
+
+# A list is useful without a new vault, so it waits less.
+_FIRST_KEY_WAIT_S, _LIST_WAIT_S = 300, 15
 
 
 @dataclass(frozen=True)
@@ -154,6 +159,23 @@ class ErrorReportingGroup(click.Group):
             return super().invoke(ctx)
         except NodeError as error:
             _exit_with_error(error)
+
+
+def await_first_key(store: NodeStore, vault_id: str = "") -> None:
+    """Wait until the running node has stored the certificate of a new vault, or of all new vaults.
+
+    The coordinator reports Success as soon as it has the certificate, which reaches a busy node later. Every
+    holder has activated its share by then, so the node knows what to wait for.
+    """
+    give_up_at = time.monotonic() + (_FIRST_KEY_WAIT_S if vault_id else _LIST_WAIT_S)
+    for turn in count():
+        new = {each.vault_id for each in store.shares.undecided()} - {*store.anchors.vault_ids()}
+        is_awaited = any(vault_id in ("", each) and store.sessions.running_in_vault(each) for each in new)
+        if not is_awaited or time.monotonic() > give_up_at:
+            return
+        if not turn:
+            click.echo("Waiting for the running node to finish a new key ...", err=True)
+        time.sleep(0.1)
 
 
 def ask_password(prompt: str, *, new: bool = False) -> UnlockSecret:

@@ -23,8 +23,9 @@ def list_erasures(context: CliContext) -> None:
     with context.open_node_store() as store:
         shares = retired_shares.list_retired(store)
         paused = (each for each in store.anchors.vault_ids() if retired_shares.is_paused(store, each))
-        lines = [f"vault {each}: Erasures are paused." for each in paused]
-        lines += [f"vault {each.record.vault_id}: {each.describe(store)}" for each in shares]
+        title = store.vault_names.with_id
+        lines = [f"vault {title(each)}: Erasures are paused." for each in paused]
+        lines += [f"vault {title(each.record.vault_id)}: {each.describe(store)}" for each in shares]
         lines += [f"ALERT: {text}" for text in retired_shares.map_alerts(store, shares).values()]
     click.echo("\n".join(map(sanitize, lines)) or "This node has no retired shares.")
 

@@ -30,7 +30,7 @@ def list_changes(context: CliContext) -> None:
         if restored := governance_status.restore_status(store):
             click.echo(restored)
         for anchor in (record.anchor for record in store.anchors.all()):
-            click.echo(f"vault {anchor.vault_id}")
+            click.echo(f"vault {store.vault_names.with_id(anchor.vault_id)}")
             click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")
             click.echo(f"    {governance_status.vault_status(store, anchor)}")
             click.echo(f"  history: {governance_status.history_status(store, anchor.vault_id)}")

@@ -10,7 +10,9 @@ import click
 from signers import __version__
 from signers.checks.rules.local_policy import POLICY_FILE, LocalPolicy, LocalRule
 from signers.checks.rules.rule_advice import (
+    describe_daily_use,
     describe_upgrade,
+    explain_suspension,
     find_address_book,
     list_file_warnings,
     list_overlap_warnings,
@@ -140,17 +142,25 @@ def _print_policy(context: CliContext, local_policy: LocalPolicy) -> None:
         vault_books = {anchor.vault_id: find_address_book(store, anchor) for anchor in anchors}
         overlaps = [[*list_overlap_warnings(store, local_policy, rule)] for rule in local_policy.rules]
         names = [[*_describe_names(store, rule, vault_books)] for rule in local_policy.rules]
+        states = [
+            [explain_suspension(store, local_policy, rule), *describe_daily_use(store, rule)]
+            for rule in local_policy.rules
+        ]
+        titles = {vault_id: store.vault_names.with_id(vault_id) for vault_id in vault_books}
     known_vaults = {"*", *vault_books}
     for warning in list_file_warnings(local_policy):
         click.echo(f"WARNING: {warning}.")
     if local_policy.demo:
         click.echo("DEMO POLICY: This node automatically approves requests that a person should review.")
     for position, rule in enumerate(local_policy.rules):
-        scope = f"vaults {', '.join(rule.vaults)}; organisations {', '.join(rule.organisations)}"
+        vaults = ", ".join(titles.get(each, each) for each in rule.vaults)
+        scope = f"vaults {vaults}; organisations {', '.join(rule.organisations)}"
         click.echo(f"rule {position}: {rule.action} for {', '.join(rule.types)}; {scope}; ", nl=False)
         click.echo(f"at least {rule.minimum_threshold} holders needed")
         if rule.names_of_set_limits:
             click.echo(f"  {rule.description}")
+        for line in filter(None, states[position]):
+            click.echo(f"  {line}")
         for line in names[position]:
             click.echo(sanitize(f"    {line}", None))
         if rule.refreshes_per_day:

@@ -5,6 +5,7 @@ from contextlib import suppress
 import click
 
 from product import NODE_PAGE_PORT
+from signers.backups.saved_copy import SavedCopy
 from signers.cli.arguments import vault_argument
 from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import TransportError
@@ -34,7 +35,10 @@ def requests(context: CliContext, show_all: bool) -> None:
         for record in sorted(records, key=lambda record: not request_status.waits_for_holder(store, record)):
             status = request_status.status_line(store, record)
             line = f"{record.request_id or '-':<32}  {record.digest[:16]}  {status}"
-            click.echo(sanitize(line))
+            vault = f"  [vault {store.vault_names.label(record.vault_id)}]" if record.vault_id else ""
+            click.echo(sanitize(line) + sanitize(vault))
+        if warning := SavedCopy(store).warning:
+            click.echo(f"WARNING: {warning}", err=True)
 
 
 @click.command()
@@ -126,8 +130,9 @@ def freeze(context: CliContext, vault: str, reason: str, yes: bool) -> None:
     """
     with context.unlock_node() as node:
         if not yes:
+            name = node.store.vault_names.label(vault)
             click.confirm(
-                "Stop all signing in this vault until the Main group approves a policy change?", abort=True
+                f"Stop all signing in vault {name} until the Main group approves a policy change?", abort=True
             )
         try:
             node.freeze(vault, reason)

@@ -9,8 +9,9 @@ import click
 from mpc.certificate import Certificate
 from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import COBO, ExtendedPublicKey, path_text
+from signers.checks.holders.holdings import list_groups, name_nodes
 from signers.cli.arguments import parse_path_option, vault_argument
-from signers.cli.context import CliContext, pass_context
+from signers.cli.context import CliContext, await_first_key, pass_context
 from signers.errors import format_utc
 from signers.private_key_formats import describe_public_key
 from signers.store.tables.held_keys import HeldRootKey
@@ -51,7 +52,11 @@ def keys(context: CliContext, as_json: bool, path: tuple[int, ...]) -> None:
     The keys come from the certified shares in this node's own store.
     """
     with context.unlock_node() as node:
+        await_first_key(store := node.store)
         held = node.keys()
+        titles = {key.vault_id: store.vault_names.with_id(key.vault_id) for key in held}
+        groups = (item for vault_id in titles for item in list_groups(store, vault_id).items())
+        holders = {group_id: ", ".join(name_nodes(store, group.holders)) for group_id, group in groups}
         exported = node.store.anchors.exported()
     if as_json:
         rows = [
@@ -66,10 +71,11 @@ def keys(context: CliContext, as_json: bool, path: tuple[int, ...]) -> None:
         click.echo(json.dumps(rows))
         return
     for key in held:
-        click.echo(f"vault {key.vault_id}  {key.role} group {key.group_id}")
+        click.echo(f"vault {titles[key.vault_id]}  {key.role} group {key.group_id}")
         click.echo(
             f"  any {key.threshold} of {key.participants}, epoch {key.epoch}, this node has share {key.index}"
         )
+        click.echo(f"  holders: {holders.get(key.group_id, 'unknown')}")
         if key.vault_id in exported:
             click.echo(
                 f"  EXPORTED {format_utc(exported[key.vault_id])}: anyone who has the private key can sign"
@@ -97,6 +103,7 @@ def shares(context: CliContext, as_json: bool) -> None:
     """
     with context.open_node_store() as store:
         records = store.shares.all()
+        titles = {record.vault_id: store.vault_names.with_id(record.vault_id) for record in records}
     rows = [
         {
             "vault_id": record.vault_id,
@@ -120,7 +127,8 @@ def shares(context: CliContext, as_json: bool) -> None:
             if record.erase_at and record.sealed
             else ""
         )
-        click.echo(f"vault {record.vault_id}  {record.role} group {record.group_id}  epoch {record.epoch}")
+        vault = titles[record.vault_id]
+        click.echo(f"vault {vault}  {record.role} group {record.group_id}  epoch {record.epoch}")
         click.echo(f"  {record.state}{erase_note}")
         click.echo(f"  certificate {row['certificate_hash'] or '(none)'}")
 
@@ -169,9 +177,8 @@ def list_quarantines(context: CliContext) -> None:
     """
     with context.open_node_store() as store:
         for entry in store.shares.quarantines():
-            click.echo(
-                f"vault {entry.vault_id}  {entry.role}, epoch {entry.epoch}, since {format_utc(entry.since)}"
-            )
+            vault = store.vault_names.with_id(entry.vault_id)
+            click.echo(f"vault {vault}  {entry.role}, epoch {entry.epoch}, since {format_utc(entry.since)}")
             click.echo(f"  {entry.code}: {entry.message}")
 
 

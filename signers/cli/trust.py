@@ -5,8 +5,10 @@ from pathlib import Path
 
 import click
 
+from signers.backups.saved_copy import SavedCopy
+from signers.checks.holders.holdings import describe_holders, describe_roles
 from signers.cli.arguments import vault_argument
-from signers.cli.context import CliContext, pass_context
+from signers.cli.context import CliContext, await_first_key, pass_context
 from signers.coordinator.responses import ListedPeer
 from signers.errors import NodeError, sanitize
 from signers.input_files import read_json
@@ -33,7 +35,11 @@ _INTRODUCTION_NOTICE = (
     nargs=-1,
     help="A node ID, or a file with a node's card (its card.json, or the output of `info --json`).",
 )
-@click.option("--label", default="", help="Your name for the node. Default: the name of the card file.")
+@click.option(
+    "--label",
+    default="",
+    help="Your name for the node. Default: the name of the card file, or of the folder of a card.json.",
+)
 @click.option(
     "--checked-how", help="How you compared the fingerprints, such as 'by telephone'. Required with a TARGET."
 )
@@ -65,7 +71,7 @@ def pin(
         raise click.UsageError("Use --checked-how to record how you compared the fingerprints.")
     if label and len(targets) > 1:
         raise click.UsageError("--label can be used with only one TARGET.")
-    peers = [(_parse_target(target, kind), label or Path(target).name.split(".")[0]) for target in targets]
+    peers = [(peer := _parse_target(each, kind), label or _find_label(each) or peer[0]) for each in targets]
     with context.unlock_node() as node:
         if any(peer[0] == node.identity.node_id for peer, _ in peers):
             raise NodeError("own_node", "a node cannot pin itself")
@@ -80,6 +86,12 @@ def pin(
             click.echo(Fingerprint.from_keys(signing_key, encryption_key).format())
     if introduces:
         click.echo(_INTRODUCTION_NOTICE)
+
+
+def _find_label(target: str) -> str:
+    """Return the name in a card's path, or "" if the path has only names that every node uses."""
+    names = Path(target).name.split(".")[0], Path(target).parent.name
+    return next((name for name in names if name not in ("card", "node", "..")), "")
 
 
 def _pin_interactively(context: CliContext, checked_how: str | None) -> None:
@@ -155,16 +167,17 @@ def pins(context: CliContext) -> None:
     """
     with context.open_node_store() as store:
         pinned = {entry.node_id: entry for entry in store.pins.all()}
+        roles = describe_roles(store)
         for entry in pinned.values():
             how = f"{RUN_BY[entry.kind]}; checked: {entry.checked_how}; by {entry.pinned_by}"
-            click.echo(f"{entry.node_id}  {entry.label}  ({how})")
+            click.echo(f"{entry.node_id}  {entry.label}  ({how})  {roles[entry.node_id]}")
         for node_id, introducers in store.introductions.introducers_by_node().items():
             if node_id not in pinned:
                 names = ", ".join(
                     pinned[introducer].label if introducer in pinned else introducer
                     for introducer in introducers
                 )
-                click.echo(sanitize(f"{node_id}  NOT PINNED  (compared by {names})"))
+                click.echo(sanitize(f"{node_id}  NOT PINNED  (compared by {names})  {roles[node_id]}"))
 
 
 @click.group()
@@ -184,6 +197,7 @@ def export_anchor(context: CliContext, vault: str) -> None:
     The fingerprint to compare is printed on stderr.
     """
     with context.unlock_node() as node:
+        await_first_key(node.store, vault)
         vault_anchor = node.anchor(vault)
     click.echo(vault_anchor.encode().decode())
     click.echo("Compare this anchor fingerprint with the holder who pins the trust anchor:", err=True)
@@ -241,17 +255,38 @@ def pin_anchor(context: CliContext, file: Path, checked_how: str) -> None:
     _print_anchor(anchor)
 
 
+@anchor.command("name")
+@vault_argument
+@click.argument("name", help="Your name for the vault, which no other vault on this node may have.")
+@pass_context
+def name_vault(context: CliContext, vault: str, name: str) -> None:
+    """Give VAULT the NAME that this node shows for it.
+
+    The node never takes a name from the coordinator. Check the vault's addresses or holders first.
+    """
+    with context.unlock_node() as node:
+        await_first_key(node.store, vault)
+        node.store.vault_names.set(node.anchor(vault).vault_id, name)
+        click.echo(f"Named vault {node.store.vault_names.with_id(vault)}.")
+
+
 @anchor.command("list")
 @pass_context
 def list_anchors(context: CliContext) -> None:
-    """List the vaults that this node knows.
+    """List the vaults that this node knows, with their holders.
 
     Needs no password.
     """
     with context.open_node_store() as store:
+        await_first_key(store)
         for record in store.anchors.all():
-            click.echo(f"vault {record.anchor.vault_id}  {_describe_origin(record)}")
+            vault_id = record.anchor.vault_id
+            click.echo(f"vault {store.vault_names.with_id(vault_id)}  {_describe_origin(record)}")
+            for line in describe_holders(store, vault_id):
+                click.echo(f"  {line}")
             _print_anchor(record.anchor)
+        if warning := SavedCopy(store).warning:
+            click.echo(f"WARNING: {warning}", err=True)
 
 
 def _describe_origin(record: AnchorRecord) -> str:

@@ -4,8 +4,9 @@ import click
 
 from signers.checks.governance import seen_policies
 from signers.cli.arguments import parse_id_argument, vault_argument
-from signers.cli.context import CliContext, pass_context
+from signers.cli.context import CliContext, await_first_key, pass_context
 from signers.errors import NodeError, sanitize
+from signers.store.store import NodeStore
 from signers.workflow.history.policy_description import PolicyDescription, describe_policy
 
 
@@ -23,12 +24,13 @@ def show(context: CliContext, vault: str | None) -> None:
     Needs no password.
     """
     with context.open_node_store() as store:
+        await_first_key(store, vault or "")
         anchors = [each.anchor for each in store.anchors.all() if vault in (None, each.anchor.vault_id)]
         if vault and not anchors:
             raise NodeError("unknown_vault", f"this node does not know vault {vault}")
         for anchor in anchors:
             try:
-                _print(description := describe_policy(store, anchor))
+                _print(store, description := describe_policy(store, anchor))
             except NodeError as error:
                 if vault:
                     raise
@@ -50,17 +52,17 @@ def confirm(context: CliContext, vault: str, yes: bool) -> None:
     Your rules use only the address book entries that you have read.
     """
     with context.unlock_node() as node:
-        _print(description := describe_policy(node.store, node.anchor(vault)))
+        await_first_key(node.store, vault)
+        _print(node.store, description := describe_policy(node.store, node.anchor(vault)))
         if not yes:
             click.confirm("Have you checked every address and every token's decimals?", abort=True)
         seen_policies.record_read(node.store, description.policy, description.shown)
     click.echo("Confirmed. Your rules can use the entries that you have read.")
 
 
-def _print(description: PolicyDescription) -> None:
-    click.echo(
-        sanitize(f"vault {description.policy.vault_id}, policy {description.policy.hash().hex()[:16]}")
-    )
+def _print(store: NodeStore, description: PolicyDescription) -> None:
+    vault = store.vault_names.with_id(description.policy.vault_id)
+    click.echo(sanitize(f"vault {vault}, policy {description.policy.hash().hex()[:16]}"))
     for heading, rows in description.sections.items():
         click.echo(f"  {heading}:")
         for label, value in rows:

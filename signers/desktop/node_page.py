@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from signers import __version__
@@ -90,7 +90,6 @@ class DesktopPage(PageApp):
         except NodeError as error:
             notices.append(f"Your node refuses every request until its rules are fixed: {error.message}.")
         desktop = describe_step(step) | {"notices": [notice for notice in notices if notice]}
-        desktop["needs_backup"] = not step and SavedCopy(self._node.store).is_outdated
         desktop["needs_refresh"] = bool(list_groups_to_refresh(self._node.store))
         desktop["has_obsolete_kit"] = SavedCopy(self._node.store).is_obsolete
         return PageRenderer(session.path_prefix, session.csrf_token, desktop)
@@ -98,7 +97,8 @@ class DesktopPage(PageApp):
     def _run_view(
         self, session: BrowserSession, renderer: PageRenderer, method: str, path: str, form: Mapping[str, str]
     ) -> PageResponse:
-        step = str(renderer.desktop["step"])
+        if step := str(renderer.desktop["step"]):  # The wizard asks for the backup itself.
+            renderer = replace(renderer, alerts=[each for each in renderer.alerts if each[2] != "/backup"])
         match method, path:
             case _ if path.startswith("/setup/"):
                 age = time.time() - self._started_at.get(session.name, 0)
@@ -109,6 +109,7 @@ class DesktopPage(PageApp):
                 path = "/"
             case _, "/join" | "/restore":
                 text = "This computer already has a node, so it cannot join again or restore a backup."
+                text += " If you have restored an outdated kit, the Backup page says what to do."
                 return renderer.message(409, "Already joined", text)
             case "POST", "/quit":
                 return self._controls.quit()

@@ -6,6 +6,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
+from dataclasses import replace
 from functools import partial
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
@@ -145,4 +146,5 @@ def _quit(node_folder: NodeFolder) -> PageResponse:
     QUITTING.set()
     node_folder.stop_standby()
     Timer(1, signal.raise_signal, (signal.SIGINT,)).start()
-    return PageRenderer().render("desktop/stopped.html")
+    policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
+    return replace(PageRenderer().render("desktop/stopped.html"), headers={"Content-Security-Policy": policy})

@@ -10,6 +10,7 @@ from signers.desktop.wizard import describe_step
 from signers.errors import NodeError, refuse_on_error
 from signers.invitation_links import unwrap_link
 from signers.web.app import PageRequest
+from signers.web.form_routes import find_form
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.sessions import BrowserSession, claimed_sessions, split_session_path
 from signers.web.uploads import Upload, parse_body, uploaded_file
@@ -51,6 +52,10 @@ class WelcomePage:
         form = parse_body(request.body, request.upload) if request.method == "POST" else None
         if form is not None and not self.session.has_sent(form):
             return self._renderer.message(403, "Page expired", "Reload the page and try again.")
+        if form and not find_form(path):
+            return self._renderer.message(
+                405, "Action not allowed", "This page does not support that action."
+            )
         if form and path == "/quit":
             return self._quit()
         if path == "/recover":
@@ -68,7 +73,7 @@ class WelcomePage:
             with refuse_on_error():
                 return self._submit(path, form)
         except NodeError as error:
-            return self._renderer.render(template, 400, error=error.message)
+            return replace(self._renderer, typed=form).render(template, 400, error=error.message)
 
     def _recover(self, form: dict[str, str] | None) -> PageResponse:
         # Imported here, so that a running node does not load the code that combines shares.
@@ -76,7 +81,7 @@ class WelcomePage:
 
         self._recovery = self._recovery or OfflineRecovery()
         return self._recovery.respond(
-            replace(self._renderer, desktop={**self._renderer.desktop, "steps": []}), form
+            replace(self._renderer, desktop={**self._renderer.desktop, "steps": []}, typed=form or {}), form
         )
 
     def _submit(self, path: str, form: dict[str, str]) -> PageResponse:

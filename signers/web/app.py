@@ -10,6 +10,7 @@ import hmac
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from signers.errors import NodeError, refuse_on_error
@@ -18,7 +19,8 @@ from signers.web.alerts import list_alerts
 from signers.web.background_calls import NO_ANSWER_YET
 from signers.web.backup_pages import BackupPages
 from signers.web.delivery import PageDelivery
-from signers.web.forms import parse_form
+from signers.web.form_routes import find_form, mac_subject
+from signers.web.forms import parse_form, stale_page_error
 from signers.web.pairing_pages import PairingPages
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.repair_pages import RepairPages
@@ -119,7 +121,11 @@ class PageApp:
                 session = self._sessions.find(session_name, request.headers["Cookie"])
                 if session is None:
                     return self._login_page("/" if request.method == "POST" else target)
-                renderer = replace(self._make_renderer(session), alerts=list_alerts(self._node))
+                renderer = replace(
+                    self._make_renderer(session),
+                    alerts=list_alerts(self._node),
+                    mac_subject=partial(mac_subject, self._node),
+                )
                 return self._route(session, renderer, request, target)
         except NodeError as error:  # For example a full disk, a wrong clock or an unreachable coordinator.
             if error.code == NO_ANSWER_YET and request.method == "GET":
@@ -159,15 +165,42 @@ class PageApp:
         path, _, query = target.partition("?")
         is_post = request.method == "POST"
         form = parse_body(request.body, request.upload) if is_post else parse_form(query)
-        if is_post and not session.has_sent(form):
+        if not is_post:
+            return self._run_view(session, renderer, request.method, path, form)
+        if not session.has_sent(form):
             return renderer.message(403, "Page expired", "Reload the page and try again.")
-        if is_post and path == "/log-out":
+        if path == "/log-out":
             self._sessions.delete(session)
             return renderer.redirect("/")
-        if is_post and path == "/log-out-all":
+        if path == "/log-out-all":
             self._sessions.delete_all()
             return renderer.redirect("/")
-        return self._run_view(session, renderer, request.method, path, form)
+        return self._submit(session, renderer, path, form)
+
+    def _submit(
+        self, session: BrowserSession, renderer: PageRenderer, path: str, form: Mapping[str, str]
+    ) -> PageResponse:
+        """Run a form's view, unless the form is a repetition or its subject has changed (form_routes.py)."""
+        if (route := find_form(path)) is None:
+            return renderer.message(405, "Action not allowed", "This page does not support that action.")
+        is_single_use = "once" in form and not route.reads
+        if is_single_use and self._sessions.is_done(path, form):
+            return renderer.message(200, "Already done", "You have sent this form before, so it did nothing.")
+        try:
+            if "seen" in form and form["seen"] != mac_subject(self._node, path, form):
+                raise stale_page_error()
+            response = self._run_view(session, replace(renderer, typed=form), "POST", path, form)
+        except NodeError as error:
+            if error.code == NO_ANSWER_YET:
+                raise
+            refused = replace(renderer, typed=form, refusal=error.message)
+            page = self._run_view(session, refused, "GET", route.page, {})
+            if page.status != 200:
+                raise
+            return replace(page, status=409, headers={})
+        if is_single_use and response.status < 400:
+            self._sessions.mark_done(path, form)
+        return response
 
     def _run_view(
         self, session: BrowserSession, renderer: PageRenderer, method: str, path: str, form: Mapping[str, str]

@@ -30,6 +30,4 @@ def content_hash(*parts: str | bytes) -> str:
 
 def stale_page_error() -> NodeError:
     """Return the error for a form whose content hash no longer matches."""
-    return NodeError(
-        "page_too_old", "the data has changed since the page was loaded: reload the page and compare again"
-    )
+    return NodeError("page_too_old", "the data has changed since the page was loaded: check it again")

@@ -4,8 +4,9 @@ Templates receive plain values and never mark one as safe. Text from outside the
 `sanitize`, which replaces invisible characters and marks that change the writing direction.
 """
 
+import re
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO
@@ -26,6 +27,10 @@ TEMPLATES = Environment(
 )
 TEMPLATES.filters.update(sanitize=sanitize, grouped_code=grouped_code)
 TEMPLATES.filters["format_utc"] = format_utc
+# An error in policy.toml has a path such as rule[1].hours, but the page counts the rules from 1.
+TEMPLATES.filters["name_rules"] = lambda text: re.sub(
+    r"\brule\[(\d{1,6})\]\.(\w+)[\w.\[\]]*", lambda x: f"`{x[2]}` of rule {int(x[1]) + 1}", sanitize(text)
+)
 for _name in TEMPLATES.list_templates():
     TEMPLATES.get_template(_name)
 
@@ -55,12 +60,16 @@ class PageRenderer:
 
     The attributes are empty if the browser is not logged in. `desktop` is what the desktop app adds to every
     page: the step of the wizard, and notices. Each of the `alerts` is a text, with a link's name and path.
+    `typed` has the fields of the form that is being answered, and `refusal` says why it did nothing.
     """
 
     path_prefix: str = ""
     csrf_token: str = ""
     desktop: Mapping[str, object] = field(default_factory=dict)
     alerts: Sequence[tuple[str, str, str]] = ()
+    typed: Mapping[str, str] = field(default_factory=dict)
+    refusal: str = ""
+    mac_subject: Callable[[str, Mapping[str, str]], str] = lambda _path, _fields: ""
 
     def render(self, template: str, status: int = 200, **context: object) -> PageResponse:
         text = TEMPLATES.get_template(template).render(
@@ -69,6 +78,9 @@ class PageRenderer:
             csrf_token=self.csrf_token,
             desktop=self.desktop,
             alerts=self.alerts,
+            typed=self.typed,
+            refusal=self.refusal,
+            mac_subject=self.mac_subject,
             once=secrets.token_hex(16),
         )
         return PageResponse(status, text)

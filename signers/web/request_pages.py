@@ -10,7 +10,7 @@ from urllib.parse import quote
 from signers.checks.node_snapshot import take_snapshot
 from signers.checks.rules.rule_advice import explain_waiting
 from signers.checks.verdict import DELAYED
-from signers.errors import NodeError, RefusalError, refuse_on_error
+from signers.errors import NodeError, RefusalError, name_state, refuse_on_error
 from signers.store.store import clock
 from signers.store.tables.requests import NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.store.tables.undelivered import DECISION
@@ -60,7 +60,8 @@ def _is_recovery(record: RequestRecord) -> bool:
 
 
 def _is_refused(record: RequestRecord) -> bool:
-    return record.verdict == REFUSED and record.code not in (DELAYED, "rejected", "withdrawn")
+    is_open = record.state == OPEN and not record.result
+    return is_open and record.verdict == REFUSED and record.code not in (DELAYED, "rejected", "withdrawn")
 
 
 class RequestPages:
@@ -115,7 +116,7 @@ class RequestPages:
         return self._renderer.render(
             "no_request.html",
             200 if state else 404,
-            state=state,
+            state=name_state(state),
             digest=digest,
             is_known=store.request_ids.is_known(digest),
         )
@@ -135,13 +136,15 @@ class RequestPages:
     def _history_page(self, start: int) -> PageResponse:
         store = self._node.store
         records = store.requests.closed(start, _PER_PAGE + 1)
+        # Several shares can cause the same notice.
+        notices = {current_text(store, each): each.time for each in store.notices.recent(clock())}
+        freezes = [each for each in store.log_entries()[::-1] if each.code in ("frozen", "freeze_lifted")]
         return self._renderer.render(
             "history.html",
             requests=self._list_rows(records),
             next_start=start + _PER_PAGE if records[_PER_PAGE:] else 0,
-            notices=[]
-            if start
-            else [(each.time, current_text(store, each)) for each in store.notices.recent(clock())],
+            notices=[] if start else [(time, text) for text, time in notices.items()],
+            freezes=[] if start else [(each.time, each.message) for each in freezes[:_PER_PAGE]],
         )
 
     def _log_page(self, start: int) -> PageResponse:
@@ -249,12 +252,12 @@ class RequestPages:
         try:
             self._node.check(record)
         except NodeError as error:
-            return _SETUP_REFUSALS.get(error.code, f"Refused: {error.code}: {error.message}")
+            return _SETUP_REFUSALS.get(error.code, f"Refused: {error.message}")
         return "" if record.attempt else _RECHECKING
 
     def _next_step(self, record: RequestRecord, setup_step: str) -> str:
         text = setup_step or self._status_line(record)
-        if record.state == OPEN and _is_refused(record) and _is_recovery(record):
+        if _is_refused(record) and _is_recovery(record):
             return f"{text.removesuffix('.')}. If you did not expect this Recovery, reject it now."
         return text
 
@@ -275,7 +278,7 @@ class RequestPages:
 
     def _status_line(self, record: RequestRecord) -> str:
         store, decision = self._node.store, self._own_decision(record)
-        result = "" if record.state == OPEN else f" The coordinator reports it as {record.state}."
+        result = "" if record.state == OPEN else self._describe_end(record)
         result = f" Result: {record.result}." if record.result else result
         if decision == REJECT and not request_status.has_vote(store, record):
             return f"You have objected to this request.{result}"
@@ -293,8 +296,16 @@ class RequestPages:
             return f"You can object now. Your node waits until {until}, but other nodes may not."
         if record.code == "frozen":
             return "Your node refuses this request, because the vault is frozen."
-        status = request_status.status_text(self._node.store, record)
+        status = request_status.status_text(store, record).replace(f"refused: {record.code}:", "refused:", 1)
         return f"{status[:1].upper()}{status[1:]}"
+
+    def _describe_end(self, record: RequestRecord) -> str:
+        text = f" The coordinator reports it as {name_state(record.state)}."
+        if record.state == "Unsatisfiable" and self._node.store.freezes.active(record.vault_id):
+            return f"{text} The vault is frozen."
+        if record.state in ("Rejected", "Unsatisfiable") and self._own_decision(record) != REJECT:
+            return f"{text} The web console says who stopped it, and why."
+        return text
 
     def _list_book_changes(self, record: RequestRecord, *, previews: bool = False) -> list[ChangeRow]:
         """Return all changes of the address book, or none if the request's page reports it as unreadable."""
@@ -313,5 +324,5 @@ class RequestPages:
             elif action != self._own_decision(record):
                 (self._node.reject if action == "reject" else self._node.withdraw)(record, reason)
         except NodeError as error:
-            return self._request_page(record, f"{error.code}: {error.message}", 409)
+            return self._request_page(record, f"Nothing was changed: {error.message}", 409)
         return self._renderer.redirect(f"/request/{record.digest}")

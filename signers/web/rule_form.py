@@ -15,6 +15,7 @@ from wire.user_input import UserInputError
 
 _FEES = {"fee": "Highest fee", "fees_per_day": "Daily gap fees"}
 AMOUNTS = {"most": "Per payment", "per_day": "Per 24 hours", **_FEES}
+LABELS = {**AMOUNTS, "hours": "Hours", "to": "Recipients", "requesters": "Who may ask"}
 # The form sets these entries of a rule.
 ENTRIES = ("types", "vaults", "requesters", "to", *AMOUNTS, "hours", "fill_gaps", "action")
 _FIELDS = ("vault", "action", "to", "any_recipient", "requesters", "any_requester", "hours", "fill_gaps")

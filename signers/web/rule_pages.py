@@ -3,6 +3,7 @@
 A link can lead here from anywhere, so a GET never fills in the form. Only the reviewed text is ever saved.
 """
 
+import re
 from collections.abc import Mapping
 
 from mpc.xpub import path_text
@@ -15,7 +16,9 @@ from signers.checks.rules.local_policy import (
     LocalRule,
 )
 from signers.checks.rules.rule_advice import (
+    describe_daily_use,
     describe_upgrade,
+    explain_suspension,
     find_address_book,
     list_file_warnings,
     list_overlap_warnings,
@@ -56,7 +59,12 @@ class RulePages:
                 return self._renderer.message(400, "Link refused", "A link cannot fill in your rules.")
             case "GET", "/rules":
                 rules = [
-                    (*self._describe(rule), _key(file, at) * file.is_from_page(at), _can_change(file, at))
+                    (
+                        self._describe_now(file.policy, rule),
+                        list(describe_daily_use(self._store, rule)),
+                        _key(file, at) * file.is_from_page(at),
+                        _can_change(file, at),
+                    )
                     for at, rule in enumerate(file.policy.rules)
                 ]
                 return self._renderer.render(
@@ -79,7 +87,8 @@ class RulePages:
                 except NodeError as error:
                     if form.get("remove"):
                         raise
-                    return self._form_page(file, form, error.message)
+                    message = re.sub(r"^rule\[\d+\]\.(\w+)\S*:", _name_field, error.message)
+                    return self._form_page(file, form, message)
         return None
 
     def _review_or_upgrade(self, file: RuleFile, form: Mapping[str, str], *, saves: bool) -> PageResponse:
@@ -159,9 +168,8 @@ class RulePages:
                 warnings.append(
                     "this rule does not lower your other automatic rules: change or remove those to pay less"
                 )
-        if saves:
-            if form.get("shown") != content_hash(text):
-                raise stale_page_error()
+        shown = content_hash(text, *networks, *names, *warnings)
+        if saves and form.get("shown") == shown:
             file.save(text)
             self._store.log(
                 "rule_removed" if form.get("remove") else "rule_saved", ": ".join(self._describe(rule))
@@ -169,7 +177,9 @@ class RulePages:
             return self._renderer.redirect("/rules")
         return self._renderer.render(
             "rule_review.html",
-            rule=self._describe(rule),
+            409 if saves else 200,
+            has_changed=saves,
+            rule=self._describe_now(policy, rule),
             warnings=warnings,
             networks=networks,
             names=names,
@@ -179,8 +189,11 @@ class RulePages:
                 if other is not rule and _signs_in(other, *rule.vaults)
             ],
             fields={name: form[name] for name in rule_form.list_fields(form) if name in form},
-            content_hash=content_hash(text),
+            content_hash=shown,
         )
+
+    def _describe_now(self, policy: LocalPolicy, rule: LocalRule) -> tuple[str, str, str]:
+        return *self._describe(rule), explain_suspension(self._store, policy, rule)
 
     def _describe(self, rule: LocalRule) -> tuple[str, str]:
         """Return what a parsed rule does, and its conditions, in words."""
@@ -235,6 +248,10 @@ def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> t
     dropped = rule_form.ENTRIES if replaces else (*rule_form.ENTRIES, "bare_digests", "refreshes_per_day")
     kept = {name: value for name, value in base.items() if name not in dropped}
     return position, *file.draft(position, rule_form.read_rule(form, book) | kept, replaces=replaces)
+
+
+def _name_field(entry: re.Match[str]) -> str:
+    return f'"{rule_form.LABELS.get(entry[1], entry[1])}"'
 
 
 def _can_change(file: RuleFile, position: int) -> bool:

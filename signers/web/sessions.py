@@ -68,7 +68,7 @@ def claimed_sessions(name: str, cookie_header: str) -> list[BrowserSession]:
 
 
 class BrowserSessionStore:
-    """The sessions in the node's database. Only persistent sessions stay valid after a restart."""
+    """The sessions in the node's database, and their finished forms. Persistent ones survive a restart."""
 
     def __init__(self, node: SignerNode, *, persistent: bool) -> None:
         self._node = node
@@ -91,6 +91,19 @@ class BrowserSessionStore:
             if self._database.rows(sql, (self._mac(session), clock())):
                 return session
         return None
+
+    def is_done(self, path: str, form: Mapping[str, str]) -> bool:
+        """Return whether this very form has taken effect before, also in an earlier process."""
+        sql = "SELECT 1 FROM page_sessions WHERE mac = ?"
+        return bool(self._database.rows(sql, (self._form_mac(path, form),)))
+
+    def mark_done(self, path: str, form: Mapping[str, str]) -> None:
+        """Remember a form for as long as its session can last."""
+        row = {"mac": self._form_mac(path, form), "expires": clock() + self._lifetime_s * 1000}
+        insert(self._database, "page_sessions", row, once=True)
+
+    def _form_mac(self, path: str, form: Mapping[str, str]) -> bytes:
+        return self._node.data_key.mac("quorate/done-form/v1", repr((path, sorted(form.items()))).encode())
 
     def delete(self, session: BrowserSession) -> None:
         self._database.execute("DELETE FROM page_sessions WHERE mac = ?", (self._mac(session),))

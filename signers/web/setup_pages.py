@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Mapping
 from getpass import getuser
 
+from signers.checks.holders.holdings import describe_roles, name_nodes
 from signers.coordinator.responses import ListedPeer
 from signers.coordinator.transport import call_outside
 from signers.errors import NodeError
@@ -70,6 +71,7 @@ class SetupPages:
         for node_id in store.cards.node_ids():
             if node_id not in {*removed, self._node.identity.node_id}:
                 pins.setdefault(node_id, (node_id, "introduced by other holders"))
+        roles = describe_roles(store)
         return self._renderer.render(
             "holders.html",
             own_fingerprint=_fingerprint(self._node.store.card()),
@@ -84,14 +86,16 @@ class SetupPages:
                 for peer in peers
             ],
             sends_introductions=self._node.can_introduce,
-            pins=[(node_id, *texts) for node_id, texts in pins.items()],
+            pins=[(node_id, *texts, roles[node_id]) for node_id, texts in pins.items()],
             problem=problem,
         )
 
     def _unpin(self, form: Mapping[str, str]) -> PageResponse:
-        if (node_id := form.get("node", "")) not in self._node.store.pins.removed():
-            repairs.unpin(self._node.store, node_id)
-        return self._renderer.redirect("/holders")
+        store, node_id = self._node.store, form.get("node", "")
+        (name,) = name_nodes(store, (node_id,))
+        if node_id not in store.pins.removed():
+            repairs.unpin(store, node_id)
+        return self._renderer.message(200, "Node unpinned", f"Your node gives {name} no new share.")
 
     def _rename_pin(self, form: Mapping[str, str]) -> PageResponse:
         self._node.store.pins.rename(form.get("node", ""), form.get("name", ""), self._node.data_key)
@@ -172,7 +176,7 @@ class SetupPages:
             text = notification_transport.build_test_notification(self._node.identity.node_id)
             call_outside("notify", address, lambda: notification_transport.make_sender(address)(text))
         except NodeError as error:
-            return self._notifications_page(error=f"{error.message} ({error.code})")
+            return self._notifications_page(error=error.message)
         # The form carries a MAC instead of a hash, because the address may contain a password.
         address_mac = self._node.data_key.mac("quorate/trial-address/v1", address.encode()).hex()
         self._tested_addresses.clear()

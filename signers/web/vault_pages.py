@@ -7,6 +7,7 @@ from urllib.parse import quote, unquote
 
 from chains.address_types import ADDRESS_TYPES
 from signers.checks.governance import seen_policies
+from signers.checks.holders import holdings
 from signers.checks.share_sets import retired_shares
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
@@ -59,6 +60,8 @@ class VaultPages:
         return {
             "id": anchor.vault_id,
             "name": store.vault_names.get(anchor.vault_id),
+            "holders": holdings.describe_holders(store, anchor.vault_id),
+            "is_removed": self._is_removed(anchor.vault_id),
             "fingerprint": anchor.vault_fingerprint_hash(),
             "policy_status": governance_status.vault_status(store, anchor),
             "history_status": governance_status.history_status(store, anchor.vault_id),
@@ -70,6 +73,10 @@ class VaultPages:
                 for change in store.pending_changes.of_vault(anchor.vault_id)
             ],
         }
+
+    def _is_removed(self, vault_id: str) -> bool:
+        store = self._node.store
+        return store.card().node_id in store.anchors.revoked(vault_id) or holdings.is_removed(store, vault_id)
 
     def _policy_page(self, vault_id: str) -> PageResponse:
         anchor = self._node.anchor(vault_id)
@@ -113,9 +120,12 @@ class VaultPages:
             vault_id=self._node.anchor(vault_id).vault_id,
             vault_name=self._node.store.vault_names.get(vault_id),
             max_reason=MAX_REASON,
+            is_removed=self._is_removed(vault_id),
         )
 
     def _freeze(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
+        if self._node.identity.node_id in self._node.store.anchors.revoked(vault_id):
+            raise NodeError("revoked_node", "your node was replaced in this vault")
         with suppress(TransportError):  # The banner says so until the freeze is delivered.
             self._node.freeze(vault_id, form.get("reason", "").strip())
         return self._renderer.redirect("/vaults")
@@ -128,7 +138,10 @@ class VaultPages:
             vault_id=vault_id,
             vault_name=store.vault_names.get(vault_id),
             shares=[each.describe(store) for each in shares],
-            shown=_hash_shares(shares),
+            shown=self._hash_erasures(vault_id, shares),
+            possibly_stolen=sorted(
+                holdings.name_nodes(store, retired_shares.list_possibly_stolen(store, vault_id))
+            ),
             is_paused=retired_shares.is_paused(store, vault_id),
             is_restored=any(each.known.is_restored for each in shares),
             can_release=any(each.can_be_released for each in shares),
@@ -139,10 +152,12 @@ class VaultPages:
         shares = retired_shares.list_retired(store, self._node.anchor(vault_id).vault_id)
         if action == "pause":
             retired_shares.set_paused(store, vault_id, True)
-        elif action not in ("resume", "theft", "release"):
+        elif action not in ("resume", "theft", "release", "no theft"):
             raise NodeError("step_required", "tick the box to confirm")
-        elif form.get("shown") != _hash_shares(shares):
+        elif form.get("shown") != self._hash_erasures(vault_id, shares):
             raise stale_page_error()
+        elif action == "no theft":
+            retired_shares.record_not_stolen(store, vault_id)
         elif action == "release":
             retired_shares.release_restored(store, shares)
         else:
@@ -190,6 +205,6 @@ class VaultPages:
         self._node.pin_anchor(anchor, checked_how=form.get("how", ""), pinned_by=getuser())
         return self._renderer.redirect("/")
 
-
-def _hash_shares(shares: list[retired_shares.RetiredShare]) -> str:
-    return content_hash(*(f"{each.record.session_id} {each.known.own_freeze}" for each in shares))
+    def _hash_erasures(self, vault_id: str, shares: list[retired_shares.RetiredShare]) -> str:
+        replaced = sorted(self._node.store.anchors.revoked(vault_id))
+        return content_hash(*replaced, *(f"{x.record.session_id} {x.known.own_freeze}" for x in shares))

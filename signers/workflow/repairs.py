@@ -15,7 +15,7 @@ from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVE
 _CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)
 RESUMING_RISK = (
     "A restore brings back the rules, API keys and pins that you have removed since the backup, and forgets"
-    " later freezes and spending. Correct these first."
+    " later rules, freezes and spending. Correct these first."
 )
 _NOTHING_TO_ACCEPT = (
     "Nothing to accept: so far, this node has no refusal of the request that you can override."

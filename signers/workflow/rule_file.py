@@ -76,7 +76,7 @@ class RuleFile:
         """
         if missing := self.policy.list_missing_safeguards():
             edits = ". ".join(map(" ".join, missing))
-            raise NodeError("bad_rule", f"first edit policy.toml, whose first rule is rule[0]. {edits}")
+            raise NodeError("bad_rule", f"first edit policy.toml. {edits}")
         expected = self._document | {"version": LocalPolicy.LATEST}
         # A comment or a string can look like the entry, so the parser judges each candidate.
         for number in _VERSION.finditer(self.text):

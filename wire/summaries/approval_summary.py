@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from wire.intents.intent import Intent
-from wire.summaries.changes import JOINS, LEAVES
+from wire.summaries.changes import group_members
 from wire.summaries.descriptor_previews import MAX_SUMMARY_PREVIEWS, add_previews
 from wire.summaries.documents import ChangeRow
 from wire.summaries.facts import Fact, FactSection, SummaryWarning
@@ -82,14 +82,9 @@ def _unknown_recipient_warnings(sections: Sequence[FactSection]) -> Iterator[Sum
 def _holder_facts(summary: IntentSummary, node_name: Callable[[str], str]) -> Iterator[Fact]:
     """Yield the rows that say who gets or loses a share, and who provides or receives the private key."""
     intent = summary.intent
-    for fate, label in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
-        names = [
-            node_name(member.node_id) + " (service signer)" * member.service
-            for member in summary.members
-            if member.fate == fate
-        ]
-        if names:
-            yield Fact(label, ", ".join(names))
+    for label, members in group_members(intent, summary.members).items():
+        names = (node_name(member.node_id) + " (service signer)" * member.service for member in members)
+        yield Fact(label, ", ".join(names))
     if intent.importer:
         yield Fact("Imported from", node_name(intent.importer.node_id), intent.importer.node_id)
     if intent.export:

@@ -227,6 +227,15 @@ def member_changes(documents: ParsedDocuments) -> tuple[MemberChange, ...]:
     )
 
 
+def group_members(intent: Intent, members: tuple[MemberChange, ...]) -> dict[str, list[MemberChange]]:
+    """Return the holders who get or lose a share under their labels, or nothing if the roster stays."""
+    labels = {JOINS: "Gets a share", LEAVES: "Loses its share", STAYS: "Gets a new share too"}
+    fates = {fate: [each for each in members if each.fate == fate] for fate in labels}
+    if not (intent.makes_shares and (fates[JOINS] or fates[LEAVES])):
+        del fates[STAYS]
+    return {labels[fate]: listed for fate, listed in fates.items() if listed}
+
+
 def list_guarantees(documents: ParsedDocuments) -> Iterable[str]:
     """Yield sentences about what the request leaves unchanged."""
     intent = documents.intent

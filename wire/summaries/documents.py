@@ -20,7 +20,7 @@ class ChangeRow:
 
     `alarm` means that the key is less protected afterwards. `in_book` means that the row is an entry of the
     address book. `descriptor` is the hash of a contract's new descriptor in hex, and `preview` is its outline
-    (`wire.summaries.descriptor_previews`).
+    (`wire.summaries.descriptor_previews`). `to_verify` is what approvers must compare with another source.
     """
 
     what: str
@@ -30,6 +30,7 @@ class ChangeRow:
     in_book: bool = False
     descriptor: str = ""
     preview: tuple[FormatOutline, ...] = ()
+    to_verify: str = ""
 
 
 class GroupQuorum(NamedTuple):

@@ -17,7 +17,14 @@ from wire.summaries.documents import ChangeRow, ParsedDocuments
 LOOKALIKE = "WARNING: this address resembles"
 # A summary lists at most this many changes of the address book. `address_book_changes` returns all of them.
 MAX_ADDRESS_BOOK_ROWS = 200
-_NONE = "none"
+CREATOR_LABELS = {
+    "admin": "administrators",
+    "operator": "operators",
+    "approver": "approvers",
+    "robot": "service accounts",
+}
+_UNITS = ("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000), ("second", 1000), ("millisecond", 1)
+_NONE, _NATIVE = "none", "the native coin"
 _CREATORS_LABEL, _TIERS_LABEL = "Who may create {} requests", "Approvals required for a payment"
 _CALL_LABEL = "Contract call whose amounts decide its spending tier"
 _UNCOMPARED_BOOK = ChangeRow(
@@ -43,7 +50,11 @@ def describe_settings(policy: VaultPolicy) -> list[tuple[str, str]]:
     """Return the label and the value of each setting of a policy, apart from its address book."""
     values = dict.fromkeys(OPTIONS, False) | policy.to_json()
     return [
-        *((label, _format_value(values[name])) for name, label in _SETTING_LABELS.items() if name in values),
+        *(
+            (label, _format_value(values[name], name))
+            for name, label in _SETTING_LABELS.items()
+            if name in values
+        ),
         *((_CREATORS_LABEL.format(type), _format_value([*who])) for type, who in policy.creators.items()),
         (_TIERS_LABEL, _describe_tiers(policy)),
         *((_CALL_LABEL, call.description) for call in policy.calls),
@@ -59,7 +70,7 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
             # Unless old shares wait for backups, the grace period is the only time in which to make one.
             hurries = name == "erase_grace" and not new_policy.erase_after_backup
             hurries &= new_policy.erase_grace < policy.erase_grace
-            values = _SETTING_LABELS.get(name, name), _format_value(before), _format_value(after)
+            values = _SETTING_LABELS.get(name, name), _format_value(before, name), _format_value(after, name)
             yield ChangeRow(*values, hurries or _is_looser(name, before, after))
     for type in dict.fromkeys((*policy.creators, *new_policy.creators)):
         old_creators, new_creators = (
@@ -115,6 +126,8 @@ def address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:
                 continue
             name, values = key[0], (before.get(key, _NONE), after.get(key, _NONE))
             row = ChangeRow(f"{label} {name}", *values, alarm=key in after, in_book=True)
+            is_native = label == "Token" and row.after.startswith(_NATIVE)
+            row = replace(row, to_verify="the decimals" if is_native else "this address")
             if label == "Contract" and (descriptor := new_descriptors.get(key)):
                 row = replace(row, descriptor=descriptor.hex())
             risks = (
@@ -193,7 +206,7 @@ def _describe_tokens(book: AddressBook) -> dict[tuple[str, str], str]:
     """Return the description of each token by label and chain."""
     descriptions = {}
     for token in book.tokens:
-        description = f"{token.contract or 'the native coin'}, {token.decimals} decimals"
+        description = f"{token.contract or _NATIVE}, {token.decimals} decimals"
         descriptions[f"{token.symbol} on {evm_networks.labelled_name(token.chain)}", token.chain] = (
             description
         )
@@ -219,19 +232,28 @@ def _is_as_strict(new: Sequence[SpendingTier], old: Sequence[SpendingTier]) -> b
 
 
 _SETTING_LABELS = {
-    "request_lifetime": "Request lifetime (milliseconds)",
+    "request_lifetime": "Request lifetime",
     "required_approvals": "Minimum approvals from the source group",
     "export_approvals": "Minimum approvals for a key export",
-    "erase_grace": "Grace period before retired shares are erased (milliseconds)",
+    "erase_grace": "Grace period before retired shares are erased",
     "erase_after_backup": "Nodes before 0.8.0 also keep old shares until the new ones are saved",
     "requester_votes": "The requester's own approval counts",
     "shared_nodes": "A node may be in several groups",
 }
 
 
-def _format_value(value: Json) -> str:
+def format_duration(milliseconds: int) -> str:
+    """Return a duration in the largest unit that states it exactly, such as "36 hours"."""
+    unit, size = next((unit, size) for unit, size in _UNITS if milliseconds % size == 0)
+    count = milliseconds // size
+    return f"{count:,} {unit}{'s' * (count != 1)}"
+
+
+def _format_value(value: Json, setting: str = "") -> str:
     if isinstance(value, list):
-        return ", ".join(map(_format_value, value)) or "nobody"
+        return ", ".join(CREATOR_LABELS.get(str(each), str(each)) for each in value) or "nobody"
+    if isinstance(value, int) and setting in ("request_lifetime", "erase_grace"):
+        return format_duration(value)
     if value is None:
         return "none"
     return {True: "yes", False: "no"}[value] if isinstance(value, bool) else str(value)

@@ -11,7 +11,6 @@ from quorate.console.forms.base import as_form_errors, form_view
 from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.holder_fields import RequesterVotesField
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
-from quorate.console.vaults.policy_overview import CREATOR_LABELS
 from quorate.console.vaults.vault_forms import require_vault_member
 from tss.models import RequestType, TssRequest
 from tss.reports.labels import label_for
@@ -19,6 +18,7 @@ from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
 from wire.intents.intent import EXPORT, REQUEST_TYPES
 from wire.policy.vault_policy import CREATORS, VaultPolicy
+from wire.summaries.policy_changes import CREATOR_LABELS
 
 _HOUR_MS = 3600 * 1000
 _CREATORS_FIELD_PREFIX = "may_"

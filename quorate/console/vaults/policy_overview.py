@@ -12,16 +12,10 @@ from vaults.selectors import signing_groups
 from wire.intents.intent import EXPORT, POLICY_CHANGE, REQUEST_TYPES, SIGN
 from wire.policy.required_approvals import source_approvals_needed
 from wire.policy.vault_policy import CREATORS, VaultPolicy
+from wire.summaries.policy_changes import CREATOR_LABELS, format_duration
 
-CREATOR_LABELS = {
-    "admin": "administrators",
-    "operator": "operators",
-    "approver": "approvers",
-    "robot": "service accounts",
-}
 # The tab shows this many recipients. The address book's own page has all of them.
 _RECIPIENT_ROWS = 5
-_UNITS = (("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000), ("second", 1000), ("millisecond", 1))
 
 
 def context(policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
@@ -53,13 +47,6 @@ def context(policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
         "contract_count": len(book.contracts),
         "tokens": [f"{token.symbol} on {labelled_name(token.chain)}" for token in book.tokens],
     }
-
-
-def format_duration(milliseconds: int) -> str:
-    """Return a duration in the largest unit that states it exactly, such as "36 hours"."""
-    unit, size = next((unit, size) for unit, size in _UNITS if milliseconds % size == 0)
-    count = milliseconds // size
-    return f"{count:,} {unit}{'s' * (count != 1)}"
 
 
 def _describe_creators(policy: VaultPolicy, type: str) -> str:

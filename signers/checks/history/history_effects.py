@@ -191,8 +191,9 @@ def _end_restrictions(store: NodeStore, state: VaultState, side: Side, applied: 
     """Lift the freezes and the pending restrictions that the entries after `applied` have ended."""
     done = {each.digest for each in list_chain(state.entries, applied)}
     for entry in (each for each in side.chain if each.digest not in done):
-        if entry.intent.type == POLICY_CHANGE:
-            store.freezes.lift(entry.intent)
+        if entry.intent.type == POLICY_CHANGE and store.freezes.lift(entry.intent):
+            vault = store.vault_names.label(entry.intent.vault_id)
+            store.log("freeze_lifted", f"The Main group lifted a freeze of vault {vault}.")
         if entry.intent.type in GOVERNANCE_TYPES:
             store.pending_changes.clear_verified(entry.intent)
         for overruled in entry.link.settles:

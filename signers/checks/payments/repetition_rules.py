@@ -16,7 +16,7 @@ from chains.decoders.effects import NETWORK, PaymentEffect, UnknownEffect
 from signers.checks.payments.gap_fillers import NonceHistory, has_only_empty_transactions
 from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.payments.sweeps import list_steps
-from signers.errors import format_utc, sanitize
+from signers.errors import format_utc, name_state, sanitize
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
 from signers.store.tables.requests import NEVER, OPEN
@@ -249,6 +249,8 @@ def _explain_gap(intent: Intent, memory: PaymentMemory) -> str:
         if memory.records_begin == NEVER
         else f"this node was restored, or its group changed, at {format_utc(memory.records_begin)}"
     )
+    if signed_at > memory.records_begin:
+        change += f", but the requester's clock may be up to {CLIENT_CLOCK_MS // 60_000} minutes ahead"
     return (
         f"{BEFORE_RECORDS}: the order was signed at {format_utc(signed_at)}, and {change}. Check with the"
         " other holders and on the chain whether the order was paid or rejected before."
@@ -275,7 +277,8 @@ def _explain_equal(intent: Intent, other: EqualRequest, memory: PaymentMemory) -
         fact = f"this node's approval of that request is valid until {format_utc(other.intent.expires)}"
     else:
         return ""
-    reported = "" if other.state == OPEN else f" The coordinator reports it as {sanitize(other.state)}."
+    state = sanitize(name_state(other.state))
+    reported = "" if other.state == OPEN else f" The coordinator reports it as {state}."
     return (
         f"POSSIBLE DOUBLE PAYMENT: request {other.intent.request_id} contains the same payment in another"
         f" transaction, and {fact}.{reported} Both transactions can be executed: check on the chain whether"

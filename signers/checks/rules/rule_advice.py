@@ -6,15 +6,18 @@ from dataclasses import replace
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance.seen_policies import find_policy
 from signers.checks.node_snapshot import NodeSnapshot
+from signers.checks.request_warnings import is_restored
 from signers.checks.rules.call_rules import list_call_warnings
 from signers.checks.rules.local_policy import (
     AUTO,
+    BY_PASSKEY,
     LocalPolicy,
     LocalRule,
 )
+from signers.checks.rules.rule_input import add_up
 from signers.checks.rules.rule_refusals import RuleRefusalError
 from signers.errors import RefusalError
-from signers.store.store import NodeStore
+from signers.store.store import NodeStore, clock
 from signers.store.tables.anchors import holders_of, parse_certificate
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import SIGN
@@ -63,6 +66,28 @@ def find_address_book(store: NodeStore, anchor: TrustAnchor) -> AddressBook | No
     return policy.book if policy else None
 
 
+def explain_suspension(store: NodeStore, policy: LocalPolicy, rule: LocalRule) -> str:
+    """Return until when a rule approves nothing although it says so, or "" if it is in force."""
+    if rule.action not in (AUTO, BY_PASSKEY):
+        return ""
+    if is_restored(store, clock()):
+        return "SUSPENDED after the restore, until you resume your rules."
+    if policy.is_paused and rule.pays_unattended:
+        return "SUSPENDED until you update your rules."
+    vault_ids = {x.vault_id for x in store.shares.quarantines() if {"*", x.vault_id} & {*rule.vaults}}
+    vaults = ", ".join(sorted(map(store.vault_names.label, vault_ids)))
+    return vaults and f"SUSPENDED in vault {vaults}, until the quarantine ends."
+
+
+def describe_daily_use(store: NodeStore, rule: LocalRule) -> Iterator[str]:
+    """Yield how much of the rule's daily limit is used, in each of its vaults."""
+    for anchor in (each.anchor for each in store.anchors.all()) if rule.per_day else ():
+        if {"*", anchor.vault_id} & {*rule.vaults}:
+            payments = store.payments.sum_last_24_hours(anchor.vault_id, clock(), "", ())
+            used = rule.describe_use(add_up(payments, find_address_book(store, anchor) or AddressBook()))
+            yield f"In vault {store.vault_names.label(anchor.vault_id)}, {used}."
+
+
 def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
     """Yield the problems of the file as a whole, each with its remedy."""
     if policy.is_paused:
@@ -102,7 +127,8 @@ def list_overlap_warnings(store: NodeStore, policy: LocalPolicy, rule: LocalRule
         cards = {node_id: store.cards.newest(node_id) for node_id in holders_of(certificate)}
         services = sum((card.kind if card else kinds.get(x)) == "service" for x, card in cards.items())
         if warning := overlap_warning(certificate.statement.context.threshold, len(cards), services):
-            yield f"group {share.group_id} of vault {share.vault_id}: {warning}{outcome * asks}"
+            vault = store.vault_names.with_id(share.vault_id)
+            yield f"group {share.group_id} of vault {vault}: {warning}{outcome * asks}"
 
 
 def list_rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[str]:

@@ -9,7 +9,7 @@ from chains.decoders.effects import (
     account_kind,
 )
 from signers.checks.rules.call_rules import explain_login_refusal
-from signers.checks.rules.rule_input import RuleInput
+from signers.checks.rules.rule_input import RuleInput, add_up
 from signers.checks.rules.spending_limits import SpendingLimits
 from signers.errors import RefusalError, format_utc
 from wire.policy.address_book import AddressBook
@@ -136,11 +136,14 @@ def _explain_wait(rule: SpendingLimits, request: RuleInput) -> RefusalError:
         )
         conditions += f" with at most {most} of fees for sweeps and gap fillers (`fees_per_day`)"
     until = format_utc(rule.earliest_time(request))
+    is_closed = rule.hours is not None and rule.hours.opens_at(request.now) != request.now
+    problem = "is not in force at this hour" if is_closed else "has too little of its daily limit left"
+    used = rule.describe_use(add_up(request.load_recent_payments(), request.book))
     return RuleRefusalError(
         NOT_NOW,
         f"the rule in policy.toml allows this request only{conditions}: this node will check it again"
         f" automatically at {until}",
-        f"is used up or not in force now: it allows this request only{conditions}",
+        f"{problem}: it allows this request only{conditions}{used and f', and {used}'}",
     )
 
 

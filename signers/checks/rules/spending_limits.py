@@ -231,6 +231,11 @@ class SpendingLimits(TomlTable):
             parts.append("gap fillers from any requester, within the same limits")
         return "; ".join(parts)
 
+    def describe_use(self, totals: Amounts) -> str:
+        """Return how much of `per_day` these totals of the last 24 hours use, or "" without that limit."""
+        used = {symbol: totals.get(symbol, 0) for symbol in self.per_day or ()}
+        return f"your node has signed {format_amounts(used)} in the last 24 hours" if used else ""
+
     def explain_never_matches(self, books: Collection[AddressBook]) -> str:
         """Return why no payment can meet these limits with these address books, or "" if one can."""
         names = {

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from functools import cache, partial
 
+from signers.checks.holders import holdings
 from signers.checks.share_sets.erasure_rules import (
     HOLDER_CAN_END,
     OVERDUE_MS,
@@ -88,16 +89,26 @@ def map_alerts(store: NodeStore, shares: Iterable[RetiredShare]) -> dict[str, st
     for share in (each for each in shares if each.reasons):
         record = share.record
         text = f"Vault {store.vault_names.label(record.vault_id)}: "
+        replaced = list_possibly_stolen(store, record.vault_id) & share.known.holders
         if share.known.now >= record.erase_at + OVERDUE_MS:
             alerts[record.vault_id] = f"{text}the erasure of an old key share is overdue."
-        elif share.can_be_released and not store.anchors.revoked(record.vault_id).isdisjoint(
-            share.known.holders
-        ):
-            text += (
-                "a node was replaced. If it was stolen, stop keeping the old share that matches the thief's."
-            )
+        elif share.can_be_released and replaced:
+            names = " and ".join(sorted(holdings.name_nodes(store, replaced)))
+            text += f"the node of {names} was replaced. If it was stolen, stop keeping your old share."
             alerts.setdefault(record.vault_id, text)
     return alerts
+
+
+def list_possibly_stolen(store: NodeStore, vault_id: str) -> frozenset[str]:
+    """Return the other replaced nodes of a vault, except those that the holder has said were not stolen."""
+    cleared = (each.digest for each in store.facts.about(f"not stolen {vault_id}"))
+    return store.anchors.revoked(vault_id) - {store.card().node_id, *cleared}
+
+
+def record_not_stolen(store: NodeStore, vault_id: str) -> None:
+    """End the alert about the nodes that were replaced so far. No erasure depends on this."""
+    for node_id in list_possibly_stolen(store, vault_id):
+        store.facts.add(Fact(f"not stolen {vault_id}", node_id, "", 0))
 
 
 def is_paused(store: NodeStore, vault_id: str) -> bool:

@@ -66,17 +66,21 @@ class Freezes(Table):
         sql = "DELETE FROM settings WHERE name = ? AND value = ?"
         self._execute(sql, f"unsent_freeze:{freeze.vault_id}", freeze.digest().hex())
 
-    def lift(self, change: Intent) -> None:
-        """Lift the freezes that a verified PolicyChange lifts, including named ones that arrive later."""
+    def lift(self, change: Intent) -> bool:
+        """Lift the freezes that a verified PolicyChange lifts, including named ones that arrive later.
+
+        Return whether one of them was in force.
+        """
         sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND node_id = ? AND time = ?"
         with self._database.transaction():
-            for freeze in self.active(change.vault_id):
-                if freeze.is_lifted_by(change):
-                    self._execute(sql, freeze.vault_id, freeze.card.node_id, freeze.time)
+            lifted = [freeze for freeze in self.active(change.vault_id) if freeze.is_lifted_by(change)]
+            for freeze in lifted:
+                self._execute(sql, freeze.vault_id, freeze.card.node_id, freeze.time)
             for named in change.lifts:
                 row = {"vault_id": change.vault_id, **vars(named), "word": "", "lifted": 1}
                 upsert(self._database, "freezes", "vault_id, node_id", row, where=_IS_NEWER)
             self._changes.add(change.vault_id)
+        return bool(lifted)
 
     def forget_lifts(self, vault_id: str, after: int) -> None:
         """Let the freezes after this time count again, because only a forged change can have lifted them."""

@@ -22,6 +22,10 @@ class VaultNames(Table):
         """Return the name of a vault in quotes, or its id if it has no name."""
         return f'"{name}"' if (name := self.get(vault_id)) else f"with the id {vault_id}"
 
+    def with_id(self, vault_id: str) -> str:
+        """Return the id of a vault, which commands need, followed by its name if it has one."""
+        return f'{vault_id} "{name}"' if (name := self.get(vault_id)) else vault_id
+
     def suggest(self, vault_id: str, claimed: str) -> str:
         """Return the vault's name, or else the coordinator's claim, or "" if another vault has that name."""
         return self.get(vault_id) or ("" if self._is_taken(vault_id, claimed) else sanitize(claimed))

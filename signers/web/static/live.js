@@ -7,8 +7,8 @@ addEventListener("click", (event) => {
 const contentOf = (main) => main.innerHTML.replace(/name="once" value="\w+"/g, "");
 const keyOf = (element) => element.form ? `${element.form.getAttribute("action")} ${element.name}`
   : element.closest("section")?.ariaLabel + element.firstElementChild.textContent;
-// An approval keeps the hash of what the holder has read, so the node refuses it after any change.
-const KEPT = 'details, input:not([type="hidden"]), form[action$="/approve"] [name="shown"]';
+// A form keeps the hash of what the holder has read, so the node refuses it after any change.
+const KEPT = 'details, input:not([type="hidden"]), form[action$="/approve"] [name="shown"], [name="seen"]';
 
 async function update(main, content) {
   try {

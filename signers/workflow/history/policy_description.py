@@ -37,8 +37,8 @@ def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
     if (policy := seen_policies.find_policy(store, anchor)) is None:
         raise NodeError(
             "policy_missing",
-            f"your node has not received the policy of vault {anchor.vault_id} yet: keep it running, and try"
-            " again after the vault's next request",
+            f"your node has not received the policy of vault {store.vault_names.label(anchor.vault_id)} yet:"
+            " keep it running, and try again after the vault's next request",
         )
     book = policy.book
     absent = [

@@ -9,7 +9,7 @@ from chains.decoders.effects import AllowanceEffect, PaymentEffect, TextEffect
 from signers.errors import sanitize
 from signers.workflow.requests.request_description import ShownRequest, lookalike_warnings
 from wire.summaries.approval_summary import list_all_warnings
-from wire.summaries.changes import JOINS, LEAVES
+from wire.summaries.changes import group_members
 from wire.summaries.documents import ChangeRow
 from wire.summaries.effects import MAX_SUMMARY_PHRASES, describe_effect
 from wire.summaries.policy_changes import LOOKALIKE
@@ -46,9 +46,8 @@ def build_notification(request: ShownRequest) -> NotificationText:
         for line in _sanitized_lines(effect.text)
     ]
     details += [_describe_change(change) for change in summary.changes if not change.alarm]
-    for fate, label in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
-        names = [_node_label(request, member.node_id) for member in summary.members if member.fate == fate]
-        details += [f"{label}: {', '.join(names)}"] if names else []
+    for label, members in group_members(request.intent, summary.members).items():
+        details.append(f"{label}: {', '.join(_node_label(request, each.node_id) for each in members)}")
     alarms = [change for change in summary.changes if change.alarm]
     general, of_rows = list_all_warnings(summary)
     cautions = [*request.warnings, *(f"Warning: {caution}" for caution in general)]

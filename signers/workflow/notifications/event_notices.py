@@ -3,13 +3,15 @@
 The functions here queue the notices, and `signers/workflow/notifications/notifier.py` sends them.
 """
 
+from dataclasses import replace
+
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance import freeze_checks, seen_policies
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.payments import payment_memory
 from signers.checks.rules.rule_advice import PAUSED
 from signers.checks.verdict import DELAYED
-from signers.errors import format_utc
+from signers.errors import format_utc, name_state
 from signers.store.store import NodeStore
 from signers.store.tables.notice_queue import DUPLICATE, EVENT, OBJECTED, REFUSED, TAKEOVER, HolderNotice
 from signers.store.tables.pending_changes import PendingChange
@@ -39,7 +41,7 @@ def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
         later = (
             "is waiting until the delay in its rules has passed"
             if record.code == DELAYED
-            else f"refuses the request ({record.code})"
+            else f"refuses the request ({record.code.replace('_', ' ')})"
         )
         advice = (
             f"Your node {later}. If you did not expect this request, press Reject on your node's page or"
@@ -69,7 +71,7 @@ def describe_end(store: NodeStore, digest: str) -> str:
     """Return a sentence about how a request has ended, or "" while it may still run."""
     if store.history.has(digest) or ((record := store.requests.get(digest)) and record.result):
         return "Your node has verified that this request has succeeded."
-    state = store.request_ids.final_state(digest)
+    state = name_state(store.request_ids.final_state(digest))
     return state and f"The coordinator reports this request as {state}, which your node has not verified."
 
 
@@ -79,6 +81,9 @@ def current_text(store: NodeStore, notice: HolderNotice) -> str:
     The warning itself always stays, because a compromised coordinator can report any end (R17).
     """
     kind, digest, *rest = notice.key.split(" ")
+    # The holder usually pins a new holder only after the request has arrived.
+    for node_id, label in store.pins.labels().items() if "NOT PINNED" in notice.text else ():
+        notice = replace(notice, text=notice.text.replace(f"{node_id}  NOT PINNED", label))
     if digest == "unverified" and store.history.has(rest[0]):  # The proof of a change has come late.
         return f"{notice.text.partition(', but ')[0]}. {describe_end(store, rest[0])}"
     if kind not in (TAKEOVER, REFUSED, OBJECTED) or not (outcome := describe_end(store, digest)):

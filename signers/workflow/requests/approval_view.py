@@ -38,9 +38,6 @@ def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView 
     try:
         with refuse_on_error():
             shown = request_status.load_shown_request(store, record)
-            if store.history.has(record.digest) and not request_status.waits_for_holder(store, record):
-                # The node's records now include the change, so warnings from them would be false.
-                shown = replace(shown, warnings=())
             note = _note_fact(shown.intent) if shown.intent.sign and shown.intent.description else None
             details = tuple(fact for fact in _list_details(store, record, shown) if fact != note)
             return ApprovalView(_summarize(store, shown), details, note)
@@ -84,7 +81,7 @@ def _list_details(store: NodeStore, record: RequestRecord, shown: ShownRequest) 
     facts = (
         _note_fact(intent),
         Fact("Expires", format_utc(intent.expires)),
-        Fact("Your passkey", request_status.passkey_status(store, record)),
+        Fact("Your passkey", request_status.passkey_status(store, record).replace("_", " ")),
         Fact("The change is", governance_status.change_status(store, record)),
         Fact("Requester's id", address=intent.requester.id),
         Fact(SHARE_EPOCH, str(intent.target.epoch)),

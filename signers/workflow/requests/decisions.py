@@ -13,7 +13,7 @@ from signers.checks.request_warnings import warn_of_silent_nodes
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.verdict import ALREADY_ENDED, NOT_AUTOMATIC, TEMPORARY_REFUSALS
 from signers.coordinator.responses import RequestDocuments
-from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
+from signers.errors import NodeError, RefusalError, name_state, refuse_on_error, sanitize
 from signers.store.backup_records import PASSWORD_STATE
 from signers.store.tables.request_ids import MAY_REOPEN
 from signers.store.tables.requests import (
@@ -217,8 +217,8 @@ class RequestDecisions(NodePart):
             self._store.requests.open_again(record.digest)
             if not may_run_again and record.verdict != NOTICE:
                 message = (
-                    f"this request has already ended ({record.state}), but the coordinator presents it as"
-                    " open again: create a new request"
+                    f"this request has already ended ({name_state(record.state)}), but the coordinator"
+                    " presents it as open again: create a new request"
                 )
                 self._store.requests.refuse(record.digest, ALREADY_ENDED, message)
             self._store.unsent.resend_open()

@@ -61,6 +61,7 @@ def describe_request(request: ShownRequest, requester: str = "") -> str:
         *_row("request", intent.request_id),
         *_row("organisation", intent.organisation_id),
         *_row("vault", intent.vault_id),
+        *(_untrusted_row("vault name", name) if (name := request.documents.context.vault_name) else ()),
         *_row("group", f"{intent.target.group_id}, {intent.target.role}, epoch {intent.target.epoch}"),
         *_row("protocol", f"{intent.protocol or 'none'}, software {intent.min_software} or newer"),
         *(_row("hashed with", intent.sign.hash) if intent.sign else ()),

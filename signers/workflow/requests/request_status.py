@@ -7,7 +7,7 @@ from signers.checks.description_context import load_context, parse_documents
 from signers.checks.holders.roster_warnings import list_roster_warnings
 from signers.checks.payments import payment_memory
 from signers.checks.request_warnings import list_warnings
-from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
+from signers.errors import RefusalError, format_utc, name_state, refuse_on_error, sanitize
 from signers.store.store import NodeStore
 from signers.store.tables.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.workflow.history import governance_status
@@ -71,6 +71,8 @@ def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
     silence = [record.message] if record.verdict == ASK and record.message else []
     documents = request.documents
     of_roster = list_roster_warnings(store, intent, documents.manifest)
+    if store.history.has(record.digest) and not waits_for_holder(store, record):
+        return request  # The node's records now include the change, so warnings from them would be false.
     return replace(request, warnings=(*silence, *list_warnings(store, intent, documents.book), *of_roster))
 
 
@@ -171,7 +173,7 @@ def status_text(store: NodeStore, record: RequestRecord) -> str:
 def describe_compacted(record: RequestRecord) -> str:
     """Return a compacted request's id and outcome, and where its details are, to follow "request"."""
     # The state is `OPEN` while the coordinator presents the request again, which the node refuses.
-    outcome = record.result or ("" if record.state == OPEN else record.state)
+    outcome = record.result or ("" if record.state == OPEN else name_state(record.state))
     ended = f"has ended ({outcome})" if outcome else "has ended"
     return (
         f"{record.request_id or record.digest[:16]} {ended}, and {DETAILS_DELETED} because it is older than"

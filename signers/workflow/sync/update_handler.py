@@ -10,7 +10,7 @@ from signers.coordinator.responses import ClosedRequest, NodeSyncResponse
 from signers.coordinator.transport import (
     CoordinatorTransport,
 )
-from signers.errors import RefusalError, sanitize
+from signers.errors import RefusalError, name_state, sanitize
 from signers.store.tables import audit_watch
 from signers.workflow.ceremonies.admission import StartAdmission
 from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
@@ -122,7 +122,7 @@ class UpdateHandler(NodePart):
         if not freeze_checks.verify_and_store_freeze(self._store, self._data_key, freeze):
             return False
         message = freeze_checks.describe_freeze(freeze)
-        self._store.log("frozen", message)
+        self._store.log("frozen", freeze_checks.describe_freeze(freeze, self._store))
         if freeze.card.node_id != self._identity.node_id:
             event_notices.notify_vault_frozen(self._store, freeze)
         log.warning("event=frozen vault=%s detail=%s", freeze.vault_id, message)
@@ -221,7 +221,7 @@ class UpdateHandler(NodePart):
         change = self._store.pending_changes.get(closed.digest)
         if change is not None and closed.state != _SUCCEEDED:
             event_notices.notify_change_not_verified(
-                self._store, change, f"the coordinator reports it as {closed.state}"
+                self._store, change, f"the coordinator reports it as {name_state(closed.state)}"
             )
 
     def _note_export(self, digest: str, state: str) -> None:

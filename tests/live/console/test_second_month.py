@@ -177,7 +177,7 @@ def move_to_a_new_laptop(team):
     laptop.page.get_by_role("button", name="Restore").dblclick()
     laptop.page.get_by_role("button", name="Skip").click()
     laptop.see("Settings", "restored")
-    laptop.follow("say where it is")
+    laptop.follow("Save a new recovery kit, or say where it is")
     laptop.fill("Where are the copies?", "two USB sticks")
     laptop.press("I have saved the kit away from this computer")
     laptop.see("Copies of your current shares: two USB sticks")
@@ -234,8 +234,12 @@ def complete_a_recovery(team):
     laptop = team.alice.laptop
     laptop.follow("Other holders")
     keep_light_and_dark(laptop, "pins")
-    laptop.press("Unpin Carol")
-    expect(laptop.page.get_by_role("button", name="Unpin Carol")).to_have_count(1)
+    replaced = laptop.page.get_by_role("listitem").filter(has_text="REPLACED in")
+    replaced.get_by_text("Unpin this node?").click()
+    replaced.get_by_role("button", name="Unpin Carol").click()
+    expect(laptop.page.get_by_text("Your node gives Carol no new share.")).to_be_visible()
+    laptop.follow("Your node", "Other holders")
+    expect(laptop.page.get_by_role("listitem").filter(has_text="Carol")).to_have_count(1)
 
 
 def freeze_and_lift(team):

@@ -21,7 +21,7 @@ from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 
 DEFAULT = default_policy(VAULT)
-GRACE = "Grace period before retired shares are erased (milliseconds)"
+GRACE = "Grace period before retired shares are erased"
 BACKUP = "Nodes before 0.8.0 also keep old shares until the new ones are saved"
 WITHOUT_RECOVERY = {type: who for type, who in DEFAULT.creators.items() if type != "Recovery"}
 
@@ -46,7 +46,7 @@ def rules(version, top=""):
         ({"erase_grace": 0, "erase_after_backup": False}, {GRACE: True, BACKUP: True}),
         ({"erase_grace": 2 * DAY}, {GRACE: True}),
         ({"requester_votes": True}, {"The requester's own approval counts": False}),
-        ({"request_lifetime": 4 * DAY}, {"Request lifetime (milliseconds)": True}),
+        ({"request_lifetime": 4 * DAY}, {"Request lifetime": True}),
         ({"book": BOOK}, {"Recipient payroll": True, "Token USDC on Ethereum": True}),
         (
             {"creators": WITHOUT_RECOVERY},

@@ -82,7 +82,7 @@ def test_r10_a_settlement_shows_how_its_policy_differs_from_the_overruled_one(wo
         )
     assert code_after_sync(world, request, reader) == ""
     shown = " ".join(description_of(world, reader, request).split())
-    assert re.search(r"Compared with the overruled side: [\w ]+ erased \(milliseconds\): 1 -> 2", shown)
+    assert re.search(r"Compared with the overruled side: [\w ]+ erased: 1 millisecond -> 2", shown)
     assert "policy stays the same" not in shown
     assert "which this node followed" in world.command(reader, "changes", "list").output
 
@@ -92,7 +92,7 @@ def test_r10_a_settlement_shows_its_own_change_although_that_restores_the_overru
     request = settlement(world, second, first, erase_grace=1)
     assert code_after_sync(world, request, "c") == ""
     shown = " ".join(description_of(world, "c", request).split())
-    assert "erased (milliseconds): 2 -> 1" in shown
+    assert "erased: 2 milliseconds -> 1 millisecond" in shown
     assert "Compared with" not in shown
 
 

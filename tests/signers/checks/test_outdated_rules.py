@@ -141,9 +141,9 @@ def test_the_page_updates_only_the_file_that_it_has_shown(holder, file):
 def test_the_update_never_adds_a_requester_or_a_limit(keyed, holder, file):
     file.write_text(UNLIMITED)
     result, page = keyed.command("a", "policy", "--upgrade", input="y\n"), holder.get("/rules/upgrade")[1]
-    for text in (result.output, page):
-        assert "rule[0].requesters is missing" in text
-        assert "rule[0].per_day is missing" in text
+    for entry in ("requesters", "per_day"):
+        assert f"rule[0].{entry} is missing" in result.output
+        assert f"`{entry}` of rule 1 is missing" in page
     assert (result.exit_code, file.read_text(), 'name="shown"' in page) == (1, UNLIMITED, False)
 
 

@@ -179,7 +179,7 @@ def test_the_retired_shares_of_one_vault_or_of_all_are_listed(vault, monkeypatch
         ([Reason.PAUSED], OVERDUE_MS, True, set(), "is overdue"),
         ([Reason.PAUSED], OVERDUE_MS - 1, True, set(), ""),
         ([], OVERDUE_MS, True, {"holder"}, ""),
-        ([Reason.PAUSED], 0, True, {"holder"}, "a node was replaced"),
+        ([Reason.PAUSED], 0, True, {"holder"}, "node holder was replaced"),
         ([Reason.GRACE], 0, False, {"holder"}, ""),
     ],
 )

@@ -110,7 +110,7 @@ def test_a_change_shows_only_its_own_entries_and_only_to_the_holders_who_approve
     write_policies(world, f"version = 7\n{NAMES}")
     assert [verdict(world, to, "c") for to in (PAYEE, STRANGER)] == ["auto", "ask"]
     assert [verdict(world, to) for to in (PAYEE, STRANGER)] == ["auto", "auto"]
-    assert not list_alerts(world.nodes["c"])
+    assert [path for _, _, path in list_alerts(world.nodes["c"])] == ["/backup"]
 
 
 def test_approving_a_change_does_not_vouch_for_the_entries_that_it_keeps(world):
@@ -205,19 +205,19 @@ def test_the_node_asks_once_to_read_a_policy_that_it_has_never_shown(world):
     for _ in range(2):
         event_notices.notify_unread_policies(world.restart("a").store)
     assert logged_codes(world).count("policy_unread") == 1
-    assert [path for _, _, path in list_alerts(world.nodes["a"])] == [f"/policy/{VAULT}"]
+    assert [path for _, _, path in list_alerts(world.nodes["a"])] == ["/backup", f"/policy/{VAULT}"]
     shown = world.command("a", "vault-policy", "show").output
     for text in (
         PAYEE_TEXT,
         f"{USDC_TEXT}, 6 decimals",
-        "Who may create Sign requests: admin, robot",
+        "Who may create Sign requests: administrators, service accounts",
         "confirm",
     ):
         assert text in shown
     confirm(world)
     lose_and_restore(world, "a", save_backup(world, "a"))
     world.nodes["a"].resume_rules()
-    assert not list_alerts(world.nodes["a"])
+    assert [path for _, _, path in list_alerts(world.nodes["a"])] == ["/backup"]
     shown = world.command("a", "vault-policy", "show", VAULT).output
     assert PAYEE_TEXT in shown
     assert "confirm" not in shown

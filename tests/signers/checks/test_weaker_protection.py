@@ -74,7 +74,7 @@ def test_removing_exports_raises_an_alarm_if_policy_changes_need_fewer_approvals
         ({"required_approvals": 3}, "Minimum approvals from the source group: 2 -> 3", False),
         (
             {"erase_grace": 5},
-            f"{ALARM}: Grace period before retired shares are erased (milliseconds): 0 -> 5",
+            f"{ALARM}: Grace period before retired shares are erased: 0 days -> 5 milliseconds",
             True,
         ),
         ({}, f"{ALARM}: Vault freeze: possibly frozen by another holder -> lifted", True),

@@ -212,6 +212,18 @@ def test_a_restored_kit_counts_only_when_its_holder_says_where_it_is(keyed, tmp_
         assert "no confirmed copy" not in visitor.get("/").text
 
 
+def test_a_newer_kit_can_be_restored_after_the_nodes_folder_is_renamed(keyed, tmp_path):
+    visitor, password = start_app(keyed)
+    context = CliContext(tmp_path / "new laptop")
+    context.sibling_path(".app").mkdir()
+    for epoch in (1, 2):
+        _NodeFolder(context, 0).restore(Upload(file=io.BytesIO(visitor.download(password))), password)
+        with context.unlock_node() as node:
+            assert [key.epoch for key in node.keys()] == [epoch]
+        context.state.rename(tmp_path / f"epoch {epoch}")
+        keyed.run(keyed.ask.refresh())
+
+
 def test_the_offline_mode_says_why_a_kit_does_not_count(keyed):
     holder, password = start_app(keyed)
     visitor = Visitor(WelcomePage(pytest.fail, pytest.fail, None))

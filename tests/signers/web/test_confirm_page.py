@@ -83,7 +83,7 @@ def test_a_refused_request_says_why_and_cannot_be_approved(
     form = browser.hidden(f"/request/{request_.digest}", "approve")
     (world.state("a") / "policy.toml").write_text("version = 7\n")
     response, text = browser.post(f"/request/{request_.digest}/approve", **form)
-    assert (response.status, "no_rule" in text) == (409, True)
+    assert (response.status, "no rule in policy.toml" in text) == (409, True)
     assert own_decision(world, request_) == ""
 
 

@@ -23,6 +23,24 @@ def browser() -> Iterator[Browser]:
         yield opened
 
 
+@pytest.mark.story
+def test_a_live_page_does_not_overwrite_a_name_from_another_tab(keyed: World, browser: Browser) -> None:
+    with confirm_page(command_of(keyed.state("a"))) as (address, code), tab(browser, address) as at:
+        page = at.page
+        page.goto(f"{address}/vaults")
+        page.get_by_label("Access code").fill(code)
+        page.get_by_role("button", name="Log in").click()
+        page.get_by_text("Name this vault on your node").click()
+        page.get_by_label("Name", exact=True).fill("Payroll")
+        keyed.store("a").vault_names.set(VAULT, "Savings")
+        expect(page.get_by_role("heading", name="Vault Savings")).to_be_visible()
+        page.get_by_role("button", name="Save the name").click()
+        expect(page.get_by_text("Nothing was changed")).to_be_visible()
+        at.keep("confirm-stale-name")
+        page.get_by_role("button", name="Save the name").click()
+        expect(page.get_by_role("heading", name="Vault Payroll")).to_be_visible()
+
+
 @pytest.mark.parametrize(
     ("act", "scheme", "viewport"),
     [("approve", "light", DESKTOP), pytest.param("reject", "dark", PHONE, marks=pytest.mark.story)],

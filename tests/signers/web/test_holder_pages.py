@@ -1,5 +1,6 @@
 """Tests of what the node's page tells its holder: pairing, vault names, and steps instead of refusals."""
 
+import re
 from contextlib import closing
 
 import pytest
@@ -128,7 +129,7 @@ def test_the_largest_group_pairs_after_an_outage_and_a_mistyped_name(world, brow
 
 @pytest.mark.core
 def test_a_vault_from_before_pairing_can_be_named_and_keeps_its_name_in_a_backup(keyed, holder):
-    assert "no_anchor" in holder.post("/name/other", token=holder.token, name="Savings")[1]
+    assert "no trust anchor" in holder.post("/name/other", token=holder.token, name="Savings")[1]
     holder.post(f"/name/{VAULT}", token=holder.token, name="Savings")
     request = change_policy(keyed)
     keyed.sync("a")
@@ -176,7 +177,7 @@ def test_a_request_with_a_node_that_the_holder_unpinned_is_shown_as_refused(worl
     world.store("a").pins.remove(world.node_id("c"))
     request = world.open_request()
     world.sync("a")
-    assert "Refused: unpinned_node" in browser.get(f"/request/{request.digest}")[1]
+    assert re.search("Refused: .*unpinned", browser.get(f"/request/{request.digest}")[1])
 
 
 def test_repeating_a_pairing_confirmation_succeeds_unless_its_values_differ(world, browser):

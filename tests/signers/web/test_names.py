@@ -53,7 +53,7 @@ def test_equal_labels_of_an_older_release_differ_in_a_request(keyed, holder):
 
 
 def test_a_pin_can_be_renamed_and_a_freeze_shows_the_names(keyed, holder):
-    for name, status in (("C", 500), (" ", 500), ("B", 303), ("Bob", 303)):
+    for name, status in (("C", 409), (" ", 409), ("B", 303), ("Bob", 303)):
         response, _ = holder.post("/holders/rename", token=holder.token, node=keyed.node_id("b"), name=name)
         assert response.status == status
     keyed.store("a").vault_names.set(VAULT, "Treasury")

@@ -58,7 +58,7 @@ def test_r6_the_form_pins_only_the_anchor_whose_fingerprint_was_shown(
         }
         for made in (holders.keygen(), forged.keygen())
     ]
-    assert swap_and_confirm(world, browser, f"/vault/{VAULT}", *answers) == [500, 303]
+    assert swap_and_confirm(world, browser, f"/vault/{VAULT}", *answers) == [409, 303]
     assert world.nodes["a"].anchor(VAULT) == holders.nodes["p"].anchor(VAULT)
 
 
@@ -72,7 +72,7 @@ def test_r5_the_form_pins_only_the_name_and_kind_that_were_shown(
         {"peers": [{"name": name, "holder_card": node.card(kind).to_json()}]}
         for name, kind in (("service-1", "service"), (name, kind))
     ]
-    assert swap_and_confirm(world, browser, "/holders", *answers) == [500, 303]
+    assert swap_and_confirm(world, browser, "/holders", *answers) == [409, 303]
     pin = world.store("a").pins.get(node.node_id, world.nodes["a"].data_key)
     assert (pin.label, pin.kind) == ("service-1", "service")
 
@@ -96,5 +96,5 @@ def test_r12_the_holder_lifts_a_restriction_on_the_page(keyed: World, holder: Br
     change = approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a")
     assert change.intent.request_id in holder.get("/vaults")[1]
     form = holder.hidden("/vaults", "lift")
-    assert [holder.post("/lift", **form | {"once": page})[0].status for page in "112"] == [303, 303, 500]
+    assert [holder.post("/lift", **form | {"once": page})[0].status for page in "112"] == [303, 303, 409]
     assert keyed.store("a").pending_changes.all() == []

@@ -136,7 +136,7 @@ def test_a_rule_with_a_comment_from_an_editor_is_no_longer_changed(holder, file)
     form = holder.hidden("/rules", "review")
     file.write_text(file.read_text().replace('to = ["*"]', 'to = ["*"]  # Agreed in May.'))
     assert buttons(holder.get("/rules")[1]) == []
-    assert "page_too_old" in holder.post("/rules/review", **form)[1]
+    assert "the data has changed" in holder.post("/rules/review", **form)[1]
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,7 @@ def test_a_rule_with_a_comment_from_an_editor_is_no_longer_changed(holder, file)
         ({"to": "Acme"}, "either list the recipients"),
         ({"any_requester": ""}, "either list the requesters"),
         ({"any_recipient": "", "to": "Acme"}, "no recipient named Acme"),
-        ({"hours": '08:00-18:00"\ndemo = true'}, "hours"),
+        ({"hours": '08:00-18:00"\ndemo = true'}, '"Hours" must be a time range'),
         ({"action": "passkey"}, "list the recipients"),
         ({"action": "node"}, "choose how"),
         ({"vault": "*"}, "no trust anchor"),
@@ -166,10 +166,10 @@ def test_neither_a_link_nor_another_site_can_fill_in_or_save_a_rule(holder, file
         assert holder.get(f"/rules/{path}?{urlencode(form)}")[0].status == 400
     assert holder.post("/rules/save", {"Origin": "http://localhost:8700"}, **form)[0].status == 403
     assert holder.post("/rules/save", **form | {"token": ""})[0].status == 403
-    assert holder.post("/rules/save", **form | {"most_0": "3"})[0].status == 400
+    assert holder.post("/rules/save", **form | {"most_0": "3"})[0].status == 409
     assert file.read_text() == EXAMPLE
     file.write_text(EXAMPLE + "# An edit after the review.\n")
-    assert holder.post("/rules/save", **form)[0].status == 400
+    assert holder.post("/rules/save", **form)[0].status == 409
 
 
 @pytest.mark.core
@@ -213,7 +213,7 @@ def test_a_used_up_limit_promises_no_further_check(keyed, holder):
     sign(keyed, pay(keyed, 2, 0), "b")
     page = holder.get(f"/request/{pay(keyed, 2, 1).digest}")[1]
     assert (
-        "Rule 2 is used up or not in force now: it allows this request only up to 4 ETH in 24 hours." in page
+        "Rule 2 has too little of its daily limit left: it allows this request only up to 4 ETH in 24" in page
     )
 
 

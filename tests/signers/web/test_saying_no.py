@@ -96,7 +96,7 @@ def test_a_page_that_starts_after_a_crash_delivers_the_freeze_once(keyed):
 
 @pytest.mark.parametrize(
     ("rules", "status"),
-    [(ASK_POLICY + "delay = 3600", "You can object now"), ("version = 7", "Refused: no_rule")],
+    [(ASK_POLICY + "delay = 3600", "You can object now"), ("version = 7", "Refused: no rule in policy.toml")],
 )
 def test_a_request_that_the_node_holds_back_can_be_rejected(keyed, holder, rules, status):
     write_policies(keyed, rules, "a")

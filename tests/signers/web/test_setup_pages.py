@@ -27,7 +27,7 @@ def test_r5_only_a_node_whose_fingerprint_was_shown_is_pinned(world: World, brow
         assert "Dora read out this fingerprint" in shown
         right = hidden_fields(shown, "holders")["shown"]
         for guess in (mallory.node_id, dora.node_id, ""):
-            assert browser.post("/holders", token=token, shown=guess, how="x")[0].status == 500
+            assert browser.post("/holders", token=token, shown=guess, how="x")[0].status == 409
         assert browser.post("/holders", token="guess", shown=right, how="x")[0].status == 403
         assert len(store.pins.all()) == before
         assert browser.post("/holders", token=token, shown=right, how="by telephone")[0].status == 303
@@ -79,14 +79,14 @@ def test_r33_a_notification_address_is_saved_only_after_its_test_message_is_conf
     token, telling = browser.open(), world.nodes["a"].notifier
     assert not re.search(r'name="address"[^>]*value=|ntfy\.sh', browser.get("/messages")[1])
     with closing(Receiver()) as phone:
-        assert browser.post("/messages/arrived", token=token)[0].status == 500
+        assert browser.post("/messages/arrived", token=token)[0].status == 409
         phone.answer = lambda request: ReceiverReply(500)
-        assert "not_sent" in browser.post("/messages", token=token, address=phone.url)[1]
-        assert browser.post("/messages/arrived", token=token)[0].status == 500
+        assert "No notification was sent" in browser.post("/messages", token=token, address=phone.url)[1]
+        assert browser.post("/messages/arrived", token=token)[0].status == 409
         phone.answer = lambda request: ReceiverReply()
         _, other_tab = browser.post("/messages", token=token, address=f"{phone.url}/other")
         _, asked = browser.post("/messages", token=token, address=phone.url)
-        assert browser.post("/messages/arrived", **hidden_fields(other_tab))[0].status == 500
+        assert browser.post("/messages/arrived", **hidden_fields(other_tab))[0].status == 409
         assert "bad_channel" in browser.post("/messages", token=token, address="https://a:[b@127.0.0.1/")[1]
         assert telling.address == ""
         assert browser.post("/messages/arrived", **hidden_fields(asked))[0].status == 303

@@ -274,11 +274,11 @@ def test_an_unproved_vault_cannot_have_the_policy_option(keyed):
 
 
 def test_an_overdue_erasure_raises_an_alert(waiting, monkeypatch):
-    assert not list_alerts(waiting.nodes["a"])
+    assert [path for _, _, path in list_alerts(waiting.nodes["a"])] == ["/backup"]
     move_clock(monkeypatch, OVERDUE_MS)
     waiting.sync("a", "a")
     assert logged_codes(waiting).count("share_kept") == 1
-    assert "is overdue" in list_alerts(waiting.nodes["a"])[0][0]
+    assert "is overdue" in list_alerts(waiting.nodes["a"])[1][0]
     assert "is overdue" in waiting.store("a").notices.recent(now_ms())[0].text
     assert held_epochs(waiting, "a") == [1, 2]
 

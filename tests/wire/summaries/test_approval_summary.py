@@ -274,9 +274,10 @@ def test_only_a_change_of_holders_warns_about_who_can_use_the_key_afterwards(typ
 
 
 def test_reshare_and_export_summaries_name_the_nodes_that_gain_or_lose_access():
-    names = {card(name).node_id: name for name in ("bob", "carol", "judy", "mallory")}
+    names = {card(name).node_id: name for name in ("alice", "bob", "carol", "judy", "mallory")}
     reshare = summarize_for_approval(summarize_intent(documents_of("Reshare")), REQUESTER, names.get)
     assert rows(reshare)[:2] == [("Gets a share", "judy, mallory"), ("Loses its share", "carol")]
+    assert rows(reshare)[2] == ("Gets a new share too", "alice, bob")
     assert (reshare.changes[0].before, reshare.changes[0].after) == ("2 of 3", "3 of 4")
     assert reshare.sentence.startswith("Change the holders of")
     export = summarize_for_approval(summarize_intent(documents_of("Export")), REQUESTER, names.get)

@@ -44,7 +44,7 @@ def test_a_first_key_cannot_be_shown_with_a_source_group():
 @pytest.mark.core
 def test_changed_creators_are_listed_by_role():
     (row,) = compare("creators", {"Sign": ()}, {"Sign": ("admin", "robot")})
-    assert (row.before, row.after, row.alarm) == ("nobody", "admin, robot", True)
+    assert (row.before, row.after, row.alarm) == ("nobody", "administrators, service accounts", True)
 
 
 @pytest.mark.core

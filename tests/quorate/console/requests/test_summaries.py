@@ -123,7 +123,7 @@ def test_a_policy_summary_lists_only_changed_rules_with_old_and_new_values(
     said = summarize_request(
         keyed.request(type="PolicyChange", policy={"erase_grace": 5000, "shared_nodes": False})
     )
-    assert listed_changes(said)["Grace period before retired shares are erased (milliseconds)"][1] == "5000"
+    assert listed_changes(said)["Grace period before retired shares are erased"][1] == "5 seconds"
     assert listed_changes(said)["A node may be in several groups"] == ("yes", "no", False)
     assert len(said.changes) == 2
 
