@@ -219,7 +219,7 @@ def test_a_newer_kit_can_be_restored_after_the_nodes_folder_is_renamed(keyed, tm
     for epoch in (1, 2):
         _NodeFolder(context, 0).restore(Upload(file=io.BytesIO(visitor.download(password))), password)
         with context.unlock_node() as node:
-            assert [key.epoch for key in node.keys()] == [epoch]
+            assert [share.epoch for share in node.store.shares.active()] == [epoch]
         context.state.rename(tmp_path / f"epoch {epoch}")
         keyed.run(keyed.ask.refresh())
 
