@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-_ALPHABET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+ALPHABET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 _GENERATOR = (0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)
 _BECH32, _BECH32M = 1, 0x2BC830A3
 
@@ -16,15 +16,15 @@ def segwit_address(prefix: str, version: int, program: bytes) -> str:
 def is_segwit_address(text: str, prefix: str) -> bool:
     """Return whether `text` has this prefix and the checksum that `segwit_address` would give it."""
     data = text.removeprefix(f"{prefix}1")
-    if data == text or len(data) < 8 or not set(data) <= set(_ALPHABET):
+    if data == text or len(data) < 8 or not set(data) <= set(ALPHABET):
         return False
-    words = tuple(map(_ALPHABET.index, data))
+    words = tuple(map(ALPHABET.index, data))
     return _polymod((*_expand_prefix(prefix), *words)) == (_BECH32 if words[0] == 0 else _BECH32M)
 
 
 def read_witness_program(address: str) -> tuple[int, bytes]:
     """Return the witness version and the program of an address that `is_segwit_address` accepts."""
-    version, *words = map(_ALPHABET.index, address.rpartition("1")[2][:-6])
+    version, *words = map(ALPHABET.index, address.rpartition("1")[2][:-6])
     number = sum(word << 5 * position for position, word in enumerate(reversed(words)))
     size, padding = divmod(5 * len(words), 8)
     return version, (number >> padding).to_bytes(size)
@@ -33,9 +33,9 @@ def read_witness_program(address: str) -> tuple[int, bytes]:
 def is_bech32(text: str) -> bool:
     """Return whether `text` is lower-case Bech32 with a valid BIP 173 checksum."""
     prefix, _, data = text.rpartition("1")
-    if not prefix or len(data) < 6 or not set(data) <= set(_ALPHABET):
+    if not prefix or len(data) < 6 or not set(data) <= set(ALPHABET):
         return False
-    return _polymod((*_expand_prefix(prefix), *map(_ALPHABET.index, data))) == _BECH32
+    return _polymod((*_expand_prefix(prefix), *map(ALPHABET.index, data))) == _BECH32
 
 
 def bech32(prefix: str, data: bytes) -> str:
@@ -46,7 +46,7 @@ def bech32(prefix: str, data: bytes) -> str:
 def _encode(prefix: str, words: tuple[int, ...], constant: int) -> str:
     checksum = _polymod((*_expand_prefix(prefix), *words, *(0,) * 6)) ^ constant
     check = (checksum >> 5 * (5 - position) & 31 for position in range(6))
-    return f"{prefix}1{''.join(_ALPHABET[word] for word in (*words, *check))}"
+    return f"{prefix}1{''.join(ALPHABET[word] for word in (*words, *check))}"
 
 
 def _expand_prefix(prefix: str) -> tuple[int, ...]:

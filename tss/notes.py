@@ -4,6 +4,8 @@ It has the columns that the intent lacks, and is authenticated together with the
 SECRET_KEY. A valid note therefore proves that this coordinator has committed exactly that request.
 """
 
+import json
+
 from django.core.signing import BadSignature, Signer
 
 from tss.documents import parse_intent
@@ -11,6 +13,7 @@ from tss.errors import ItemRefused
 from tss.models import TssRequest
 from wire.intents.sign_batch import PSBT
 from wire.node_api.node_api_limits import MAX_NOTE
+from wire.signing.bitcoin_request import CONSOLIDATION
 
 NO_DETAILS = "[]"
 
@@ -39,6 +42,11 @@ def _build_signer(digest: str) -> Signer:
 def has_psbt(request: TssRequest) -> bool:
     batch = parse_intent(request.intent).sign
     return batch is not None and any(each.kind == PSBT for each in batch.payloads)
+
+
+def is_consolidation(request: TssRequest) -> bool:
+    """Return whether the note of a Bitcoin transfer's request has this kind of order."""
+    return CONSOLIDATION in json.loads(request.note_details)
 
 
 def is_bitcoin_transfer(request: TssRequest) -> bool:

@@ -5,6 +5,7 @@ from typing import ClassVar
 
 from django.db import models
 from django.db.models import Q
+from django.db.models.functions import Upper
 from django.utils import timezone
 
 from chains.addresses import bitcoin_script_address
@@ -118,6 +119,7 @@ class BitcoinAddress(models.Model):
         indexes: ClassVar = [
             models.Index(fields=["script"], name="btc_address_by_script"),
             models.Index(fields=["pool", "id"], name="btc_address_by_pool"),
+            models.Index(Upper("external_id"), name="btc_address_by_id_in_any_case"),
             TrigramIndex(fields=["label"], name="btc_address_by_label"),
             models.Index(
                 fields=["account", "-created_at", "-id"],
@@ -313,6 +315,10 @@ class BitcoinTransfer(BaseTransfer):
     @property
     def conflict_key(self) -> tuple[str, str]:
         return "anchor", self.anchor
+
+    @property
+    def external_ids(self) -> list[str]:
+        return [each for each in (self.external_id, *self.output_ids) if each]
 
     @property
     def payments(self) -> tuple[TxOutput, ...]:

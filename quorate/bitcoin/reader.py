@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
+from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -15,6 +16,7 @@ from chains.amounts import MAX_DECIMALS
 from chains.bitcoin.transfers import DECIMALS
 from chains.decoders.effects import Asset, Effect, PaymentEffect
 from foundation.runtime.trigram_index import contains_text
+from mpc.bech32 import ALPHABET
 from mpc.xpub import HARDENED
 from quorate.bitcoin import addresses
 from quorate.bitcoin.accounts import select_accounts
@@ -37,6 +39,7 @@ from quorate.deposits.crediting import NotCreditable
 from quorate.deposits.evm.selectors import received_by
 from quorate.networks import descriptions as shown
 from quorate.networks.amounts import MINUS
+from quorate.networks.matching import match_hex, match_words, parse_ends
 from quorate.networks.reader import Reader, Rows
 from quorate.payments.allocation import AllocationState
 from quorate.payments.models import TransferState
@@ -82,7 +85,7 @@ class BitcoinReader(Reader[BitcoinTransfer, BitcoinAttempt, BitcoinDeposit]):
         )
         return (
             map(sent.prefetch_related("account", "attempts").filter, _match_transfer(search)),
-            map(received.filter, _match_deposit(search, accounts)),
+            map(received.filter, match_words(search, partial(_match_deposit, accounts))),
         )
 
     def may_have_attempts(self, request: TssRequest) -> bool:
@@ -249,20 +252,28 @@ def _match_transfer(search: shown.Search) -> list[Q]:
     ]
 
 
-def _match_deposit(search: shown.Search, accounts: Sequence[BitcoinAccount]) -> Iterator[Q]:
-    if not search.text:
-        yield Q()
-        return
+def _match_deposit(accounts: Sequence[BitcoinAccount], search: shown.Search) -> Iterator[Q]:
     yield received_by(BitcoinAddress.objects.filter(_match_address(search), account__in=accounts))
     yield Q(transaction_hash=search.identifier.lower()) | Q(pk__in=[parse_id(search.text)])
-    for reading in set(amount_readings(re.sub("(?i)( test)? btc$", "", search.text)).values()):
+    yield match_hex("transaction_hash", *parse_ends(search.text))
+    symbols = {each.network: get_coin(each.network).symbol.lower().split() for each in accounts}
+    yield Q(network__in=[network for network, words in symbols.items() if search.text.lower() in words])
+    for reading in set(amount_readings(re.sub(r"(?i)^\+|( test)? btc$", "", search.text)).values()):
         with suppress(UserInputError):
             yield Q(amount=parse_amount(reading, DECIMALS))
 
 
 def _match_address(search: shown.Search | shown.AddressSearch) -> Q:
-    by_name = Q(external_id=search.text) | contains_text("label", search.text)
-    return by_name | Q(script__in=list_scripts(search.identifier))
+    by_name = Q(external_id__iexact=search.text) | contains_text("label", search.text)
+    return by_name | Q(script__in=list_scripts(search.identifier)) | _match_address_start(search.text)
+
+
+def _match_address_start(text: str) -> Q:
+    """Match the Native SegWit addresses that start with the text. A character has five bits."""
+    if not (found := re.fullmatch(f"(?:bc|tb|bcrt)1q([{ALPHABET}]{{2,31}})", parse_ends(text)[0])):
+        return Q(pk__in=[])
+    bits = "".join(f"{ALPHABET.index(each):05b}" for each in found[1])
+    return Q(script__range=[f"0014{int(bits.ljust(160, filler), 2):040x}" for filler in "01"])
 
 
 def _find_addresses(account: BitcoinAccount, search: shown.AddressSearch) -> list[Any]:

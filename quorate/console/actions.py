@@ -13,6 +13,7 @@ from quorate.console.payments.transfer_details import is_unmined
 from quorate.console.permissions import Viewer
 from quorate.networks.reader import get_reader
 from quorate.payments.models import AttemptState, BaseTransfer, TransferState
+from quorate.payments.resubmission import may_pay
 from quorate.status.node_setup import node_page_url
 from quorate.vault_setup.archiving import is_archived
 from quorate.vault_setup.key_plans import is_planned
@@ -64,6 +65,8 @@ def request_actions(
                 quiet=True,
             ),
         )
+    if url := _link_payout_form(request, [each.transfer for each in has_transfers or ()]):
+        return (ActionLink("Upload the file again to pay the unpaid rows", url),)
     if can_resubmit(request):
         links = [ActionLink("Request again", reverse("desk:again", args=[request.id]))]
         if request.type in NEW_GROUP_TYPES:
@@ -73,6 +76,16 @@ def request_actions(
     if request.state in CANCELLABLE_STATES and not is_past_commit_point(request):
         return (ActionLink("Cancel this request", reverse("desk:cancel", args=[request.id]), quiet=True),)
     return ()
+
+
+def _link_payout_form(request: TssRequest, transfers: list[BaseTransfer]) -> str:
+    """Return the form's URL if the request came from a payout file, and has left some rows unpaid."""
+    unpaid = [each for each in transfers if not may_pay(each) and not getattr(each, "sweep_id", None)]
+    ids = [id for each in unpaid for id in each.external_ids if not id.startswith("console-")]
+    if not ids or request.replaces_id or not request.requester_member_id:
+        return ""
+    query = urlencode({"network": getattr(unpaid[0].account, "network", "")})
+    return f"{reverse('desk:payout', args=[request.vault_id])}?{query}"
 
 
 def transfer_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink, ...]:

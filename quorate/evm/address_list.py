@@ -19,6 +19,7 @@ from quorate.deposits.representation import format_signed
 from quorate.evm.search import parse_address
 from quorate.networks.amounts import shorten
 from quorate.networks.descriptions import AddressList, AddressSearch
+from quorate.networks.matching import match_hex, parse_ends
 from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import WatchedAddress
 from vaults.models import Vault
@@ -65,7 +66,8 @@ def _find(vault: Vault, search: AddressSearch) -> list[WatchedAddress]:
     if not text:
         return list(rows.filter(~Q(external_id="") | Exists(balances))[: search.count])
     address = parse_address(search.identifier).lower()
-    rows = rows.filter(Q(external_id=text) | contains_text("label", text) | Q(address=address))
+    by_address = Q(address=address) | match_hex("address", *parse_ends(text), "0x")
+    rows = rows.filter(Q(external_id__iexact=text) | contains_text("label", text) | by_address)
     if (index := search.index) is None:
         return list(rows[: search.count])
     sender = accounts.sender_at(vault, index)

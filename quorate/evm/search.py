@@ -12,6 +12,7 @@ from foundation.runtime.trigram_index import contains_text
 from quorate.deposits.evm.selectors import received_by
 from quorate.deposits.models import Deposit
 from quorate.networks.descriptions import Search
+from quorate.networks.matching import match_hex, match_words, parse_ends
 from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress
 from vaults.selectors import parse_id
 from wire import typed_input
@@ -35,7 +36,7 @@ def find_deposits(search: Search) -> Iterator[QuerySet[Deposit]]:
     rows = rows.prefetch_related("address")
     # The index that has the newest deposits first serves one organisation at a time.
     owners = [Q()] if search.organisations is None else [Q(organisation=key) for key in search.organisations]
-    for condition in _match_deposit(search) if search.text else [Q()]:
+    for condition in match_words(search, _match_deposit):
         yield from (rows.filter(condition, owner) for owner in owners)
 
 
@@ -72,7 +73,7 @@ def _match_transfer(search: Search) -> Iterator[Q]:
 def _match_deposit(search: Search) -> Iterator[Q]:
     text, addresses = search.text, WatchedAddress.objects.filter(search.owner)
     # A customer's id may look like anything, for example like the address of their wallet.
-    yield received_by(addresses.filter(external_id=text))
+    yield received_by(addresses.filter(external_id__iexact=text))
     if _is_hash(search.identifier):
         yield Q(transaction_hash=search.identifier.lower())
     elif address := parse_address(search.identifier):
@@ -83,7 +84,10 @@ def _match_deposit(search: Search) -> Iterator[Q]:
             yield Q(pk=key)
         yield received_by(addresses.filter(contains_text("label", text)))
         yield Q(sender__in=search.named)
-        yield from _match_amount(text)
+        yield Q(asset__iexact=text)
+        yield received_by(addresses.filter(match_hex("address", *parse_ends(text), "0x")))
+        yield match_hex("transaction_hash", *parse_ends(text), "0x")
+        yield from _match_amount(text.removeprefix("+"))
 
 
 def _match_amount(text: str) -> Iterator[Q]:

@@ -100,6 +100,8 @@ class Search:
     named_requests: Sequence[QuerySet[TssRequest]] = ()
     chain: str = ""
     asset: str = ""
+    # A text of several words has a search for each of them, which a deposit must all match.
+    words: Sequence[Search] = ()
 
 
 @dataclass(frozen=True)

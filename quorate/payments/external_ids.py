@@ -50,5 +50,8 @@ def list_owners(vault: Vault, external_ids: Sequence[str]) -> list[BaseTransfer]
 
 
 def pays_something_else(transfer: BaseTransfer) -> ServiceError:
-    message = f"external_id already belongs to transfer {transfer.pk}, which pays something else."
+    message = (
+        f"external_id already belongs to transfer {transfer.pk}, which pays something else. That transfer"
+        f" {transfer.fate}. Give another payment another id."
+    )
     return ServiceError(ErrorCode.DUPLICATE, message, "external_id")

@@ -16,6 +16,7 @@ from urllib.parse import unquote
 import httpx2
 from django.db import connection
 
+from foundation.runtime.connection_errors import describe_connection_error
 from foundation.runtime.thread_pool import release_connection
 from quorate.payments.endpoints import Endpoint
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
@@ -55,6 +56,10 @@ _RATE_LIMIT_TEXT = re.compile(
 )
 _WRONG_KEY_TEXT = re.compile(r"unauthori[sz]ed|(invalid|missing|wrong|unknown) api.?key", re.IGNORECASE)
 VERDICT_TEXT = re.compile(r"\b(EVM|VM|gas|funds|balance|nonce|opcode|transaction|known)\b", re.IGNORECASE)
+_OTHER_CAUSES: dict[type, str] = {
+    httpx2.RemoteProtocolError: "it closed the connection, or its response is not valid HTTP",
+    httpx2.ProxyError: "the proxy refused the connection",
+}
 
 
 class BadResponse(Exception):
@@ -344,9 +349,12 @@ def _exchange(url: str, body: dict[str, Any], scale: int) -> tuple[int, bytes]:
                 if time.monotonic() > deadline:
                     raise _TimedOut("its response was too slow")
     except httpx2.TimeoutException as error:
-        raise _TimedOut(type(error).__name__) from None
+        step = "connection" if isinstance(error, httpx2.ConnectTimeout) else "request"
+        raise _TimedOut(f"the {step} timed out") from None
     except (httpx2.HTTPError, httpx2.InvalidURL) as error:
-        raise _NoResponse(type(error).__name__) from None
+        raise _NoResponse(
+            describe_connection_error(error) or _OTHER_CAUSES.get(type(error), type(error).__name__)
+        ) from None
     return response.status_code, bytes(content)
 
 

@@ -99,6 +99,7 @@ class WatchedAddress(models.Model):
             models.Index(fields=["ends"], name="watched_by_ends"),
             models.Index(fields=["vault", "-created_at", "-id"], name="watched_by_vault"),
             models.Index(fields=["external_id"], name="watched_by_external_id"),
+            models.Index(Upper("external_id"), name="watched_by_id_in_any_case"),
             TrigramIndex(fields=["label"], name="watched_by_label"),
         ]
 
@@ -194,6 +195,14 @@ class TransferState(models.TextChoices):
 
 
 OPEN_STATES = ("AwaitingApproval", "Signed", "Broadcast", "Mined")
+# Replaced is not among these, because the unknown transaction that won may have made the same payment.
+UNPAID_STATES = ("Cancelled", "Reverted")
+_FATES = {
+    "Confirmed": "was paid",
+    "Cancelled": "was cancelled and not paid",
+    "Reverted": "reverted and was not paid",
+    "Replaced": "was replaced by a transaction that may have paid the same",
+}
 
 
 class BaseTransfer(models.Model):
@@ -241,6 +250,16 @@ class BaseTransfer(models.Model):
     @property
     def is_open(self) -> bool:
         return self.state in OPEN_STATES
+
+    @property
+    def fate(self) -> str:
+        """Return what became of the payment, as the predicate of a sentence."""
+        return _FATES.get(self.state, "may still be paid")
+
+    @property
+    def external_ids(self) -> list[str]:
+        """Return all ids that the transfer uses up."""
+        return [self.external_id] if self.external_id else []
 
     @property
     def conflict_key(self) -> tuple[str, int | str]:

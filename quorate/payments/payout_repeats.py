@@ -11,15 +11,13 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from quorate.payments import external_ids
-from quorate.payments.models import TransferState
+from quorate.payments.models import UNPAID_STATES
 from tss.models import TssRequest
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Vault
 
 # This covers a fortnightly payroll, and stays well below a monthly one.
 REPEAT_DAYS = 15
-# Replaced is not among these, because the unknown transaction that won may have made the same payment.
-_UNPAID_STATES = (TransferState.CANCELLED, TransferState.REVERTED)
 # This returns the payments among the transfers that match a condition, each with its transfer's id.
 ListPayments = Callable[[Q], Iterable[tuple[UUID, Hashable]]]
 
@@ -55,7 +53,7 @@ def find_repeats(
         numbers[payment].append(number)
     recent = Q(vault=vault, created_at__gte=timezone.now() - timedelta(days=REPEAT_DAYS))
     by_transfer = defaultdict[UUID, list[int]](list)
-    for transfer_id, payment in list_payments(recent & ~Q(state__in=_UNPAID_STATES)):
+    for transfer_id, payment in list_payments(recent & ~Q(state__in=UNPAID_STATES)):
         if payment in numbers:
             by_transfer[transfer_id] += numbers[payment]
     # A transfer's first attempt has the request that created it. Later ones speed it up or cancel it.

@@ -7,6 +7,7 @@ from quorate.payments import lifecycle
 from quorate.payments.attempts import find_newest
 from quorate.payments.drivers import get_driver
 from quorate.payments.models import BaseTransfer, TransferState
+from quorate.payments.resubmission import was_resubmitted
 from quorate.restore import state
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -32,7 +33,7 @@ def release_repeated(
 
 
 def can_be_released(transfer: BaseTransfer) -> bool:
-    return transfer.held and not load_newest(transfer).cancels
+    return transfer.held and not load_newest(transfer).cancels and not was_resubmitted(transfer)
 
 
 def load_newest(transfer: BaseTransfer) -> Any:

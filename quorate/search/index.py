@@ -16,7 +16,7 @@ from foundation.audit import selectors as audit
 from foundation.audit.models import AuditRow, PendingEvent
 from foundation.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
-from quorate.payments.models import Attempt
+from quorate.payments.drivers import list_drivers
 from quorate.search.terms import request_terms
 from quorate.search.untracked_requests import mark_next_requests, select_unmarked
 from tss.models import TssRequest
@@ -116,10 +116,11 @@ def _index_old_requests(progress: SearchProgress) -> bool:
 def _store_terms(rows: QuerySet[TssRequest]) -> list[str]:
     """Store the missing terms of the requests, and return the requests' ids in the order of `rows`."""
     requests = list(rows)
-    attempts = Attempt.objects.filter(request__in=requests)
     texts = defaultdict[str, list[str]](list)
-    for request_id, *own in attempts.values_list("request", "transfer__description", "transfer__external_id"):
-        texts[request_id] += own
+    for driver in list_drivers():
+        attempts = driver.attempts.filter(request__in=requests)
+        for each in attempts.select_related("transfer").defer("unsigned", "signed"):
+            texts[each.request_id] += each.transfer.description, *each.transfer.external_ids
     # Two workers that insert the same rows in the same order cannot deadlock.
     pairs = sorted((each.pk, term) for each in requests for term in request_terms(each, texts[each.pk]))
     terms = [SearchTerm(request_id=request_id, term=term) for request_id, term in pairs]

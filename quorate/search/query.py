@@ -12,6 +12,7 @@ from chains.address_validation import ADDRESS_VALIDATORS
 from chains.amounts import MAX_DECIMALS
 from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS, evm_chain
 from quorate.dashboard.models import SearchTerm
+from quorate.networks.matching import MIN_IDENTIFIER_LENGTH, SHORTENED_IDENTIFIER
 from quorate.search.terms import amount_term, identifier_term, word_terms
 from tss import selectors
 from tss.models import TssRequest
@@ -19,10 +20,7 @@ from wire import typed_input
 from wire.policy.address_book import AddressBook
 from wire.user_input import UserInputError
 
-# A shorter word is often the start of an address or a hash by chance.
-_MIN_IDENTIFIER_LENGTH = 6
 _EXPLORER_LINK = re.compile(r"https?://[^?]*/(\w{25,})/?(?:[?#].*)?")
-_SHORTENED_IDENTIFIER = re.compile(r"(\w{4,})(?:…|\.\.\.)(\w{3,})")
 _AROUND_WORD = "$€£\"'“”()[];"
 # Matches the start of a request id or digest.
 _ID_PREFIX = re.compile(r"[0-9a-f]{6,64}")
@@ -96,6 +94,12 @@ def find_named_addresses(book: AddressBook, text: str) -> set[str]:
     return {each.address for each in book.payees if text.casefold() in each.name.casefold()}
 
 
+def split_words(text: str) -> list[str]:
+    """Return the words of a text that has several, and not too many."""
+    words = [word for each in normalize_query(text).split() if (word := each.strip(_AROUND_WORD))]
+    return words if 1 < len(words) <= _MAX_WORDS else []
+
+
 def parse_identifier(text: str) -> str:
     """Return the address or hash in a pasted address, payment link or explorer link, or else the text."""
     link = _EXPLORER_LINK.fullmatch(text)
@@ -110,7 +114,7 @@ def _word_patterns(word: str) -> Iterator[TermPattern]:
         yield TermPattern((identifier_term(address),))
     elif link := _EXPLORER_LINK.fullmatch(word):
         yield TermPattern((identifier_term(link[1]),))
-    elif ends := _SHORTENED_IDENTIFIER.fullmatch(word):
+    elif ends := SHORTENED_IDENTIFIER.fullmatch(word):
         yield TermPattern(starts=(identifier_term(ends[1]),), end=ends[2].casefold())
     else:
         yield from (TermPattern(starts=(term, *_identifier_start(term))) for term in word_terms(word))
@@ -133,7 +137,7 @@ def _parse_address(text: str) -> str:
 
 
 def _identifier_start(word: str) -> tuple[str, ...]:
-    return (identifier_term(word),) if len(word) >= _MIN_IDENTIFIER_LENGTH else ()
+    return (identifier_term(word),) if len(word) >= MIN_IDENTIFIER_LENGTH else ()
 
 
 def _starts_with(prefix: str) -> Q:

@@ -16,6 +16,7 @@ from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
+from foundation.runtime.connection_errors import describe_connection_error
 from quorate.webhooks.ssrf import ForbiddenUrlError, IpAddress, WebhookTarget, resolve
 
 MAX_RESPONSE = 64 * 1024
@@ -225,17 +226,7 @@ def _describe_failure(error: Exception) -> str:
             return f"not sent: the URL {error}"
         case _ResponseTooLargeError():
             return f"the response is larger than {MAX_RESPONSE} bytes"
-        case ssl.SSLCertVerificationError():
-            return f"the TLS certificate could not be verified: {error.verify_message}"[:200]
-        case ssl.SSLError():
-            return "the TLS connection failed"
-        case TimeoutError():
-            return "the request timed out before a complete response arrived"
-        case socket.gaierror():
-            return "the host name could not be resolved"
-        case ConnectionRefusedError():
-            return "the connection was refused"
         case OSError():
-            return "the connection failed or was interrupted"
+            return describe_connection_error(error)
         case _:
             return "the response is not valid HTTP"

@@ -5,6 +5,7 @@ from functools import lru_cache
 
 from tss.documents import parse_intent, parse_policy
 from tss.models import State, TssRequest
+from tss.notes import is_bitcoin_transfer, is_consolidation
 from vaults.models import Group, GroupStatus, GroupType
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -62,6 +63,9 @@ _GROUP_LABELS = {str(name): label for table in (_GROUPS, _GROUP_STATES) for name
 _LABELS: dict[str, str] = {**TYPE_LABELS, **STATE_LABELS, **_GROUP_LABELS, **_EVENTS}
 
 _GROUP = re.compile(r"\b(?:([Tt]he|[Aa]) )?((?:former |new )?(?:Main|Signing|Recovery) group) [0-9a-f]{8}\b")
+# These are the titles of transactions that pay nobody (`wire.summaries.titles`).
+_FEE_ONLY = "Sign a transaction that pays only a fee"
+_EMPTY_TRANSACTION = re.compile(r"Cancel or skip nonce (\d+) with an empty transaction")
 # New messages have no rule numbers, but stored state reasons and the refusals of older nodes still do.
 _RULE_NUMBERS = re.compile(r" \((?:[RPNAWTDC]\d\d?(?:, )?)+\)")
 # The API's terms, and the words that replace them inside sentences.
@@ -128,7 +132,17 @@ def request_title(request: TssRequest) -> str:
 
     It is decoded from the row's `intent` and `policy`, so a list must not defer these fields.
     """
-    return _decode_title(request.intent, request.policy) or label_for(request.type)
+    title = _decode_title(request.intent, request.policy) or label_for(request.type)
+    # The transaction alone does not show why it pays nobody, or that it repeats another one.
+    if title == _FEE_ONLY and is_bitcoin_transfer(request):
+        if not is_consolidation(request):
+            return "Cancel a Bitcoin transfer"
+        title = "Consolidate coins"
+    if not request.replaces_id:
+        return title
+    if empty := _EMPTY_TRANSACTION.fullmatch(title):
+        return f"Cancel the transaction with nonce {empty[1]}"
+    return f"{'Replacement' if title == _FEE_ONLY else 'Speed-up'}: {title}"
 
 
 def group_name(group: Group) -> str:

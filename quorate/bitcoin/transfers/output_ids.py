@@ -35,19 +35,17 @@ def store(transfer: BitcoinTransfer, ids: Sequence[str]) -> None:
 
 def report_taken(terms: BitcoinTransferRequest, owners: Sequence[BaseTransfer]) -> ServiceError:
     """Return the error 2040 for a new transfer, some of whose ids belong to `owners`."""
-    by_id = {id: each for each in owners for id in _list_ids(each) if id}
+    by_id = {id: each for each in owners for id in each.external_ids}
     taken = [each for each in terms.output_ids if each in by_id]
     if terms.external_id in by_id or not taken:
         return external_ids.pays_something_else(by_id.get(terms.external_id, owners[0]))
-    named = ", ".join(f"“{each}” (transfer {by_id[each].pk})" for each in taken[:_MAX_NAMED])
+    named = ", ".join(
+        f"“{each}” (transfer {by_id[each].pk}, which {by_id[each].fate})" for each in taken[:_MAX_NAMED]
+    )
     more = f", and {len(taken) - _MAX_NAMED} more" if taken[_MAX_NAMED:] else ""
     return ServiceError(
         ErrorCode.DUPLICATE,
-        f"Nothing was created, because other transfers have these external ids: {named}{more}. Leave these"
-        " payments out, or give a new payment a new id.",
+        f"Nothing was created, because other transfers have these external ids: {named}{more}. Leave out"
+        " what was or may be paid. Submit an unpaid payment as “ID:retry-1”, and a new one with a new id.",
         f"outputs[{terms.output_ids.index(taken[0])}].external_id",
     )
-
-
-def _list_ids(transfer: BaseTransfer) -> list[str]:
-    return [transfer.external_id, *(transfer.output_ids if isinstance(transfer, BitcoinTransfer) else ())]

@@ -5,8 +5,10 @@ from functools import partial
 from typing import Any
 
 from django import forms
+from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
+from django.utils import timezone
 
 from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
 from mpc.xpub import HARDENED
@@ -21,6 +23,7 @@ from quorate.deposits.evm import rescans
 from quorate.payments.allocation import MAX_LABEL
 from quorate.payments.evm import addresses
 from quorate.payments.models import MAX_SKIPPED, WatchedAddress
+from vaults.errors import wrong_state
 from vaults.models import Vault
 
 _SCOPE = "mpc_vault.update"
@@ -46,12 +49,27 @@ class IndexForm(forms.Form):
 def allocate(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, _SCOPE)
     network = read_network(request)
+
+    def allocate_or_explain(*, label: str, **fields: Any) -> BitcoinAddress | WatchedAddress:
+        service: Any = bitcoin.allocate_address if network else addresses.allocate_address
+        started = timezone.now()
+        address: BitcoinAddress | WatchedAddress = service(label=label, **fields)
+        if address.created_at < started:
+            named = f"labelled “{address.label}”" if address.label else "without a label"
+            problem = f"This id already has an address, {named}."
+            # A mistyped id must not hand out another customer's address.
+            if label != address.label:
+                advice = "Check the id. To see its address, search for the id on the Receive tab."
+                raise wrong_state(f"{problem} {advice}", "external_id")
+            messages.warning(request, f"{problem} No new address was allocated.")
+        return address
+
     where = "" if network else ", which is the same on all EVM networks"
     return handle_form(
         ctx,
         vault,
         AddressForm(ctx.post_data),
-        bitcoin.allocate_address if network else addresses.allocate_address,
+        allocate_or_explain,
         title="Allocate an address",
         lead=f"The payer gets the vault's next unused address{where}. Verify it on a key holder's node "
         "before you pass it on.",

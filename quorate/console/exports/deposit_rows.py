@@ -10,7 +10,6 @@ from typing import Any
 from django.db.models import Count, Max, Min, Q
 from django.utils import timezone
 
-from chains.evm_networks import display_name
 from mpc.xpub import path_text
 from quorate.console.exports.csv_writer import format_id, read_by_id, read_newest_first
 from quorate.console.forms.date_range import in_period
@@ -21,6 +20,7 @@ from quorate.networks.descriptions import Place
 from quorate.networks.reader import AnyReader, Rows, list_readers
 from vaults.models import Organisation
 from vaults.time_zones import load_time_zone
+from wire.typed_input import chain_name
 
 COLUMNS = (
     "amount deposited",
@@ -108,7 +108,7 @@ def _address_cells(row: Any, place: Place) -> dict[str, Any]:
         "vault id": row.vault.pk,
         "to": row.address.label,
         "address": place.address,
-        "chain": display_name(place.chain_key),
+        "chain": chain_name(place.chain_key),
         "deposit currency": place.symbol,
         "received by key": path_text(place.path),
         "address id": format_id(row.address.external_id),

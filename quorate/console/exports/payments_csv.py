@@ -12,7 +12,6 @@ from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
-from chains import evm_networks
 from chains.decoders.effects import NETWORK, DetailEffect, Effect, PaymentEffect
 from mpc.xpub import path_text
 from quorate.console.exports import deposit_rows
@@ -38,6 +37,7 @@ from wire.policy.address_book import AddressBook
 from wire.signing.conflict_keys import evm_payments, payload_conflict_keys
 from wire.signing.transfer_request import format_amount
 from wire.summaries.effects import describe_effect
+from wire.typed_input import chain_name
 
 _ROWS_PER_LOOKUP = 200
 # Spreadsheets refer to columns by position, so new columns go at the end.
@@ -137,12 +137,12 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
     """Yield a row for each effect of a Sign request. `newer` is as in `_untracked_outcome`."""
     names = {voter.node_id: voter.name for voter in request.voters.all()}
     approved = {row.node_id: None for row in get_approvals(request) if row.decision == Decision.APPROVE}
-    status = payment_status.request_status(request)
+    is_signed = request.state == State.SUCCEEDED and payment_status.request_status(request).meaning
     common: dict[str, Any] = {
         "time (UTC)": request.created_at,
         "vault": request.vault.name,
         "vault id": request.vault_id,
-        "state": payment_status.SIGNED.label if status.meaning else label_for(request.state),
+        "state": payment_status.SIGNED.label if is_signed else label_for(request.state),
         "asked by": request.requester_member.name if request.requester_member else "a service account",
         "approved by": ", ".join(names.get(node_id, node_id) for node_id in approved),
         "note": request.description,
@@ -204,7 +204,7 @@ def _attempt_cells(
         row |= {"external id": external_id} if external_id else {}
     if outcome.fee is not None:
         rows[0] |= {"fee": format_amount(outcome.fee, line.coin.decimals), "fee currency": line.coin.symbol}
-    common = {"chain": evm_networks.display_name(line.chain_key), "transfer": transfer.pk, **booking.cells}
+    common = {"chain": line.chain, "transfer": transfer.pk, **booking.cells}
     return [each | common for each in rows]
 
 
@@ -269,5 +269,5 @@ def _effect_cells(effect: Effect, book: AddressBook, *, counts: bool) -> dict[st
         "currency": symbol if counts else "",
         "to": recipient.name if recipient else "",
         "address": effect.to,
-        "chain": evm_networks.display_name(effect.asset.chain),
+        "chain": chain_name(effect.asset.chain),
     }

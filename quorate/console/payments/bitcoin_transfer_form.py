@@ -92,15 +92,19 @@ class BitcoinTransferForm(BitcoinFeeForm, PaymentForm):
         self.vault, self.network, self.book = vault, network, policies.current_policy(vault).book
         self.add_group_field(vault)
 
+    @property
+    def order_id(self) -> str:
+        """Return the external id of the new transfer."""
+        return self.cleaned_data.get("external_id") or self.one_time_id
+
     def build_order(self) -> BitcoinOrder:
-        values = self.cleaned_data
-        key, group = values.get("external_id") or self.one_time_id, values.get("target_group_id", "")
+        values, group = self.cleaned_data, self.cleaned_data.get("target_group_id", "")
         return BitcoinOrder(
             self.vault,
             BitcoinTransferRequest(
                 self.network,
                 tuple(self.payments),
-                key,
+                self.order_id,
                 values["description"],
                 group,
                 self.fees,
@@ -150,6 +154,7 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **
                 return redirect_to_earlier(ctx, earlier.attempts.earliest("id").request)
             rate, held = form.build_order().choose_rate(), load_balance(get_account(form.vault, network))
             amounts = {"balance": held.total, "queued": held.reserved - held.frozen}
+            amounts |= {"frozen": held.frozen} if held.frozen else {}
             funds = [
                 {"symbol": get_coin(network).symbol} | {name: format_btc(n) for name, n in amounts.items()}
             ]

@@ -27,7 +27,7 @@ from quorate.console.payments.bitcoin_transfer_form import (
 )
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
 from tss.abilities import CREATE_REQUEST_SCOPE
-from vaults.errors import ServiceError
+from vaults.errors import ServiceError, wrong_state
 from vaults.models import Vault
 from wire.signing.bitcoin_request import CONSOLIDATION, SEND_ALL, parse_script, read_fee_rate
 from wire.typed_input import PaymentLink
@@ -150,7 +150,11 @@ def freeze(ctx: MemberContext, vault: Vault, network: str) -> HttpResponse:
     if form.is_valid():
         with as_form_errors(form):
             account = accounts.get_account(vault, network)
-            freezes.freeze_coin(ctx.actor, account, outpoint, form.cleaned_data["reason"])
+            reason = form.cleaned_data["reason"]
+            if reason not in ("", first := freezes.freeze_coin(ctx.actor, account, outpoint, reason).reason):
+                earlier = f"with the reason “{first}”" if first else "without a reason"
+                advice = "To change that, unfreeze it and freeze it again."
+                raise wrong_state(f"The coin is already frozen, {earlier}. {advice}", "reason")
             messages.success(ctx.request, "The coin is frozen.")
             return HttpResponseRedirect(_link_list(vault, network, state="frozen"))
     return ctx.render_form(

@@ -1,5 +1,6 @@
 """The Pay form, and the steps from a valid form to transfers, which it shares with the batch payout form."""
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -116,8 +117,9 @@ class TransferForm(PaymentForm):
         ]
 
     def explain_error(self, error: ServiceError) -> ServiceError:
-        """Return an error of the pipeline with the form's name for its field."""
+        """Return an error of the pipeline with the form's name and unit for its field."""
         message = error.message.removeprefix(f"{error.field}: ")
+        message = re.sub(r"(\d+) wei\b", lambda wei: f"{format_decimal(int(wei[1]), 9)} gwei", message)
         return ServiceError(error.code, message, _FEE_FIELDS.get(error.field, error.field))
 
     def explain_duplicate(self, position: int, transfer: Transfer) -> str:

@@ -51,6 +51,7 @@ from quorate.search.query import (
     normalize_query,
     parse_identifier,
     parse_query,
+    split_words,
 )
 from quorate.search.terms import effect_terms, identifier_term, transfer_terms
 from tss.documents import parse_intent
@@ -254,6 +255,12 @@ def _build_search(vault: Vault, book: AddressBook, values: Mapping[str, Any]) ->
     named, requests = find_named_addresses(book, text), vault.tss_requests.all()
     return replace(
         search,
+        words=[
+            replace(
+                search, text=each, identifier=parse_identifier(each), named=find_named_addresses(book, each)
+            )
+            for each in split_words(text)
+        ],
         text=text,
         identifier=parse_identifier(text),
         named=named,

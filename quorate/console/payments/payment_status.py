@@ -1,7 +1,7 @@
 """The status that pages show for a payment. A Sign request that has succeeded has not paid anything yet."""
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 
 from django.db.models import Prefetch
@@ -37,6 +37,23 @@ SIGNED = Status("Signed", "running", "No RPC provider has accepted the transacti
 _SIGNING_FAILED = Status("Signing failed", "failed", "A holder may have a signature all the same.")
 _HELD = Status("Held", "unsent")
 _UNKNOWN_OUTCOME = Status("Mined, outcome unknown", "unsent", "The transaction is in a block.")
+_CANCELLING = Status(
+    "Broadcast", "running", "The cancellation waits for a block. The payment may still be made."
+)
+_CANCELLED_IN_BLOCK = Status("Mined", "running", "The cancellation is in a block that is not final yet.")
+_CANCELLED_FOR_GOOD = Status(
+    "Cancellation confirmed", "succeeded", "The cancellation is in a final block. The payment was not made."
+)
+_OUTBID_IN_BLOCK = Status(
+    "Replaced, not final",
+    "running",
+    "Another transaction is in a block that is not final yet. Do not pay again before it is.",
+)
+_OUTBID_CANCELLATION = Status(
+    "Replaced", "cancelled", "Another transaction was mined, not this cancellation."
+)
+# With these outcomes, the block has a transaction that makes the transfer's call.
+_EXECUTED = (TransferState.CONFIRMED, TransferState.REVERTED, TransferState.MINED)
 TRANSFER_STATUSES: dict[str, Status] = {
     TransferState.AWAITING_APPROVAL: Status(
         "Awaiting approval", "awaitingapproval", "The transaction is not signed yet."
@@ -108,16 +125,25 @@ def transfer_status(transfer: BaseTransfer) -> Status:
 
 
 def request_status(request: TssRequest) -> Status:
-    """Return the state of a request or, once it has signed a payment, what became of the payment."""
+    """Return the state of a request or, once it has signed a payment, what became of its own transaction."""
     if request.type == RequestType.SIGN and request.state == State.SUCCEEDED:
-        counts = Counter(map(signed_attempt_status, list_attempts(request)))
+        counts = Counter(map(_transaction_status, list_attempts(request)))
         if len(counts) > 1:
-            label = ", ".join(f"{count} {status.label.lower()}" for status, count in counts.items())
+            labels = Counter(status.label.lower() for status in counts.elements())
+            label = ", ".join(f"{count} {text}" for text, count in labels.items())
             return Status(label, "unsent", "Each transfer has its own state.")
         if counts:
             return next(iter(counts))
         if _is_payment(request.intent):
             return NOT_BROADCAST
+    elif request.replaces_id and request.state == State.CANCELLED:
+        # The coordinator cancels a replacement that still awaits approval when the payment is mined.
+        for each in list_attempts(request):
+            if (
+                each.transfer.outcome in _EXECUTED
+                and (each.transfer.mined_at or request.updated_at) <= request.updated_at
+            ):
+                return _too_late(each)
     return Status(label_for(request.state), request.state.lower())
 
 
@@ -130,8 +156,61 @@ def signed_attempt_status(attempt: BaseAttempt) -> Status:
     return _state_status(attempt.transfer)
 
 
+def _transaction_status(attempt: BaseAttempt) -> Status:
+    """Return the fate of a signed attempt. Only one attempt of a transfer is ever shown as paid."""
+    transfer = attempt.transfer
+    if transfer.outcome in _EXECUTED:
+        winner = attempt if _is_mined(attempt) else _find_winner(transfer)
+        if attempt.cancels or (winner and winner.pk < attempt.pk):
+            return _too_late(attempt)
+        if winner and winner.pk > attempt.pk:
+            return Status(
+                "Replaced by speed-up", "cancelled", f"The speed-up was mined. {_tell_result(transfer)}"
+            )
+    elif transfer.outcome and attempt.cancels:
+        if not _is_mined(attempt):
+            return _OUTBID_CANCELLATION
+        return _CANCELLED_IN_BLOCK if transfer.is_open else _CANCELLED_FOR_GOOD
+    elif transfer.outcome and transfer.is_open:
+        return _OUTBID_IN_BLOCK
+    elif transfer.is_open and not transfer.held:
+        if attempt.cancels and attempt.broadcast_at:
+            return _CANCELLING
+        if not attempt.broadcast_at and attempt.transaction_hash != transfer.transaction_hash:
+            return NOT_BROADCAST if attempt.withheld else SIGNED
+    return signed_attempt_status(attempt)
+
+
+def _is_mined(attempt: BaseAttempt) -> bool:
+    return attempt.state == AttemptState.SIGNED and attempt.transaction_hash == attempt.transfer.included_hash
+
+
+def _find_winner(transfer: BaseTransfer) -> BaseAttempt | None:
+    """Return the mined attempt. If the coordinator lacks its hash, the newest signed one stands for it."""
+    rows = transfer.attempts.filter(cancels=False, request__state=State.SUCCEEDED).defer("unsigned", "signed")
+    return max(rows, key=lambda each: (_is_mined(each), each.pk), default=None)
+
+
+def _too_late(attempt: BaseAttempt) -> Status:
+    kind = "cancellation" if attempt.cancels else "speed-up"
+    return Status("Too late", "unsent", f"The {kind} came too late. {_tell_result(attempt.transfer)}")
+
+
+def _tell_result(transfer: BaseTransfer) -> str:
+    if transfer.state == TransferState.CONFIRMED:
+        return "The payment was made, so do not pay it again."
+    if transfer.state == TransferState.REVERTED:
+        return "The payment reverted, and only its fee was paid."
+    return "The payment is in a block, so do not pay it again."
+
+
 def _state_status(transfer: BaseTransfer) -> Status:
-    return _UNKNOWN_OUTCOME if transfer.outcome == TransferState.MINED else TRANSFER_STATUSES[transfer.state]
+    status = (
+        _UNKNOWN_OUTCOME if transfer.outcome == TransferState.MINED else TRANSFER_STATUSES[transfer.state]
+    )
+    # A gap filler or a consolidation pays nobody.
+    is_payment = getattr(transfer, "amount", True)
+    return status if is_payment else replace(status, meaning=status.meaning.removeprefix("Paid. "))
 
 
 @lru_cache(maxsize=2048)

@@ -4,17 +4,17 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import replace
 from hashlib import sha256
 from itertools import count
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 from uuid import UUID
 
 from django import forms
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse
 
 from chains.bitcoin.transfers import MAX_PAYMENTS
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
 from quorate.bitcoin.payout_csv import parse_outputs
-from quorate.console.forms.base import form_view
+from quorate.console.forms.base import as_form_errors, form_view
 from quorate.console.forms.networks import read_network
 from quorate.console.forms.typed_fields import ExternalIdField
 from quorate.console.payments.bitcoin_transfer_form import BitcoinTransferForm, preview_or_pay
@@ -25,16 +25,19 @@ from quorate.console.payments.pay_form import (
     preview_or_transfer,
     read_from_index,
 )
-from quorate.console.requests.request_actions import RequestForm
+from quorate.console.requests.request_actions import RequestForm, redirect_to_earlier
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.payments import external_ids
 from quorate.payments.csv_reader import CsvFileError, decode_csv
 from quorate.payments.errors import RowError
 from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, PayoutRow, parse_payouts
 from quorate.payments.evm.preparation import MAX_ROWS, describe_payment
-from quorate.payments.models import Attempt, Transfer
+from quorate.payments.models import UNPAID_STATES, Attempt, BaseTransfer, Transfer, TransferState
 from quorate.payments.payout_repeats import Repeat, check_file_id, find_repeats
 from quorate.payments.payout_rows import describe_identical_rows
+from quorate.payments.resubmission import MAX_RETRIES, IdHistory, list_family, may_pay, trace_ids
+from quorate.restore.state import require_not_restored
+from tss.models import TssRequest
 from vaults.errors import ServiceError
 from vaults.models import Vault
 from wire.codec.client_fields import MAX_EXTERNAL_ID
@@ -42,6 +45,14 @@ from wire.policy.address_book import AddressBook
 
 # A row's id needs room for a colon and the row's position.
 _MAX_FILE_ID = MAX_EXTERNAL_ID - len(f":{MAX_ROWS}")
+
+
+class EarlierRow(NamedTuple):
+    """A row of a file that was submitted before. `new_id` is "" if the row is left out."""
+
+    number: int
+    transfer: BaseTransfer
+    new_id: str
 
 
 class PayoutFileForm(RequestForm):
@@ -73,7 +84,8 @@ class PayoutFileForm(RequestForm):
     )
     external_id = ExternalIdField(
         help_text="Your id of the whole file, such as payroll-june. It is required unless every row has its "
-        "own. Each id is paid only once.",
+        "own. Each id is paid only once. To pay the rows that were cancelled or have reverted, upload the "
+        "whole file again with the same id.",
         required=False,
     )
 
@@ -85,6 +97,10 @@ class PayoutFileForm(RequestForm):
     # The review page shows these.
     identical_rows: Sequence[str] = ()
     repeats: Sequence[Repeat] = ()
+    earlier_rows: Sequence[EarlierRow] = ()
+    # This is the newest request of a file that has nothing left to submit again.
+    earlier_request: TssRequest | None = None
+    _file_history: IdHistory | None = None
 
     def copy_file(self, post_data: Any, files: Any) -> Any:
         """Return the data to bind the form to."""
@@ -124,6 +140,81 @@ class PayoutFileForm(RequestForm):
             )
             self.add_error("external_id", f"Row {number} {problem}.")
 
+    def choose_ids(self, ids: Sequence[str]) -> dict[int, str]:
+        """Return the id under which each row is submitted, by its number, given the id that covers each row.
+
+        If the file was submitted before, its unpaid rows get new ids, and the other ones are left out.
+        """
+        chosen = {number: id for (number, _, _), id in zip(self._payments, ids, strict=True)}
+        if self.errors:
+            return chosen
+        # One reading serves the rows and the file, so that a concurrent submission derives the same ids.
+        file_id = self.cleaned_data["external_id"]
+        histories = trace_ids(self.vault, [*ids, file_id])
+        used = {number: histories[id] for number, id in chosen.items() if id in histories}
+        if all(may_pay(each.transfer) and each.used_id == chosen[number] for number, each in used.items()):
+            return chosen  # The pipeline returns the earlier transfers, or refuses the used ids.
+        with as_form_errors(self):
+            require_not_restored(self.vault.pk)
+            self._file_history = histories.get(file_id)
+            self._check_same_payments(used)
+            self.earlier_rows = [self._decide_row(number, each) for number, each in used.items()]
+        chosen |= {each.number: each.new_id for each in self.earlier_rows}
+        self._payments = [each for each in self._payments if chosen[each[0]]]
+        if not self._payments and not self.errors:
+            self._explain_nothing_left([each.transfer for each in used.values()])
+        return {number: id for number, id in chosen.items() if id}
+
+    def _check_same_payments(self, used: dict[int, IdHistory]) -> None:
+        """Refuse the rows whose ids stood for other payments, unless it is known that those were not made."""
+        known = set(self.list_payments(Q(pk__in={each.transfer.pk for each in used.values()})))
+        # A row without its own id is known only by its place, so a paid row could take an unpaid one's.
+        is_partly_paid = self._select_file_attempts().exclude(transfer__state__in=UNPAID_STATES).exists()
+        for number, payment, own in self._payments:
+            if number not in used or ((transfer := used[number].transfer).pk, payment) in known:
+                continue
+            if may_pay(transfer) or (is_partly_paid and not own):
+                advice = (
+                    "Give a new payment a new id"
+                    if own
+                    else "Upload the whole file unchanged, or give a new file a new id"
+                )
+                self.add_error(
+                    None,
+                    f"Row {number}: the id “{used[number].used_id}” already belongs to transfer "
+                    f"{transfer.pk}, which is for another payment and {transfer.fate}. {advice}.",
+                )
+
+    def _select_file_attempts(self) -> QuerySet[Any]:
+        ids = list_family(file_id) if (file_id := self.cleaned_data["external_id"]) else []
+        return self.attempt_model.objects.filter(request__vault=self.vault, request__external_id__in=ids)
+
+    def _decide_row(self, number: int, history: IdHistory) -> EarlierRow:
+        transfer = history.transfer
+        is_wanted = transfer.state in UNPAID_STATES
+        if transfer.state == TransferState.REPLACED:
+            name = f"replaced_{number}_{transfer.pk.hex}"
+            self.fields[name] = forms.BooleanField(
+                label=f"Pay row {number} again",
+                help_text=f"Its transfer was replaced by the transaction {transfer.included_hash}. Check in "
+                "a block explorer that this transaction did not make the payment.",
+                required=False,
+            )
+            is_wanted = self.cleaned_data[name] = self[name].data
+        if is_wanted and not history.next_id:
+            self.add_error(None, f"Row {number} was submitted again {MAX_RETRIES} times. Give it a new id.")
+        return EarlierRow(number, transfer, history.next_id if is_wanted else "")
+
+    def _explain_nothing_left(self, transfers: Sequence[BaseTransfer]) -> None:
+        if all(map(may_pay, transfers)):
+            self.earlier_request = max(transfers, key=lambda x: x.created_at).attempts.earliest("id").request
+        else:
+            self.add_error(
+                None,
+                "Each row was paid, may still be paid, or was replaced by another transaction. Below, tick "
+                "each replaced row that you want to pay again.",
+            )
+
     def list_ids(self) -> Sequence[str]:
         """Return the external ids that the new transfers and their outputs would have."""
         raise NotImplementedError
@@ -137,18 +228,22 @@ class PayoutFileForm(RequestForm):
         # With a used id, the pipeline returns the earlier transfers or refuses, and creates nothing.
         if external_ids.list_owners(self.vault, self.list_ids()):
             return True
-        if file_id := self.cleaned_data["external_id"]:
+        earlier = {each.transfer.pk for each in self.earlier_rows}
+        is_same_file = earlier and self._select_file_attempts().filter(transfer__in=earlier).exists()
+        if (file_id := self.cleaned_data["external_id"]) and not is_same_file:
             check_file_id(self.vault, file_id)
         payments = {number: payment for number, payment, _ in self._payments}
-        self.repeats = find_repeats(
-            self.vault, payments, self.list_payments, self.attempt_model.objects.all()
-        )
-        return not self.repeats or self.data.get("pay_again") == self.confirmation
+        # A replaced row that is submitted again has its own confirmation.
+        confirmed = {each.transfer.pk for each in self.earlier_rows if each.new_id}
+        attempts = self.attempt_model.objects.exclude(transfer__in=confirmed)
+        self.repeats = find_repeats(self.vault, payments, self.list_payments, attempts)
+        # A reloaded submission of a file that has been cancelled since must not submit it again unseen.
+        return not (self.repeats or self.earlier_rows) or self.data.get("pay_again") == self.confirmation
 
     @property
     def confirmation(self) -> str:
-        """Return the value that confirms the repeats which the review names, for this file only."""
-        named = [(each.request.pk, each.rows) for each in self.repeats]
+        """Return the value that confirms the repeats and new ids in the review, for this file only."""
+        named = [(each.request.pk, each.rows) for each in self.repeats], [x.new_id for x in self.earlier_rows]
         return sha256(repr((named, self._payments, self.cleaned_data["external_id"])).encode()).hexdigest()
 
 
@@ -167,13 +262,21 @@ class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
 
     def clean(self) -> dict[str, Any]:
         rows = self.parse_file(parse_outputs, self.book, self.network)
-        self.payments, ids = [each.payment for each in rows], tuple(each.external_id for each in rows)
-        self.output_ids = ids if any(ids) else ()
         self.check_rows([(number, (each.script.hex(), each.amount), own) for number, each, own in rows])
+        chosen = self.choose_ids(
+            [each.external_id or self.cleaned_data.get("external_id", "") for each in rows]
+        )
+        rows = [each for each in rows if each.number in chosen]
+        ids = tuple(each.external_id and chosen[each.number] for each in rows)
+        self.payments, self.output_ids = [each.payment for each in rows], ids if any(ids) else ()
         return self.cleaned_data
 
+    @property
+    def order_id(self) -> str:
+        return (self._file_history and self._file_history.next_id) or super().order_id
+
     def list_ids(self) -> Sequence[str]:
-        return [self.cleaned_data["external_id"] or self.one_time_id, *self.output_ids]
+        return [self.order_id, *self.output_ids]
 
     def list_payments(self, condition: Q) -> Iterable[tuple[UUID, Hashable]]:
         transfers = BitcoinTransfer.objects.filter(condition, account__network=self.network)
@@ -207,9 +310,9 @@ class PayoutForm(PayoutFileForm, TransferForm):
         )
         # Only the rows without an id are counted, so that every version of a file has the id "FILE:1".
         derived = (f"{values.get('external_id')}:{position}" for position in count(1))
-        orders = [
-            replace(row.order, external_id=row.order.external_id or next(derived)) for row in self._rows
-        ]
+        chosen = self.choose_ids([row.order.external_id or next(derived) for row in self._rows])
+        self._rows = [row for row in self._rows if row.number in chosen]
+        orders = [replace(row.order, external_id=chosen[row.number]) for row in self._rows]
         self.set_orders(values["chain"], orders)
         return values
 
@@ -217,8 +320,10 @@ class PayoutForm(PayoutFileForm, TransferForm):
         return [order.external_id for order in self.orders]
 
     def list_payments(self, condition: Q) -> Iterable[tuple[UUID, Hashable]]:
-        transfers = Transfer.objects.filter(condition, account__chain_id=self.chain_id)
-        recipients = [describe_payment(each.call, self.book, self.chain_id).recipient for each in self.orders]
+        transfers = Transfer.objects.filter(
+            condition, account__chain_id=(chain := self.cleaned_data["chain"])
+        )
+        recipients = [describe_payment(row.order.call, self.book, chain).recipient for row in self._rows]
         rows = transfers.filter(recipient__in=recipients).values_list("pk", "recipient", "token", "amount")
         return ((row[0], row[1:]) for row in rows)
 
@@ -233,7 +338,7 @@ class PayoutForm(PayoutFileForm, TransferForm):
         if row.order.external_id:
             return (
                 f"Row {row.number}: the external id “{row.order.external_id}” already belongs to transfer "
-                f"{transfer.pk}. Remove the row, or give a new payment a new id."
+                f"{transfer.pk}, which {transfer.fate}. Remove the row, or give a new payment a new id."
             )
         return (
             f"The id “{self.cleaned_data['external_id']}” already belongs to a file that pays something "
@@ -248,11 +353,18 @@ def pay_batch(request: HttpRequest, vault_id: str) -> HttpResponse:
     if refusal := refuse_signing_form(ctx, vault, needs_ecdsa=True):
         return refusal
     title = f"Batch payout from {vault.name}"
+    form: BitcoinPayoutForm | PayoutForm
     if network := read_network(request):
-        return preview_or_pay(ctx, BitcoinPayoutForm(ctx.post_data, request.FILES, vault, network), title)
+        form = BitcoinPayoutForm(ctx.post_data, request.FILES, vault, network)
+    else:
+        form = PayoutForm(ctx.post_data, request.FILES, vault, read_from_index(request))
+    if form.is_valid() and form.earlier_request:
+        return redirect_to_earlier(ctx, form.earlier_request)
+    if isinstance(form, BitcoinPayoutForm):
+        return preview_or_pay(ctx, form, title)
     return preview_or_transfer(
         ctx,
-        PayoutForm(ctx.post_data, request.FILES, vault, read_from_index(request)),
+        form,
         title=title,
         lead=f"One approval covers up to {MAX_ROWS} payments on one EVM chain.",
     )

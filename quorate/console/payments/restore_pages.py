@@ -105,7 +105,8 @@ def decide_held(request: HttpRequest, transfer_id: str) -> HttpResponse:
                 get_driver(transfer).release([transfer], ctx.actor, transfer.description, None)
             else:
                 raise wrong_state(
-                    "The transfer's cancellation was signed, so it can only be cancelled again."
+                    "The transfer's cancellation was signed, or its payment was submitted again, so it can "
+                    "only be cancelled."
                 )
             return HttpResponseRedirect(page)
     (line,) = describe_transfers([transfer], policies.current_policy(transfer.vault).book)

@@ -1,5 +1,7 @@
 """The search for deposits beside the search for requests. They have no request, and are not in the index."""
 
+from dataclasses import replace
+
 from django import forms
 from django.db.models import Q
 
@@ -9,7 +11,7 @@ from quorate.console.permissions import Viewer
 from quorate.deposits.models import BaseDeposit
 from quorate.networks.descriptions import Search
 from quorate.networks.reader import list_readers
-from quorate.search.query import parse_identifier
+from quorate.search.query import parse_identifier, split_words
 
 _SHOWN = 10
 
@@ -30,7 +32,8 @@ def search_deposits(viewer: Viewer, filters: forms.Form) -> list[BaseDeposit]:
             text=text,
             identifier=parse_identifier(text),
         )
-        for query in reader.search(search)[1]:
+        words = [replace(search, text=each, identifier=parse_identifier(each)) for each in split_words(text)]
+        for query in reader.search(replace(search, words=words))[1]:
             rows = viewer.filter_visible(query, "organisation").filter(in_period("mined_at", values))
             found.update(rows.order_by("-mined_at", "-id")[:_SHOWN])
     return sorted(found, key=lambda row: (row.mined_at, row.pk), reverse=True)[:_SHOWN]

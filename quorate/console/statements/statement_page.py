@@ -16,12 +16,15 @@ from chains.evm_networks import evm_chain
 from quorate.console.exports.csv_writer import csv_file_response, format_id, name_owner
 from quorate.console.forms.base import as_form_errors
 from quorate.console.forms.date_range import StrictDateRangeForm, TimeZoneField
+from quorate.console.payments.transfer_details import find_own_addresses
 from quorate.deposits.representation import format_signed
 from quorate.deposits.statements.rates import parse_currency
 from quorate.networks.statement import Report, list_sources, snapshot
+from vaults import policies
 from vaults.errors import as_api_errors
 from vaults.models import Vault
 from vaults.time_zones import current_time_zone, load_time_zone, start_of_day
+from wire.typed_input import parse_chain
 
 MAX_SHOWN = 500
 # `PaymentForm` gives such an external id to a payment that has none. It tells a reader nothing.
@@ -104,8 +107,23 @@ def load_context(vault: Vault, query: QueryDict) -> dict[str, Any]:
         }
         for each in islice(report.list_movements(), MAX_SHOWN + 1)
     ]
+    _add_names(vault, movements)
     has_more = len(movements) > MAX_SHOWN
     return {**choice, "statement": statement, "movements": movements[:MAX_SHOWN], "has_more": has_more}
+
+
+def _add_names(vault: Vault, movements: list[dict[str, Any]]) -> None:
+    """Add the name that each shown address has today, in the address book or as one of the vault's."""
+    book, shown = (
+        policies.current_policy(vault).book,
+        [x["counterparty"] or x["address"] or "" for x in movements],
+    )
+    own = find_own_addresses({*shown, *(each["address"] or "" for each in movements)})
+    for each, address in zip(movements, shown, strict=True):
+        known = book.find_recipient(parse_chain(each["network"]), address)
+        each["name"] = known.name if known else own.get((vault.pk, address.lower()), "")
+        if each["counterparty"] and each["kind"] == "receipt":
+            each["customer"] = own.get((vault.pk, each["address"].lower()), "")
 
 
 @snapshot()

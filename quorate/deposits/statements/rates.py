@@ -42,7 +42,7 @@ def parse_currency(text: str) -> str:
 
 
 def _parse_asset(text: str) -> str:
-    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}(?<!\.)", text):
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}(?<!\.)|(?ai:test BTC)", text):
         raise WireError("asset", "must be a symbol as in the address book, such as ETH")
     return text.upper()
 

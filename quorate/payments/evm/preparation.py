@@ -191,6 +191,11 @@ def prepare_transfers(
             transaction = raise_fees(transaction, order.rise) if order.rise else transaction
             transaction = fee_limit.fit(transaction, market)
         warnings = (*token_warnings.get(token, ()), *fee_limit.warn(transaction))
+        if nonce > next_nonce and all(each.nonce != nonce - 1 for each in orders):
+            warnings += (
+                f"The nonce is {nonce}, but the next free nonce was {next_nonce} when this was requested. It"
+                " cannot be mined until other transactions have used every nonce before it.",
+            )
         prepared.append(PreparedRow(order, transaction, payment, warnings))
     l1_reserve = read_l1_reserve(provider, [row.transaction for row in prepared])
     chain = ChainView(mined_count, pending_count, balances)

@@ -284,7 +284,7 @@ def find_existing(
     existing = [transfer for transfer in found if transfer is not None]
     if existing and len(existing) < len(found):
         with row_errors(found.index(existing[0]), len(found)):
-            message = f"external_id already belongs to transfer {existing[0].pk}. Remove this row."
+            message = f"external_id already belongs to transfer {existing[0].pk}, which {existing[0].fate}."
             raise ServiceError(ErrorCode.DUPLICATE, message, "external_id")
     return existing
 

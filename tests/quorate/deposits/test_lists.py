@@ -95,3 +95,28 @@ def test_each_account_has_its_own_queue(pipeline, vault, ada):
         pipeline.create(**{"from": sender})
     queues = ada.get(reverse("admin:transfers", args=[vault.pk])).context["queues"]
     assert [[line.transfer.nonce for line in each.lines] for each in queues] == [[0, 1], [0]]
+
+
+@pytest.mark.embedded
+def test_both_searches_find_a_deposit_by_all_words_of_its_row(vault, ada):
+    address = allocate(vault, "CUST-0077", "Žofia Nováková")
+    found, coin = deposit(address, 3_141_500), deposit(address, ETHER, token="")
+    deposit(allocate(vault, "CUST-0078", "Jan"), 3_141_500)
+    for text, expected in {
+        "Žofia 3.1415": [found],
+        "+3.1415 usdc Nováková Žofia": [found],
+        "cust-0077": [coin, found],
+        "eth": [coin],
+        address[:10]: [coin, found],
+        f"{address[:8]}…{address[-4:]} ETH": [coin],
+        f"{address[:8]}…zzzz": [],
+        found.transaction_hash[:12].upper(): [found],
+        found.transaction_hash[:5]: [],
+        "Žofia 3.1416": [],
+        "Žofia Jan": [],
+    }.items():
+        assert [row.source for row in open_tab(ada, vault, text=text).context["history"]] == expected, text
+        rows = ada.get(reverse("admin:requests"), {"text": text}).context["deposits"]
+        assert [row.source for row in rows] == expected, text
+    for text in ("cust-0077", address[:10]):
+        assert address in ada.get(reverse("admin:vault_receive", args=[vault.pk]), {"find": text}).text

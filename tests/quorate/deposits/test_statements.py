@@ -13,17 +13,20 @@ from django.db import connection
 from django.urls import reverse
 from django.utils import timezone
 
+from chains.addresses import evm_checksum_address
 from foundation.audit.sequencer import current_rows
 from quorate.deposits.models import Rate
 from quorate.deposits.statements.rates import parse_rates
 from quorate.payments.csv_reader import CsvFileError
 from quorate.payments.models import Transfer
+from tests.quorate.console.browsing import words
 from tests.quorate.console.live_server import serve
 from tests.quorate.console.payments.paying import exported
 from tests.quorate.deposits.books import OUTSIDE, Books
 from tests.quorate.deposits.recorded import allocate, visible_text
 from tests.quorate.payments.fake_chain import ETHER
 from tests.services.browser import SCREENSHOTS, chromium, tab
+from tests.tss.request_helpers import overwrite_policy
 from tests.vaults.api.tokens import Reader
 from vaults.models import Organisation, Vault
 
@@ -241,3 +244,16 @@ def test_rates_are_deleted_only_for_the_named_pair_days_and_organisation(pipelin
     assert ada.post(url, body | {"first_day": "2026-03-05", "last_day": "2026-03-05"}).status_code == 302
     assert "2026-03-04 4.5 2026-03-01 1.5" in visible_text(ada.get(url, {"asset": "ETH", "currency": "EUR"}))
     assert (Rate.objects.count(), current_rows().filter(act="organisation.rates_deleted").count()) == (17, 2)
+
+
+def test_the_movements_have_the_names_of_the_address_book_and_of_customers(books, pipeline, vault, ada):
+    payee = {
+        "name": "Acme & Co",
+        "chain": "chain 1",
+        "address": evm_checksum_address(bytes.fromhex(OUTSIDE[2:])),
+    }
+    overwrite_policy(pipeline.coordinator, book={"payees": [payee], "tokens": []})
+    shown = words(ada.get(f"{reverse('admin:vault_statement', args=[vault.pk])}?{PAGE}"))
+    assert f"Receipt from Acme & Co {payee['address']} for customer-1" in shown
+    assert f"Payment to Acme & Co {payee['address']}" in shown
+    assert "Internal move from customer-1" in shown

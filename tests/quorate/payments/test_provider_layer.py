@@ -206,7 +206,7 @@ def test_a_block_may_take_twenty_seconds_to_begin(network):
     assert (pay(network), network.error()) == ("Confirmed", "")
     assert network.download_block()
     network.first.delay_s = network.second.delay_s = 40
-    with pytest.raises(ProviderUnavailable, match="ReadTimeout"):
+    with pytest.raises(ProviderUnavailable, match="the request timed out"):
         network.download_block()
 
 

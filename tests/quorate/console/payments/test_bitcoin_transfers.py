@@ -15,6 +15,8 @@ from quorate.bitcoin.representation import format_btc
 from quorate.cobo import wallets
 from quorate.cobo.networks.adapter import choose_adapter
 from quorate.console.payments import payment_history
+from quorate.deposits.statements.rates import parse_rates
+from quorate.search.index import index_next_requests
 from quorate.status.vault_health import HELD
 from tests.quorate.bitcoin.conftest import (
     BTC,
@@ -178,7 +180,9 @@ def test_the_rows_of_a_file_have_ids_and_the_review_points_out_identical_rows(bi
     post(bitcoin, olga, "payout", **hidden_fields(shown), act="send")
     (transfer,) = find(bitcoin, olga, text="w-2")
     assert f"{PAYEE} External id w-2" in words(page(olga, "transfer", transfer.pk))
-    assert f"“w-2” (transfer {transfer.pk})" in words(review(f"{OTHER},0.3,w-3", f"{PAYEE},0.1,w-2"), 400)
+    assert f"“w-2” (transfer {transfer.pk}, which may still be paid)" in words(
+        review(f"{OTHER},0.3,w-3", f"{PAYEE},0.1,w-2"), 400
+    )
 
 
 def test_the_review_of_the_largest_file_names_the_wallet_that_pays(bitcoin, olga):
@@ -241,3 +245,43 @@ def test_held_transfers_are_resumed_or_cancelled_after_a_restore(site, monkeypat
     assert (bitcoin.state(dropped), bitcoin.paid()) == ("Cancelled", [0.1])
     post(bitcoin, ada, "first_free_index", index=1005)
     assert bitcoin.allocate("ann").json["index"] == 1005
+
+
+@pytest.mark.embedded
+def test_a_search_finds_a_deposit_by_several_words_and_a_request_by_the_id_of_an_output(bitcoin, olga):
+    post(bitcoin, olga, "new_address", external_id="CUST-7", label="Ann Lee")
+    txid = bitcoin.node.pay({(address := bitcoin.address(1000)): BTC * 3 // 2})
+    bitcoin.fund("1.5")
+    deposit = BitcoinDeposit.objects.get(transaction_hash=txid)
+    for text in ("lee +1.5 test BTC", "cust-7", address[:12], f"{address[:30].upper()} ann", txid[:8]):
+        assert find(bitcoin, olga, text=text) == [deposit], text
+    for text in ("ann 1.6", "ann ETH", OTHER[:12]):
+        assert find(bitcoin, olga, text=text) == [], text
+    bitcoin.create(to=None, amount=None, outputs=[{"to": PAYEE, "amount": "0.1", "external_id": "w-2"}])
+    while index_next_requests():
+        pass
+    found = olga.get(reverse("admin:requests"), {"text": "w-2"}).context["found"]
+    assert found.rows == [bitcoin.pipeline.newest_request()]
+
+
+@pytest.mark.parametrize("query", ["", f"?network={NETWORK}"], ids=["evm", "bitcoin"])
+def test_an_id_that_has_an_address_does_not_hand_it_out_under_another_label(bitcoin, olga, query):
+    def allocate(label):
+        url = reverse("desk:new_address", args=[bitcoin.vault.pk]) + query
+        return olga.post(url, {"external_id": "c-7", "label": label}, follow=True)
+
+    assert "already has" not in words(allocate("Ann"))
+    for label in ("Ben", ""):
+        assert "This id already has an address, labelled “Ann”. Check the id" in words(allocate(label), 400)
+    assert "labelled “Ann”. No new address was allocated" in words(allocate("Ann"))
+
+
+def test_test_bitcoin_has_its_own_rate_and_the_statement_names_the_customer(bitcoin, olga):
+    post(bitcoin, olga, "new_address", external_id="c-7", label="Ann")
+    bitcoin.node.pay({bitcoin.address(1000): 2 * BTC})
+    bitcoin.mine()
+    day = BitcoinDeposit.objects.get().mined_at.date()
+    rates = parse_rates(f"date,asset,currency,rate\n{day},test BTC,EUR,7\n{day},BTC,EUR,9")
+    rates.save(SYSTEM, bitcoin.vault.organisation)
+    shown = page(olga, "vault_statement", bitcoin.vault.pk, since=day, until=day, currency="EUR")
+    assert f"Receipt at Ann {bitcoin.address(1000)} c-7 +2 test BTC 14.00" in words(shown)

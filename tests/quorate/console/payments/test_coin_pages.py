@@ -1,5 +1,6 @@
 """Listing, freezing, consolidating and sending a vault's coins in the web console."""
 
+import re
 from functools import partial
 
 import pytest
@@ -118,3 +119,13 @@ def test_the_pages_work_in_a_browser(bitcoin, olga, monkeypatch):
         expect(at.page.get_by_text("This is transfer 1 of 2")).to_be_visible()
         # The test's queries inside Playwright's event loop have opened a connection of their own.
         connection.close()
+
+
+def test_a_frozen_coin_keeps_its_reason_and_is_named_in_a_review(bitcoin, olga):
+    coin, _ = bitcoin.fund("0.7", "2")
+    freeze = partial(olga.post, url(bitcoin, "freeze_coin", f"&coin={coin}"))
+    assert freeze({"reason": "Court"}).status_code == 302
+    assert "already frozen, with the reason “Court”" in words(freeze({"reason": "Dust"}), 400)
+    assert FrozenCoin.objects.get().reason == "Court"
+    review = words(olga.post(url(bitcoin, "send_all_coins"), {"to": PAYEE}))
+    assert re.search(r"Already queued Frozen test BTC 1\.99\d+ 2\.7 0 0\.7 ", review)

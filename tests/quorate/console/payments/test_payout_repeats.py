@@ -9,63 +9,16 @@ from threading import Barrier, BrokenBarrierError
 import pytest
 from django.db import connection
 from django.db.models import F
-from django.urls import reverse
 
-from chains.addresses import evm_checksum_address
-from quorate.bitcoin.models import BitcoinTransfer
 from quorate.console.payments import payout_form
-from quorate.payments.models import Transfer
-from tests.quorate.bitcoin.conftest import NETWORK, bitcoin, outside_address, pipeline
-from tests.quorate.console.browsing import hidden_fields, words
+from tests.quorate.bitcoin.conftest import NETWORK, bitcoin, pipeline
+from tests.quorate.console.browsing import words
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.console.payments.paying import olga
-from tss.models import TssRequest
+from tests.quorate.console.payments.payout_files import A, B, C, Payouts, named, payouts
 
-__all__ = ["bitcoin", "olga", "pipeline"]
+__all__ = ["bitcoin", "olga", "payouts", "pipeline"]
 pytestmark = [pytest.mark.paired, pytest.mark.security]
-
-# A row is a recipient's number, an amount and an id.
-A, B, C = (1, "0.1", ""), (2, "0.2", ""), (3, "0.3", "")
-
-
-class Payouts:
-    """The payout form of one network."""
-
-    def __init__(self, vault, browser, network):
-        self.vault, self.browser, self.network = vault, browser, network
-        self.url = reverse("desk:payout", args=[vault.pk]) + (network and f"?network={network}")
-        self.transfers = (BitcoinTransfer if network else Transfer).objects
-
-    def review(self, file_id, *rows):
-        lines = ["to,asset,amount,external id"]
-        for number, amount, own in rows:
-            to = outside_address(number) if self.network else evm_checksum_address(bytes([number + 32]) * 20)
-            lines.append(f"{to},{'BTC' if self.network else 'ETH'},{amount},{own}")
-        fields = {"rows": "\n".join(lines), "external_id": file_id, "chain": 1, "account": 0}
-        return self.browser.post(self.url, fields)
-
-    def send(self, review, confirming=None):
-        """Submit a review, and tick the box of the review `confirming`."""
-        fields = hidden_fields(review, review.status_code) | {"act": "send"}
-        if confirming:
-            fields["pay_again"] = re.search(r'name="pay_again" value="(\w+)"', confirming.text)[1]
-        return self.browser.post(self.url, fields)
-
-    def pay(self, file_id, *rows):
-        return self.send(self.review(file_id, *rows)).url.split("/")[-2]
-
-    def count(self):
-        return TssRequest.objects.filter(type="Sign").count()
-
-
-def named(review, status=200):
-    return re.findall(r"Rows? ([\d, ]+): request (\w+)", words(review, status))
-
-
-@pytest.fixture(params=["", NETWORK], ids=["evm", "bitcoin"])
-def payouts(request, bitcoin, olga):
-    bitcoin.fund(*"1111")
-    return Payouts(bitcoin.vault, olga, request.param)
 
 
 @pytest.mark.core

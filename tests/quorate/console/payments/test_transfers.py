@@ -334,3 +334,24 @@ def test_a_policy_change_warns_that_signed_transfers_outlive_it(pipeline, olga):
     for form in ("rules", "book_draft"):
         shown = words(olga.get(reverse(f"desk:{form}", args=[vault_id])))
         assert "already signed outlives a freeze or a policy change" in shown
+
+
+def test_a_fee_is_refused_in_the_unit_in_which_it_was_typed(pipeline, olga):
+    assert "0.1 gwei is below the base fee of 1 gwei" in words(pay(pipeline, olga, gas_price="0.1"), 400)
+
+
+def test_a_nonce_that_leaves_a_gap_has_a_warning(pipeline, olga):
+    pipeline.create()
+    warning = "The nonce is 90, but the next free nonce was 1 "
+    assert "next free nonce was" not in words(pay(pipeline, olga, nonce=1))
+    assert "next free nonce was" not in words(upload(pipeline, olga, PAYOUT, nonce=1))
+    assert warning in words(pay(pipeline, olga, nonce=90))
+    request = preview_and_submit(olga, "pay", pipeline.coordinator.vault.id, **PAYMENT, nonce=90)
+    assert warning in words(page(olga, "request", request.pk))
+
+
+def test_the_export_names_a_test_network(pipeline, olga, monkeypatch):
+    pipeline.chain.chain_id = 31337
+    monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {31337: settings.QUORATE["ETHEREUM_NODES"][1]})
+    pipeline.create(chain_id=31337)
+    assert exported(olga, pipeline.coordinator)[0]["chain"] == "Local chain"
