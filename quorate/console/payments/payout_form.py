@@ -10,6 +10,7 @@ from uuid import UUID
 from django import forms
 from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse
+from django.utils.html import format_html
 
 from chains.bitcoin.transfers import MAX_PAYMENTS
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
@@ -196,8 +197,11 @@ class PayoutFileForm(RequestForm):
             name = f"replaced_{number}_{transfer.pk.hex}"
             self.fields[name] = forms.BooleanField(
                 label=f"Pay row {number} again",
-                help_text=f"Its transfer was replaced by the transaction {transfer.included_hash}. Check in "
-                "a block explorer that this transaction did not make the payment.",
+                help_text=format_html(
+                    'Its transfer was replaced by the transaction <span class="q-mono q-wrap">{}</span>. '
+                    "Check in a block explorer that this transaction did not make the payment.",
+                    transfer.included_hash,
+                ),
                 required=False,
             )
             is_wanted = self.cleaned_data[name] = self[name].data

@@ -158,7 +158,7 @@ class TssRequestAdmin(ReadOnlyAdmin):
             if not request_list.is_index_complete(viewer):
                 messages.warning(request, "The newest requests are still being added to the search.")
             # Each way to match has its own index, which one query with OR could not use.
-            ways = (*match_requests(queryset, text), *_match_shown(viewer, queryset, text, newest))
+            ways = (*match_requests(queryset, text), *shown_words.match_shown(viewer, queryset, text, newest))
             matches = [each.order_by().values("pk") for each in ways]
             queryset = queryset.filter(pk__in=matches[0].union(*matches[1:]) if matches else [])
         return queryset, False
@@ -228,24 +228,6 @@ class TssRequestAdmin(ReadOnlyAdmin):
 
 def _describe_row(row: TssRequest) -> str:
     return f"{labels.request_title(row)} {request_status(row).label}"
-
-
-def _match_shown(
-    viewer: Viewer, rows: QuerySet[TssRequest], text: str, newest: dict[str, list[str]]
-) -> Iterator[QuerySet[TssRequest]]:
-    """Yield the rows in which each word is shown in the table, or is in the search index."""
-    vaults = viewer.filter_visible(Vault.objects.all(), "organisation").values_list("pk", "name")
-    shown = {}
-    for word in shown_words.split_words(text):
-        named = [pk for pk, name in vaults if word in shown_words.split_words(name)]
-        of_vault = Q(vault__in=named) if named else Q()
-        shown[word] = shown_words.match_type(word) | shown_words.match_state(word) | of_vault
-    anywhere = {word: match | shown_words.match_index(word) for word, match in shown.items()}
-    if any(shown.values()):
-        yield rows.filter(*anywhere.values())
-    if anywhere:
-        recent = (match | shown_words.match_newest(newest, word) for word, match in anywhere.items())
-        yield rows.filter(*recent, pk__in=newest)
 
 
 def _needs_vote(viewer: Viewer, request: TssRequest) -> bool:

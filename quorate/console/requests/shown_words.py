@@ -1,12 +1,14 @@
 """The search for the words that a list shows for a request, such as those of its title and its status."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from django.db.models import Q, QuerySet
 
+from quorate.console.permissions import Viewer
 from quorate.search.query import parse_query
 from tss.models import TssRequest
 from tss.reports.labels import STATE_LABELS, TYPE_LABELS
+from vaults.models import Vault
 
 # A full title and a payment's status are computed, so no index has them, and only this many are compared.
 NEWEST = 500
@@ -38,6 +40,24 @@ def match_state(word: str) -> Q:
 def match_index(word: str) -> Q:
     """Match the requests that have the word in the search index."""
     return Q(*(pattern.request_condition() for pattern in parse_query(word)))
+
+
+def match_shown(
+    viewer: Viewer, rows: QuerySet[TssRequest], text: str, newest: dict[str, list[str]]
+) -> Iterator[QuerySet[TssRequest]]:
+    """Yield the rows in which each word is shown in the table, or is in the search index."""
+    vaults = viewer.filter_visible(Vault.objects.all(), "organisation").values_list("pk", "name")
+    shown = {}
+    for word in split_words(text):
+        named = [pk for pk, name in vaults if word in split_words(name)]
+        of_vault = Q(vault__in=named) if named else Q()
+        shown[word] = match_type(word) | match_state(word) | of_vault
+    anywhere = {word: match | match_index(word) for word, match in shown.items()}
+    if any(shown.values()):
+        yield rows.filter(*anywhere.values())
+    if anywhere:
+        recent = (match | match_newest(newest, word) for word, match in anywhere.items())
+        yield rows.filter(*recent, pk__in=newest)
 
 
 def _match_label(column: str, labels: Mapping[str, str], word: str) -> Q:

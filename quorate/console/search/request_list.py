@@ -9,6 +9,7 @@ from django.http import QueryDict
 from quorate.console.forms.date_range import DateRangeForm, in_period
 from quorate.console.payments.payment_status import prefetch_transfers
 from quorate.console.permissions import Viewer
+from quorate.console.requests.shown_words import match_shown
 from quorate.console.selectors import newest_first
 from quorate.search import index
 from quorate.search.query import match_requests, normalize_query
@@ -90,9 +91,8 @@ def search_requests(viewer: Viewer, query: QueryDict) -> RequestSearchPage:
         )
     if text := filters.cleaned_data["text"]:
         # Each way to match has its own index, which one query with OR could not use.
-        matches = (
-            newest_first(viewer, each).values_list("pk", flat=True) for each in match_requests(rows, text)
-        )
+        ways = (*match_requests(rows, text), *match_shown(viewer, rows, text, {}))
+        matches = (newest_first(viewer, each).values_list("pk", flat=True) for each in ways)
         rows = rows.filter(pk__in={key for keys in matches for key in keys[: PAGE_SIZE + 1]})
     page_rows = list(newest_first(viewer, rows).prefetch_related(*prefetch_transfers())[: PAGE_SIZE + 1])
     return RequestSearchPage(

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from datetime import date, datetime, timedelta
 from decimal import ROUND_HALF_UP, Decimal, localcontext
 from itertools import islice
@@ -25,6 +26,7 @@ from vaults.errors import as_api_errors
 from vaults.models import Vault
 from vaults.time_zones import current_time_zone, load_time_zone, start_of_day
 from wire.typed_input import parse_chain
+from wire.user_input import UserInputError
 
 MAX_SHOWN = 500
 # `PaymentForm` gives such an external id to a payment that has none. It tells a reader nothing.
@@ -120,8 +122,11 @@ def _add_names(vault: Vault, movements: list[dict[str, Any]]) -> None:
     )
     own = find_own_addresses({*shown, *(each["address"] or "" for each in movements)})
     for each, address in zip(movements, shown, strict=True):
-        known = book.find_recipient(parse_chain(each["network"]), address)
-        each["name"] = known.name if known else own.get((vault.pk, address.lower()), "")
+        each["name"] = own.get((vault.pk, address.lower()), "")
+        # An address book need not know every kind of network.
+        with suppress(UserInputError):
+            if known := book.find_recipient(parse_chain(each["network"]), address):
+                each["name"] = known.name
         if each["counterparty"] and each["kind"] == "receipt":
             each["customer"] = own.get((vault.pk, each["address"].lower()), "")
 

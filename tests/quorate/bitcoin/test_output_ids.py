@@ -45,7 +45,10 @@ def test_an_id_stays_taken_through_a_speed_up_and_a_cancellation(bitcoin):
         assert bitcoin.post(**batch(*ids, external_id="june")).json["error_code"] == DUPLICATE
     refused = bitcoin.post(**batch("c", "b", "june"))
     assert refused.error[1:] == (DUPLICATE, "outputs[1].external_id")
-    assert f"“b” (transfer {created['transfer_id']}), “june”" in refused.json["error_message"]
+    assert (
+        f"“b” (transfer {created['transfer_id']}, which may still be paid), “june”"
+        in refused.json["error_message"]
+    )
     estimate = bitcoin.post("transfers/estimate", **batch("a", external_id=None)).json
     assert estimate["refusal"]["error_code"] == DUPLICATE
     assert [each["external_id"] for each in bitcoin.read("transfers", "external_id=b")] == ["june"]

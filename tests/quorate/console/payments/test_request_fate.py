@@ -140,3 +140,10 @@ def test_bitcoin_cancellations_consolidations_and_speed_ups_are_named(bitcoin, o
         ("Speed-up: Pay 2.99 test BTC", "Confirmed"),
     ]
     assert "Paid." not in words(page(olga, "request", merge.pk))
+
+
+def test_a_request_is_found_by_its_state_type_and_vault(pipeline, olga):
+    pipeline.create()
+    cancelled = cancel_request(actor=SYSTEM, request=pipeline.newest_request(pipeline.create()))
+    for text, expected in {"Cancelled sign treasury": [cancelled], "cancelled reserve": []}.items():
+        assert olga.get(reverse("admin:requests"), {"text": text}).context["found"].rows == expected
