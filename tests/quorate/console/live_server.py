@@ -111,7 +111,7 @@ def install_passkey(at: Tab, device: Authenticator, username: str) -> None:
     session.send("WebAuthn.addCredential", {**made, "credential": held})
 
 
-def _create_requests(coordinator: SimulatedCoordinator) -> dict[str, TssRequest]:
+def create_requests(coordinator: SimulatedCoordinator) -> dict[str, TssRequest]:
     """Create a request of every type and return them by screenshot name. A group has one open request at a
     time.
     """
@@ -233,7 +233,7 @@ def populated_server() -> Iterator[PopulatedServer]:
     """Populate the database and serve it. The database must be accessible and empty."""
     with empty_afterwards():
         coordinator = SimulatedCoordinator.with_key()
-        made = _create_requests(coordinator)
+        made = create_requests(coordinator)
         requests, codes = _request_pages(made), _create_users(coordinator)
         jobs = {
             f"desk-{name}": address
