@@ -9,6 +9,7 @@ from typing import Any
 from django.db.models import Q
 from django.utils import timezone
 
+from foundation.audit.display_names import name_actors
 from quorate.payments import lifecycle
 from quorate.payments.drivers import Driver, get_driver
 from quorate.payments.models import OPEN_STATES, AttemptState, BaseAttempt, BaseTransfer, TransferState
@@ -171,7 +172,7 @@ def cancel_unsigned(transfer: BaseTransfer, request: TssRequest, actor: Actor) -
         .attempts.filter(transfer=transfer, request=request, state=AttemptState.VOID)
         .exists()
     ):
-        reason = f"The transfer was cancelled by {actor.label} before it was signed."
+        reason = name_actors(f"The transfer was cancelled by {actor.label} before it was signed.")
         lifecycle.change_transfer(transfer, to=TransferState.CANCELLED, reason=reason)
         get_driver(transfer).wake(transfer)
         return request

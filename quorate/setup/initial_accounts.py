@@ -74,9 +74,9 @@ def ensure_email(organisation: Organisation, admin: str, email: str, echo: Echo)
 
 
 def issue_login_links(organisation: Organisation, url: str, echo: Echo) -> None:
-    """Print a one-time login link for every administrator who has never logged in."""
+    """Print a one-time login link for every enabled administrator who has never logged in."""
     members = Member.objects.filter(organisation=organisation, role=Role.ADMIN, user__last_login=None)
-    for member in members.select_related("user"):
+    for member in members.filter(user__is_active=True).select_related("user"):
         with transaction.atomic():
             code = recovery.create_recovery_code(actor=shell_actor(), user=member.user)
             echo(f"Login link for {member.user.username} (works once, expires in one hour):")

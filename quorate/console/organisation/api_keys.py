@@ -141,8 +141,9 @@ def show_key(request: HttpRequest, key_id: str) -> HttpResponse:
 def _render_key(ctx: MemberContext, key: ApiKey, secret: str = "") -> HttpResponse:
     title = f"API key {key.name}"
     blocked = [scope for scope in key.scopes if not has_scope(key, scope)]
-    context = {"key": key, "secret": secret, "response_key": find_response_key(key), "blocked": blocked}
-    return ctx.render("api_key", title=title, **context)
+    return ctx.render(
+        "api_key", title=title, key=key, secret=secret, response_key=find_response_key(key), blocked=blocked
+    )
 
 
 @form_view

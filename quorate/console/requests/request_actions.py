@@ -34,7 +34,7 @@ from tss.reports import labels, summaries
 from tss.reports.advice_table import Retry
 from tss.reports.explanation import explain_request
 from tss.reports.review_flags import describe_consequences
-from tss.services.resubmit import check_resubmitted_tokens
+from tss.services.resubmit import check_resubmitted_tokens, find_repetition
 from vaults.errors import ServiceError
 from wire.summaries.effects import is_fee
 
@@ -200,6 +200,8 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
         if form.is_valid():
             with as_form_errors(form):
                 warnings = check_resubmitted_tokens(row) if name == "again" else []
+                if name == "again" and find_repetition(row):
+                    warnings = ["This was already requested again, so no further request was created."]
                 changed = service(actor=ctx.actor, request=row)
                 for warning in warnings:
                     messages.warning(request, warning)

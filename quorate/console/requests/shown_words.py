@@ -12,6 +12,8 @@ from vaults.models import Vault
 
 # A full title and a payment's status are computed, so no index has them, and only this many are compared.
 NEWEST = 500
+# Each word is a subquery. This is enough for a whole row of a list.
+_MAX_WORDS = 20
 
 
 def split_words(text: str) -> list[str]:
@@ -46,6 +48,8 @@ def match_shown(
     viewer: Viewer, rows: QuerySet[TssRequest], text: str, newest: dict[str, list[str]]
 ) -> Iterator[QuerySet[TssRequest]]:
     """Yield the rows in which each word is shown in the table, or is in the search index."""
+    if len(split_words(text)) > _MAX_WORDS:
+        return
     vaults = viewer.filter_visible(Vault.objects.all(), "organisation").values_list("pk", "name")
     shown = {}
     for word in split_words(text):

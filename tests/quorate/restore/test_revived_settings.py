@@ -52,6 +52,7 @@ RECORDED = {
     "rpc_key.revoked": "rpc_key",
     "webhook_endpoint.updated": "webhook_endpoint",
     "webhook_endpoint.disabled": "webhook_endpoint",
+    "webhook_endpoint.deleted": "webhook_endpoint",
     "webhook_endpoint.secret_rotated": "webhook_endpoint.secret",
     "node.enrolled": "enrolment_code",
     "node.retired": "node.retired",
@@ -95,6 +96,7 @@ NOT_RECORDED = {
         tss_request.unsatisfiable tss_request.running tss_request.failed tss_request.evidence
         tss_request.abandoned tss_request.completed_late tss_request.shown_as_past tss_request.payment_sent
         tss_request.payment_refused tss_request.payment_mined tss_request.payment_failed denied alarm
+        tss_request.repeated
         transfer.created transfer.reorged wallet_environment.created wallet_environment.issuer_added
         wallet.ceremony_opened wallet.denied
     """,

@@ -20,7 +20,8 @@ from vaults.models import ApiKey, Group, Member, Vault
 
 INTERNALS = {
     "label": r"\b(?:member|api_key|rpc_key|read_token|user|node|system|vault|group|tss_request):[\w-]+",
-    "milliseconds": r"\b1\d{12}\b|\(milliseconds\)|\d{4} ?(?:ms|milliseconds)\b",
+    # A ceremony's diagram measures its rounds in "ms", for which no other words exist.
+    "milliseconds": r"\b1\d{12}\b|\(milliseconds\)|\d milliseconds\b",
     "role": r"\brobots?\b",
     "path": r"\w\[\d+\]",
     # A code in parentheses follows the sentence that explains it, and is what people look up in the manual.

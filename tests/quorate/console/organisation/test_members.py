@@ -7,6 +7,7 @@ from django.urls import reverse
 
 from quorate.accounts.models import Passkey, RecoveryCode
 from quorate.accounts.services import recovery
+from quorate.setup.initial_accounts import issue_login_links
 from tests.quorate.console.browsing import hidden_fields, open_member, submit_form, words
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
@@ -110,3 +111,10 @@ def test_the_operator_gets_no_code_for_a_disabled_account_but_can_remove_its_cre
         call_command("recover_account", "--username", "carl")
     call_command("recover_account", "--username", "carl", "--remove-credentials")
     assert (Passkey.objects.count(), RecoveryCode.objects.count()) == (0, 0)
+
+
+def test_the_setup_prints_no_login_link_for_a_disabled_administrator(coordinator):
+    boss, printed = create_member(coordinator, "boss", "admin"), []
+    vaults.set_enabled(actor=SYSTEM, user=boss.user, enabled=False)
+    issue_login_links(coordinator.organisation, "https://quorate.example", printed.append)
+    assert printed == []

@@ -156,4 +156,6 @@ def test_the_page_and_the_list_show_the_apis_type_and_status(coordinator, ann):
         parts = get_live_fragment(ann, request)["parts"]
         assert f"KeyGen · {status}" in parts["status"]
         assert f"KeyGen · {status}" in read_page(ann, "requests")
-        assert re.search(f"type</dt>.*KeyGen.*status</dt>.*{status}", parts["api_details"], re.S)
+        assert re.search(
+            f"type</code></dt>.*KeyGen.*status</code></dt>.*{status}", parts["api_details"], re.S
+        )

@@ -35,6 +35,8 @@ def test_two_colleagues_repeat_a_request_once_and_its_page_links_to_the_repetiti
     (url,) = {submit_form(each, "again", old.pk).url for each in (ada, olga)}
     new = TssRequest.objects.get(type="Sign", state="AwaitingApproval")
     assert url == reverse("admin:request", args=[new.pk])
+    assert "no further request was created" in words(olga.get(url))
+    assert "Create a new request" not in words(page(ada, "request", old.pk))
     for browser in (ada, ann):
         html = page(browser, "request", old.pk).text
         assert (f'href="{url}"' in html, "Request again" in html) == (True, False)
