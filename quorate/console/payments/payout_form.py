@@ -241,13 +241,12 @@ class PayoutFileForm(RequestForm):
         confirmed = {each.transfer.pk for each in self.earlier_rows if each.new_id}
         attempts = self.attempt_model.objects.exclude(transfer__in=confirmed)
         self.repeats = find_repeats(self.vault, payments, self.list_payments, attempts)
-        # A reloaded submission of a file that has been cancelled since must not submit it again unseen.
-        return not (self.repeats or self.earlier_rows) or self.data.get("pay_again") == self.confirmation
+        return not self.repeats or self.data.get("pay_again") == self.confirmation
 
     @property
     def confirmation(self) -> str:
-        """Return the value that confirms the repeats and new ids in the review, for this file only."""
-        named = [(each.request.pk, each.rows) for each in self.repeats], [x.new_id for x in self.earlier_rows]
+        """Return the value that confirms the repeats which the review names, for this file only."""
+        named = [(each.request.pk, each.rows) for each in self.repeats]
         return sha256(repr((named, self._payments, self.cleaned_data["external_id"])).encode()).hexdigest()
 
 

@@ -67,7 +67,7 @@ def test_a_cancelled_file_is_submitted_again_once(payouts, cancel, has_own_ids):
     assert second in payouts.send(review).url
     cancel(second)
     assert payouts.count() == 2
-    # The old review has not shown the next ids.
+    # A reload of the old submission must not take the next ids.
     payouts.send(review)
     assert payouts.count() == 2
     third = payouts.pay(*file)
