@@ -136,8 +136,9 @@ class RequestPages:
     def _history_page(self, start: int) -> PageResponse:
         store = self._node.store
         records = store.requests.closed(start, _PER_PAGE + 1)
-        # Several shares can cause the same notice.
-        notices = {current_text(store, each): each.time for each in store.notices.recent(clock())}
+        # Several shares can cause the same notice, and freezes have a list of their own.
+        recent = (x for x in store.notices.recent(clock()) if not x.key.startswith("event freeze "))
+        notices = {current_text(store, each): each.time for each in recent}
         freezes = [each for each in store.log_entries()[::-1] if each.code in ("frozen", "freeze_lifted")]
         return self._renderer.render(
             "history.html",

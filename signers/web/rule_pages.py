@@ -34,6 +34,7 @@ from signers.workflow.rule_file import RuleFile
 from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
+from wire.summaries.titles import TYPE_TITLES
 
 _ACTIONS = {
     AUTO: "Your node approves without asking you",
@@ -200,7 +201,7 @@ class RulePages:
         label = self._store.vault_names.label
         vaults = ", ".join("every vault" if each == "*" else f"vault {label(each)}" for each in rule.vaults)
         sign = "Payments" if rule.for_payments else "Payments and other signatures"
-        types = ", ".join(sign if each == SIGN else each for each in rule.types)
+        types = ", ".join(sign if each == SIGN else TYPE_TITLES[each] for each in rule.types)
         if not vaults:
             return f"{types}: Turned off, because the rule names no vault", ""
         conditions = (

@@ -34,6 +34,7 @@ def test_a_live_page_does_not_overwrite_a_name_from_another_tab(keyed: World, br
         page.get_by_label("Name", exact=True).fill("Payroll")
         keyed.store("a").vault_names.set(VAULT, "Savings")
         expect(page.get_by_role("heading", name="Vault Savings")).to_be_visible()
+        page.get_by_text("Rename this vault on your node").click()
         page.get_by_role("button", name="Save the name").click()
         expect(page.get_by_text("Nothing was changed")).to_be_visible()
         at.keep("confirm-stale-name")

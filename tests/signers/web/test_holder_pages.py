@@ -1,6 +1,5 @@
 """Tests of what the node's page tells its holder: pairing, vault names, and steps instead of refusals."""
 
-import re
 from contextlib import closing
 
 import pytest
@@ -177,7 +176,7 @@ def test_a_request_with_a_node_that_the_holder_unpinned_is_shown_as_refused(worl
     world.store("a").pins.remove(world.node_id("c"))
     request = world.open_request()
     world.sync("a")
-    assert re.search("Refused: .*unpinned", browser.get(f"/request/{request.digest}")[1])
+    assert "Refused: these nodes are not pinned" in browser.get(f"/request/{request.digest}")[1]
 
 
 def test_repeating_a_pairing_confirmation_succeeds_unless_its_values_differ(world, browser):

@@ -222,7 +222,7 @@ def test_hours_that_end_when_they_start_are_described_as_all_day(holder):
 
 
 def test_a_rule_without_vaults_is_described_as_turned_off(holder):
-    assert "Import, Export: Turned off" in holder.get("/rules")[1]
+    assert "Import private key, Export private key: Turned off" in holder.get("/rules")[1]
 
 
 @pytest.mark.core
