@@ -1,7 +1,7 @@
 """The transactional outbox, which stores each event with a delivery for every subscribed endpoint."""
 
 import uuid
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Any
 
 from foundation.db import Batched, CompiledQuery, RawSql, WriteQueue, insert_sql
@@ -12,6 +12,7 @@ from foundation.events.subscriptions import is_subscribed
 from foundation.runtime import db_clock, pubsub, task_queue
 
 DELIVER = "webhooks.tasks.deliver"
+_BATCH = 1000
 _ACTIVE = CompiledQuery(
     lambda organisation: WebhookEndpoint.objects.filter(
         organisation_id=organisation, status=EndpointStatus.ACTIVE
@@ -56,7 +57,7 @@ def _insert_events(events: list[OutboxEvent]) -> Batched[None]:
         event.sequence = sequence
         interested = endpoints[str(event.organisation_id)]
         create_deliveries(
-            event, [each for each in interested if is_subscribed(event.type, each.subscribed_events)]
+            [event], [each for each in interested if is_subscribed(event.type, each.subscribed_events)]
         )
 
 
@@ -77,22 +78,24 @@ def _build_insert(events: list[OutboxEvent]) -> tuple[RawSql, dict[uuid.UUID, Ev
 _EVENTS = WriteQueue(_insert_events, order=2, atomic=True)
 
 
-def create_deliveries(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:
-    """Create a delivery of the event for each endpoint, due now, and notify workers after the commit."""
+def create_deliveries(events: Sequence[OutboxEvent], endpoints: Sequence[WebhookEndpoint]) -> None:
+    """Create a delivery of each event for each endpoint, due now, and notify workers after the commit."""
+    now = db_clock.now_for_write()
     deliveries = [
         Delivery(
             endpoint=endpoint,
             event=event,
             type=event.type,
             created_at=event.created_at,
-            next_attempt_at=db_clock.now_for_write(),
+            next_attempt_at=now,
         )
+        for event in events
         for endpoint in endpoints
     ]
     # The endpoints' own rows are not updated, so transactions that emit events never wait for each other.
-    Delivery.objects.bulk_create(deliveries)
-    for delivery in deliveries:
-        notify_worker(delivery.endpoint)
+    Delivery.objects.bulk_create(deliveries, batch_size=_BATCH)
+    for endpoint in endpoints:
+        notify_worker(endpoint)
 
 
 def notify_worker(endpoint: WebhookEndpoint) -> None:

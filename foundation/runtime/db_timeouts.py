@@ -15,6 +15,8 @@ TIMEOUTS = {
     "tcp_keepalives_idle": "10s",
     "tcp_keepalives_interval": "5s",
     "tcp_user_timeout": "30s",
+    # Compiling a page's query takes several times as long as running it.
+    "jit": "off",
 }
 
 

@@ -5,8 +5,10 @@ lost.
 """
 
 import logging
+import threading
 import time
 from enum import StrEnum
+from weakref import WeakValueDictionary
 
 from celery import current_app
 from django.db import transaction
@@ -24,6 +26,7 @@ _BUSY_QUEUE_TASKS = 10
 # A failure that took this long was a timeout, and other callers should not wait for the same broker.
 _SLOW_FAILURE_S = 1.0
 _breaker = CircuitBreaker(timeout_s=5.0)
+_thread = threading.local()
 
 
 class Queue(StrEnum):
@@ -73,9 +76,18 @@ def enqueue_next_batch(task: str) -> None:
 
 
 def enqueue_on_commit(task: str, *args: int | str) -> None:
-    """Enqueue `task` when the current transaction commits, or immediately outside a transaction."""
-    # A partial would not work here: Django logs a failed hook by its __qualname__, which a partial lacks.
-    transaction.on_commit(lambda: enqueue(task, *args), robust=True)
+    """Enqueue `task` when the current transaction commits, or immediately outside a transaction.
+
+    Equal tasks of one transaction are sent once, so that bulk work cannot fill the queue.
+    """
+    # Only Django's list of hooks keeps an entry alive, so a rollback removes it.
+    unsent = vars(_thread).setdefault("unsent", WeakValueDictionary())
+
+    def send() -> None:
+        if unsent.pop((task, args), None):
+            enqueue(task, *args)
+
+    transaction.on_commit(unsent.setdefault((task, args), send), robust=True)
 
 
 def _enqueue_below(limit: int, task: str, queue: str | None = None) -> None:

@@ -165,15 +165,16 @@ def recently_failed_requests(viewer: Viewer, limit: int = 5) -> list[TssRequest]
 
 
 def list_vaults(viewer: Viewer, name: str, *, archived: bool = False) -> tuple[list[Vault], bool]:
-    """Return the visible vaults whose name contains `name`, and whether there are more.
-
-    Vaults with a key come first, so that no number of unused vaults can displace them, and then the newest.
-    """
-    rows = Vault.objects.filter(in_archive() if archived else ~in_archive(), name__icontains=name)
-    rows = viewer.filter_visible(rows, "organisation").select_related("organisation")
-    rows = rows.prefetch_related("root_keys").order_by(HAS_KEY.desc(), "-created_at", "-id")
-    vaults = list(rows[: _LIST_LIMIT + 1])
+    """Return the first visible vaults whose name contains `name`, and whether there are more."""
+    vaults = list(select_vaults(viewer, archived=archived).filter(name__icontains=name)[: _LIST_LIMIT + 1])
     return vaults[:_LIST_LIMIT], len(vaults) > _LIST_LIMIT
+
+
+def select_vaults(viewer: Viewer, *, archived: bool = False) -> QuerySet[Vault]:
+    """Select the visible vaults. Those with a key come first, so that unused vaults cannot displace them."""
+    rows = Vault.objects.filter(in_archive() if archived else ~in_archive())
+    rows = viewer.filter_visible(rows, "organisation").select_related("organisation")
+    return rows.prefetch_related("root_keys").order_by(HAS_KEY.desc(), "-created_at", "-id")
 
 
 def count_archived(viewer: Viewer) -> int:

@@ -57,18 +57,18 @@ class NodeProgress:
 
 
 def load_progress(nodes: QuerySet[Node], planned: Iterable[tuple[uuid.UUID, str]]) -> list[NodeProgress]:
-    """Return the setup state of nodes that have an owner, with at most three queries.
+    """Return the setup state of nodes that have an owner, with at most four queries.
 
     `planned` has the vault's id and a node's id for each holder of a running set-up.
     """
-    shares = select_holders_with_backups().filter(node=OuterRef("pk"))
-    rows = list(
-        nodes.select_related("setup", "owner")
-        .annotate(has_share=Exists(shares), lacks_backup=Exists(shares.filter(backed_up_at=None)))
-        .order_by("name", "pk")
-    )
+    rows = list(nodes.select_related("setup", "owner").order_by("name", "pk"))
     if not rows:
         return []
+    backed_up: dict[str, bool] = {}
+    for node_id, time in (
+        select_holders_with_backups().filter(node__in=rows).values_list("node", "backed_up_at")
+    ):
+        backed_up[node_id] = backed_up.get(node_id, True) and time is not None
     directory = _PeerDirectory({node.organisation_id for node in rows if node.organisation_id}, planned)
     owners = {node.pk: node.owner.user_id for node in rows if node.owner and card_passkey_ids(node)}
     passkeys = set(Passkey.objects.filter(user__in=owners.values()).values_list("user", "credential_id"))
@@ -83,7 +83,7 @@ def load_progress(nodes: QuerySet[Node], planned: Iterable[tuple[uuid.UUID, str]
                 unpinned=unpinned if report else None,
                 has_passkey=any((owners[node.pk], each) in passkeys for each in card_passkey_ids(node)),
                 notifications=report.notifications if report else None,
-                backed_up=not node.lacks_backup if node.has_share else None,
+                backed_up=backed_up.get(node.pk),
             )
         )
     return progress

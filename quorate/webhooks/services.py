@@ -221,7 +221,7 @@ def resend_since(
     # A test event may have been meant for another endpoint.
     missed = missed.exclude(deliveries__endpoint=endpoint).exclude(data__has_key="test")
     with transaction.atomic():
-        missed_events = list(missed.order_by("sequence")[: MAX_RESENT + 1])
+        missed_events = list(missed.order_by("sequence").only("type", "created_at")[: MAX_RESENT + 1])
         if len(missed_events) + existing.count() > MAX_RESENT:
             raise invalid(
                 "since",
@@ -229,9 +229,7 @@ def resend_since(
                 "set an earlier until and resend in several steps",
             )
         resent = _reschedule_now(existing)
-        for event in missed_events:
-            outbox.create_deliveries(event, [endpoint])
-        outbox.notify_worker(endpoint)
+        outbox.create_deliveries(missed_events, [endpoint])
         detail = {"since": since.isoformat(), "until": end.isoformat(), "count": resent + len(missed_events)}
         _audit(actor, "resent", endpoint, detail)
     return resent + len(missed_events)
@@ -273,7 +271,7 @@ def send_test_event(
     with transaction.atomic():
         # `outbox.emit` would choose the endpoints itself, and move the field `test` into a template.
         event = OutboxEvent.objects.create(organisation_id=organisation.pk, type=type, data=data)
-        outbox.create_deliveries(event, active)
+        outbox.create_deliveries([event], active)
         pubsub.notify_event(str(organisation.pk), type)
         actor.record_audit_event(
             "webhook_event.test_sent", f"webhook_event:{event.event_id}", {"type": type}, organisation.pk

@@ -28,8 +28,6 @@ NOT_DURABLE = {
     "fsync": "off",
     "full_page_writes": "off",
     "synchronous_commit": "off",
-    # JIT compilation takes longer than running a query on the few rows of a test.
-    "jit": "off",
     "max_wal_size": "4GB",
     "checkpoint_timeout": "1h",
 }

@@ -103,7 +103,8 @@ class VaultBackupsView(ApiView):
 
     @ApiOperation("mpc_key_group.read", "Get the backup status of a vault's shares", "Groups")
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.VaultBackups:
-        return backup_status.serialize_backup_status(require_vault(request, ids["vault_id"]))
+        vault = require_vault(request, ids["vault_id"])
+        return backup_status.serialize_backup_statuses([vault])[vault.pk]
 
 
 class VaultPolicyView(PreparingApiView[list[str]]):

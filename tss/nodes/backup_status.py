@@ -201,10 +201,10 @@ def get_restore_test_cutoff() -> datetime:
     return timezone.now() - timedelta(seconds=app_settings.DRILL_OVERDUE_S)
 
 
-def serialize_backup_status(vault: Vault) -> VaultBackups:
-    """Return the API response that shows which shares of each group of the vault are in a backup."""
+def serialize_backup_statuses(vaults: Collection[Vault]) -> dict[uuid.UUID, VaultBackups]:
+    """Return the API responses that show which shares of each group are in a backup, by vault id."""
     members: defaultdict[uuid.UUID, list[HolderBackup]] = defaultdict(list)
-    for holder in select_holders_with_backups().filter(group__vault=vault).order_by("index"):
+    for holder in select_holders_with_backups().filter(group__vault__in=vaults).order_by("index"):
         members[holder.group_id].append(
             {
                 "tss_node_id": holder.node_id,
@@ -214,15 +214,19 @@ def serialize_backup_status(vault: Vault) -> VaultBackups:
                 "drill_overdue": is_restore_test_overdue(holder.drilled_at),
             }
         )
-    recoverable_ids = set(select_recoverable_groups().filter(vault=vault).values_list("pk", flat=True))
-    groups: list[GroupBackups] = [
-        {
-            "key_share_holder_group_id": str(group.pk),
-            "epoch": group.epoch,
-            "threshold": group.threshold,
-            "recoverable": group.pk in recoverable_ids,
-            "key_share_holders": members[group.pk],
-        }
-        for group in groups_in_use().filter(vault=vault).order_by("created_at", "pk")
-    ]
-    return {"recoverable": bool(recoverable_ids), "groups": groups}
+    recoverable_ids = set(select_recoverable_groups().filter(vault__in=vaults).values_list("pk", flat=True))
+    groups: dict[uuid.UUID, list[GroupBackups]] = {vault.pk: [] for vault in vaults}
+    for group in groups_in_use().filter(vault__in=vaults).order_by("created_at", "pk"):
+        groups[group.vault_id].append(
+            {
+                "key_share_holder_group_id": str(group.pk),
+                "epoch": group.epoch,
+                "threshold": group.threshold,
+                "recoverable": group.pk in recoverable_ids,
+                "key_share_holders": members[group.pk],
+            }
+        )
+    return {
+        key: {"recoverable": any(each["recoverable"] for each in own), "groups": own}
+        for key, own in groups.items()
+    }

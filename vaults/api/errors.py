@@ -7,7 +7,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
+from django.conf import settings
 from django.core.exceptions import PermissionDenied as DjangoPermissionDenied
+from django.core.exceptions import TooManyFieldsSent
 from django.core.handlers.asgi import ASGIRequest
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBase
 from django.urls import Resolver404, resolve
@@ -74,6 +76,9 @@ def as_service_error(error: Exception) -> ServiceError:
             return ServiceError(
                 ErrorCode.INVALID, f"The request body is not acceptable JSON: {error}.", error.field
             )
+        case TooManyFieldsSent():
+            limit = settings.DATA_UPLOAD_MAX_NUMBER_FIELDS
+            return ServiceError(ErrorCode.INVALID, f"The query has more than {limit:,} values. Send fewer.")
         case exceptions.MethodNotAllowed():
             return ServiceError(ErrorCode.METHOD_UNSUPPORTED, str(error.detail))
         case exceptions.UnsupportedMediaType():

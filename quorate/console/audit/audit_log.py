@@ -7,8 +7,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from django import forms
-from django.db.models import QuerySet
-from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
+from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
 from foundation.audit import display_names, selectors, services
@@ -16,7 +15,13 @@ from foundation.audit.hash_chain import BrokenChainError
 from foundation.audit.models import AuditRow
 from quorate.console.audit.audit_events import describe_events
 from quorate.console.audit.audit_filters import AuditExportForm, AuditFilterForm, find_vaults
-from quorate.console.exports.csv_writer import as_attachment, csv_response, name_owner
+from quorate.console.exports.csv_writer import (
+    IncrementalResponse,
+    as_attachment,
+    csv_response,
+    name_owner,
+    read_by_id,
+)
 from quorate.console.forms.base import MemberContext, form_view, require_member
 from quorate.console.forms.date_range import zone_of_period
 from vaults.models import Organisation, Role
@@ -74,20 +79,17 @@ def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
     filters = AuditExportForm(request.GET, ctx.organisation)
     if not filters.is_valid():
         return _render_log(ctx, filters)
-    rows = filters.matching_rows().order_by("sequence")
+    rows = read_by_id(filters.matching_rows())
     name = f"audit-{name_owner(ctx.organisation, filters.cleaned_data['vault'])}-{timezone.now():%Y-%m-%d}"
     if request.GET.get("as") == "json":
-        response = StreamingHttpResponse(
-            map(_as_json, rows.iterator(_PAGE_SIZE)), content_type="application/jsonl"
-        )
+        response = IncrementalResponse(map(_as_json, rows), content_type="application/jsonl")
         return as_attachment(response, f"{name}.jsonl")  # type: ignore[return-value]
     return csv_response(name, _COLUMNS, _csv_rows(rows, ctx.organisation))
 
 
-def _csv_rows(rows: QuerySet[AuditRow], organisation: Organisation) -> Iterator[tuple[Any, ...]]:
+def _csv_rows(rows: Iterator[AuditRow], organisation: Organisation) -> Iterator[tuple[Any, ...]]:
     """Yield the CSV rows, looking up names for one batch at a time."""
-    remaining = rows.iterator(_PAGE_SIZE)
-    while batch := list(islice(remaining, _PAGE_SIZE)):
+    while batch := list(islice(rows, _PAGE_SIZE)):
         names = display_names.resolve_labels(label for row in batch for label in (row.actor, row.subject))
         vaults = find_vaults(batch, organisation)
         for row, event in zip(batch, describe_events(batch), strict=True):

@@ -24,7 +24,7 @@ _FORMULA_PREFIXES = ("=", "+", "-", "@", "\t", "\r", "\n", *"\uff1d\uff0b\uff0d\
 _ROWS_PER_CHUNK = 200
 
 
-class _IncrementalResponse(StreamingHttpResponse):
+class IncrementalResponse(StreamingHttpResponse):
     """A response that also streams under ASGI, where Django would read all of its content before sending."""
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
@@ -97,7 +97,7 @@ def _format_lines(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> Iter
 
 
 def _download(name: str, lines: Iterable[str | bytes]) -> HttpResponse:
-    response = _IncrementalResponse(lines, content_type="text/csv; charset=utf-8")
+    response = IncrementalResponse(lines, content_type="text/csv; charset=utf-8")
     return as_attachment(response, f"{name}.csv")  # type: ignore[return-value]
 
 

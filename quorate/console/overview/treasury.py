@@ -60,7 +60,7 @@ def overview_live(request: HttpRequest, viewer: Viewer) -> JsonResponse:
 
 def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
     """Return the context of the overview's figures, and wake a worker for balances that were never read."""
-    vaults, more = selectors.list_vaults(viewer, "")
+    vaults = list(selectors.select_vaults(viewer))
     totals, health, prices = load_totals(vaults), vault_health.assess(vaults), Prices(vaults)
     unread = [
         each
@@ -86,7 +86,6 @@ def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
         "problems": [(x, health[x.pk]) for x in ranked if health[x.pk].level != "good"],
         "held": count_held_deposits(vaults),
         "vaults": [(x, health[x.pk], totals.get(x.pk), prices.appraise(funds[x])) for x in shown],
-        "vault_limit": more and len(vaults),
         "assets": [(symbol, shorten(amount), prices.appraise({symbol: amount})) for symbol, amount in assets],
         "worth": prices.appraise(sums),
         "read_at": min((each.read_at for each in totals.values() if each.read_at), default=None),

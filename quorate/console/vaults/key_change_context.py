@@ -173,19 +173,26 @@ class KeyChangeContext:
 
     def explain_exclusion(self, node: Node, group: Group | None = None) -> str:
         """Return why the node cannot receive a share of `group`, or of a new group, or "" if it can."""
-        if node.pk in self.replaced:
-            return f"was replaced in the vault {self.vault.name}, and can never receive a share of it again"
+        return self.list_exclusions(group).get(node.pk) or explain_old_software(node)
+
+    def list_exclusions(self, group: Group | None) -> dict[str, str]:
+        """Return why the vault's own past and present nodes cannot receive a share of `group`, by node id."""
+        name, is_shared = self.vault.name, self.policy.shared_nodes
+        reasons = dict.fromkeys(
+            self.replaced, f"was replaced in the vault {name}, and can never receive a share of it again"
+        )
         for each in self.groups:
             for holder in each.holders.all():
-                if holder.node_id == node.pk and holder.replacement is not None:
-                    return f"is being replaced in the vault {self.vault.name}"
-                is_member = node.pk in (holder.node_id, holder.replacement_id)
-                if is_member and each != group and not self.policy.shared_nodes:
-                    return (
-                        f"is in the {label_for(each.type)}, and the policy of the vault {self.vault.name} "
-                        "allows a node in one group only"
+                if holder.replacement_id is not None:
+                    reasons.setdefault(holder.node_id, f"is being replaced in the vault {name}")
+                if each != group and not is_shared:
+                    reason = (
+                        f"is in the {label_for(each.type)}, and the policy of the vault {name} allows a node "
+                        "in one group only"
                     )
-        return explain_old_software(node)
+                    for node_id in filter(None, (holder.node_id, holder.replacement_id)):
+                        reasons.setdefault(node_id, reason)
+        return reasons
 
 
 def explain_old_software(node: Node) -> str:

@@ -27,6 +27,7 @@ from quorate.console.requests.request_actions import RequestForm
 from quorate.console.requests.request_progress import Step, number_steps
 from quorate.console.vaults.key_change_context import (
     KeyChangeContext,
+    explain_old_software,
     join_node_names,
     load_key_change_context,
     load_key_change_contexts,
@@ -136,18 +137,17 @@ class Seat:
             ),
         )
 
-    def explain_exclusion(self, node: Node) -> str:
-        """Return why the node cannot take this seat, or "" if it can."""
-        if node.pk == self.holder.node_id:
-            return "is the node to be replaced"
+    def list_exclusions(self) -> dict[str, str]:
+        """Return why nodes cannot take this seat, by their ids or by the kind `NodeKind.SERVICE`."""
         others = [holder for holder in self.group.holders.all() if holder != self.holder]
         nodes = [each for holder in others for each in (holder.node, holder.replacement) if each is not None]
         where = f"the {label_for(self.group.type)} of {self.state.vault.name}"
-        if node in nodes:
-            return f"is already in {where}"
-        if node.kind == NodeKind.SERVICE and any(each.kind == NodeKind.SERVICE for each in nodes):
-            return f"would be a second service signer in {where}"
-        return self.state.explain_exclusion(node, self.group)
+        reasons = self.state.list_exclusions(self.group) | {
+            each.pk: f"is already in {where}" for each in nodes
+        }
+        if any(each.kind == NodeKind.SERVICE for each in nodes):
+            reasons[NodeKind.SERVICE] = f"would be a second service signer in {where}"
+        return reasons | {self.holder.node_id: "is the node to be replaced"}
 
 
 class ReplacementNodeForm(forms.Form):
@@ -174,7 +174,8 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     vacant = [seat for seat in seats if seat.holder.replacement is None]
     chosen = [seat for seat in seats if seat.holder.replacement is not None]
     undoable = [seat for seat in chosen if seat.open_request is None]
-    offer = offer_nodes(ctx, lambda each: next(filter(None, (s.explain_exclusion(each) for s in vacant)), ""))
+    reasons = {key: text for seat in reversed(vacant) for key, text in seat.list_exclusions().items()}
+    offer = offer_nodes(ctx, lambda x: reasons.get(x.pk) or reasons.get(x.kind) or explain_old_software(x))
     is_undo = request.POST.get("act") == "undo"
     form = forms.Form(ctx.post_data) if is_undo else ReplacementNodeForm(ctx.post_data, offer)
     if not is_undo:

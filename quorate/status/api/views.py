@@ -8,9 +8,8 @@ from quorate.restore.state import select_open
 from quorate.status import vault_health
 from quorate.status.api import responses
 from quorate.status.nodes import describe_nodes, select_nodes
-from tss.freezes import list_active_freezes
 from tss.models import OPEN_STATES, Ban, State, Voter
-from tss.nodes.backup_status import serialize_backup_status
+from tss.nodes.backup_status import serialize_backup_statuses
 from tss.representation import milliseconds, serialize_request
 from tss.responses import RequestPage
 from tss.selectors import open_votes, select_requests
@@ -22,6 +21,7 @@ from vaults.api.views import require_vault
 from vaults.errors import not_found
 from vaults.models import Holder, Node, Vault
 from vaults.representation import holder_type, vault_with_signing_group
+from wire.votes.freeze import SignedFreeze
 
 # A vault's status names its holders, so it has the scope of groups, like its backups.
 _SCOPE, _TAG = "mpc_key_group.read", "Dashboards"
@@ -71,6 +71,7 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     health, waiting = vault_health.assess(vaults), vault_health.count_awaiting_approval(vaults)
     ready = vault_health.find_ready_to_sign(Vault.objects.filter(pk__in=health))
     restored = set(select_open().filter(vault__in=vaults).values_list("vault", flat=True))
+    backups = serialize_backup_statuses(vaults)
     rows = Ban.objects.filter(holder__group__vault__in=vaults, holder__group__retired_at=None).order_by("pk")
     bans = rows.values_list("holder__group__vault", "holder__group", "holder__node", "peer__node")
     return [
@@ -81,18 +82,24 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
             "restored": vault.pk in restored,
             "freezes": [
                 {"tss_node_id": each.card.node_id, "reason": each.reason, "created_timestamp": each.time}
-                for each in list_active_freezes(vault.pk)
+                for each in _list_freezes(vault)
             ],
             "bans": [
                 {"key_share_holder_group_id": str(group), "tss_node_id": node, "banned_node_id": peer}
                 for vault_id, group, node, peer in bans
                 if vault_id == vault.pk
             ],
-            "backups": serialize_backup_status(vault),
+            "backups": backups[vault.pk],
             "awaiting_approval": waiting.get(vault.pk, 0),
         }
         for vault, state in ((each, health[each.pk]) for each in vaults)
     ]
+
+
+def _list_freezes(vault: Vault) -> list[SignedFreeze]:
+    """Return the vault's active freezes, oldest first. Prefetch `freezes`."""
+    rows = sorted((each for each in vault.freezes.all() if each.lifted_at is None), key=lambda each: each.pk)
+    return [SignedFreeze.from_json(each.word) for each in rows]
 
 
 def _select_nodes(request: ApiRequest) -> QuerySet[Node]:

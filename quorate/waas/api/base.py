@@ -20,7 +20,7 @@ from foundation.runtime.thread_pool import run_in_thread
 from quorate.waas.api import ceremony_responses
 from quorate.waas.api.errors import error_response
 from quorate.waas.authentication import WalletCaller, authenticate, authenticate_backup
-from quorate.waas.errors import WalletError, not_found
+from quorate.waas.errors import WalletError, malformed, not_found
 from quorate.waas.models import Ceremony, Wallet
 from quorate.waas.selectors import get_wallet, parse_uuid
 from quorate.waas.services.backups import ActivationUnseenError, CeremonyUnreportedError
@@ -30,6 +30,7 @@ from vaults.errors import RateLimitError
 from wire.codec.canonical_json import parse_json
 
 _DENIALS = (403, 404)
+_MAX_IDEMPOTENCY_KEY = 255
 
 
 @dataclass(frozen=True)
@@ -58,7 +59,10 @@ class WalletApiRequest:
     @property
     def idempotency_key(self) -> str:
         """Return the X-Idempotency-Key header, or "" if it is absent."""
-        return self.request.headers.get("X-Idempotency-Key", "")[:255]
+        key = self.request.headers.get("X-Idempotency-Key", "")
+        if len(key) > _MAX_IDEMPOTENCY_KEY:
+            raise malformed("X-Idempotency-Key", f"must have at most {_MAX_IDEMPOTENCY_KEY} characters")
+        return key
 
 
 # A handler for one HTTP method of a path. It runs in a thread, and returns JSON, None or a `Ceremony`.

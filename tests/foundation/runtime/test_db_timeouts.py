@@ -22,6 +22,7 @@ WANTED = {
     "lock_timeout": "10s",
     "idle_in_transaction_session_timeout": "30s",
     "tcp_user_timeout": "30000",
+    "jit": "off",
 }
 
 

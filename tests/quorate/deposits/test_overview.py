@@ -122,7 +122,7 @@ def test_problems_are_ranked_by_the_money_at_risk(books, vault, ada, monkeypatch
         Vault.objects.filter(name="Twin").update(name=name)
     for number in range(5):
         create_vault(actor=SYSTEM, organisation=vault.organisation, name=f"Trial {number}", type=vault.type)
-    monkeypatch.setattr(selectors, "_LIST_LIMIT", 5)
+    monkeypatch.setattr(selectors, "_LIST_LIMIT", 2)  # The limit of the list of vaults does not apply here.
     assert ranking() == ["Treasury", "Rich", "Dust", "Empty", "Trial 4"]
     books.rate(0, "ETH", "2000")
     books.rate(0, "USDC", "1")

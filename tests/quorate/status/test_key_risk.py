@@ -257,7 +257,7 @@ def test_neither_disabled_holders_nor_their_backups_count(keyed):
     assert health().label == "Ready"
     disable(keyed, *leavers)
     assert health().label == "Backups missing"
-    assert not backup_status.serialize_backup_status(keyed.vault)["recoverable"]
+    assert not backup_status.serialize_backup_statuses([keyed.vault])[keyed.vault.pk]["recoverable"]
     save(*keyed.signers[:2])
     assert health().label == "Holders disabled"
     disable(keyed, keyed.signers[0])

@@ -374,3 +374,13 @@ def test_only_referenced_backups_and_the_newest_100_others_are_kept(
         "too_many_backups",
     )
     assert Backup.objects.count() == 1
+
+
+def test_a_long_idempotency_key_is_refused_instead_of_cut(wallet_env):
+    body = {
+        "chain": "EVM",
+        "clientKeygenIds": wallet_env.client_ids(),
+        "thresholdSignatureScheme": "TWO_OF_TWO",
+    }
+    reply = wallet_env.call("create", body, X_Idempotency_Key="k" * 256)
+    assert (reply.status, "at most 255 characters" in str(reply.json)) == (400, True)

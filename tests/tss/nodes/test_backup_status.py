@@ -48,10 +48,10 @@ def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: Sim
     assert not backup_status.select_recoverable_groups().exists()
     report_backup(second, [active_set_hash(keyed.group)])
     assert list(backup_status.select_recoverable_groups()) == [keyed.group]
-    assert backup_status.serialize_backup_status(keyed.vault)["recoverable"]
+    assert backup_status.serialize_backup_statuses([keyed.vault])[keyed.vault.pk]["recoverable"]
     keyed.succeeded(type="Refresh")
     assert not backup_status.select_recoverable_groups().exists(), "the backups are of the shares before"
-    assert not backup_status.serialize_backup_status(keyed.vault)["recoverable"]
+    assert not backup_status.serialize_backup_statuses([keyed.vault])[keyed.vault.pk]["recoverable"]
 
 
 def test_a_later_report_without_share_sets_retracts_only_that_nodes_backup(keyed):
@@ -130,7 +130,9 @@ def test_pages_flag_backups_whose_restore_test_is_missing_or_overdue(keyed: Simu
     # 91 days are two or three whole months, depending on today's date.
     assert len(re.findall(r'q-tag-bad">[23]\smonths[^<]* ago \(overdue\)', page("nodes"))) == 1
     assert re.search(r'q-warn">\s*<dt>Backups tested</dt>\s*<dd>\s*<a [^>]*>2 of 3<', page("index"))
-    shown = backup_status.serialize_backup_status(keyed.vault)["groups"][0]["key_share_holders"]
+    shown = backup_status.serialize_backup_statuses([keyed.vault])[keyed.vault.pk]["groups"][0][
+        "key_share_holders"
+    ]
     assert [each["drill_overdue"] for each in shown] == [False, True, False]
 
 

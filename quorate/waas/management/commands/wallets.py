@@ -153,7 +153,7 @@ def _list_backups(options: dict[str, Any]) -> dict[str, Any]:
                 "user": wallet.user.subject,
                 "status": _backup_status(wallet, has_none=wallet.has_none),
             }
-            for wallet in wallets.select_related("user").order_by("created_at", "pk").iterator()
+            for wallet in wallets.select_related("user").order_by("created_at", "pk")
         ]
     }
 

@@ -1,0 +1,106 @@
+"""Bulk work, exports and lists cost no task, query or memory for each row."""
+
+import re
+from datetime import timedelta
+
+import pytest
+from django.db import connection, transaction
+from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
+from django.utils import timezone
+
+from foundation.audit import services as audit
+from foundation.audit.sequencer import append_pending
+from foundation.events.models import Delivery, OutboxEvent
+from foundation.runtime import task_queue
+from product import ROOT
+from quorate.status.api import views
+from quorate.webhooks import services as webhooks
+from tests.quorate.console.conftest import recently_logged_in
+from tests.quorate.payments.conftest import pipeline
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM
+from vaults.models import Vault
+from vaults.services import create_vault
+
+__all__ = ["pipeline"]
+
+
+@pytest.fixture
+def tasks(transactional_db, monkeypatch):
+    sent = []
+    monkeypatch.setattr(task_queue, "enqueue", lambda *task, **_: sent.append(task))
+    return sent
+
+
+@pytest.mark.core
+def test_a_transaction_sends_equal_tasks_once_and_a_rollback_suppresses_none(tasks):
+    with transaction.atomic():
+        with transaction.atomic():
+            task_queue.enqueue_on_commit("a", 1)
+            task_queue.enqueue_on_commit("undone")
+            transaction.set_rollback(True)
+        for number in (1, 2, 1):
+            task_queue.enqueue_on_commit("a", number)
+    task_queue.enqueue_on_commit("a", 1)
+    assert tasks == [("a", 1), ("a", 2), ("a", 1)]
+
+
+@pytest.mark.embedded
+def test_resending_a_thousand_missed_events_needs_one_task_and_few_statements(pipeline, tasks):
+    owner, since = pipeline.coordinator.organisation, timezone.now() - timedelta(seconds=1)
+    event = {"organisation_id": owner.pk, "type": "mpc_vaults.deleted", "data": {"data_type": "MPCVault"}}
+    OutboxEvent.objects.bulk_create(OutboxEvent(**event) for _ in range(1000))
+    endpoint = webhooks.create_endpoint(
+        actor=SYSTEM, organisation=owner, url="https://hooks.example/", subscribed_events=[event["type"]]
+    )
+    tasks.clear()
+    with CaptureQueriesContext(connection) as queries:
+        assert webhooks.resend_since(actor=SYSTEM, endpoint=endpoint, since=since) == 1000
+    assert (Delivery.objects.count(), len(tasks), len(queries) < 30) == (1000, 1, True)
+
+
+@pytest.mark.parametrize("query", ["", "?as=json"])
+def test_the_audit_export_reads_the_log_in_pages(pipeline, query):
+    owner = create_member(pipeline.coordinator, "ada", "admin").organisation_id
+    with transaction.atomic():
+        for number in range(450):
+            audit.record(
+                actor="system:x", act="x", subject=f"row:{number}", detail={}, organisation_id=str(owner)
+            )
+    append_pending()
+    browser = recently_logged_in("ada")
+    with CaptureQueriesContext(connection) as queries:
+        text = b"".join(browser.get(reverse("desk:log_export", args=[owner]) + query)).decode()
+    assert [int(each) for each in re.findall(r"row:(\d+).*\n", text)] == list(range(450))
+    reads = [each["sql"] for each in queries if '"audit_auditrow"."detail"' in each["sql"]]
+    assert (len(reads) > 2, all(" LIMIT " in each for each in reads)) == (True, True)
+
+
+def test_no_source_uses_iterator_which_loads_all_rows_without_a_server_side_cursor():
+    paths = [
+        path for app in ("foundation", "vaults", "tss", "quorate") for path in (ROOT / app).rglob("*.py")
+    ]
+    assert [x for x in paths if "migrations" not in x.parts and ".iterator(" in x.read_text()] == []
+
+
+def test_the_list_of_vaults_makes_no_query_for_each_vault(pipeline):
+    def count_queries():
+        vaults = list(Vault.objects.all())
+        with CaptureQueriesContext(connection) as queries:
+            assert len(views._serialize_vaults(vaults)) == len(vaults)
+        return len(queries)
+
+    counts = []
+    for names in ("a", "bcdef"):
+        for name in names:
+            create_vault(
+                actor=SYSTEM, organisation=pipeline.coordinator.organisation, name=name, type="Org-Controlled"
+            )
+        counts.append(count_queries())
+    assert counts[0] == counts[1]
+
+
+def test_too_many_query_values_are_refused_with_the_limit(pipeline):
+    reply = pipeline.api.get("/requests", "&".join(["state=Failed"] * 1001))
+    assert (reply.status, "more than 1,000 values" in reply.json["error_message"]) == (400, True)
