@@ -104,14 +104,17 @@ def require(condition: bool, what: str, message: str) -> None:
 
 # --- Files, as editors and other systems save them ----------------------------------------------------------
 
+NOT_UTF8 = "is not valid UTF-8, and may be UTF-16 or an older encoding: save it as UTF-8"
+
 
 def read_text(data: bytes, what: str) -> str:
     """Decode UTF-8 text and remove its byte order mark. Raises `Fault` for any other encoding."""
-    refuse_utf16(data, what)
     try:
-        return data.decode("utf-8").removeprefix("\ufeff")
+        text = data.decode("utf-8-sig")
     except UnicodeDecodeError:
-        raise Fault(what, "is not valid UTF-8 and may use an older encoding: save it as UTF-8") from None
+        raise Fault(what, NOT_UTF8) from None
+    require("\0" not in text, what, NOT_UTF8)
+    return text
 
 
 def read_lines(data: bytes, what: str) -> list[bytes]:
@@ -123,7 +126,7 @@ def read_lines(data: bytes, what: str) -> list[bytes]:
 
 def refuse_utf16(data: bytes, what: str) -> None:
     marked = data[:2] in (b"\xff\xfe", b"\xfe\xff") or b"\0" in data[:2]
-    require(not marked, what, "is saved as UTF-16: save it as UTF-8")
+    require(not marked, what, NOT_UTF8)
 
 
 # --- Canonical JSON (RFC 8785, with further restrictions) ---------------------------------------------------

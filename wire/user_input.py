@@ -10,6 +10,7 @@ from uuid import UUID
 # zero among the first two bytes.
 _UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 BYTE_ORDER_MARK = "\ufeff"
+_NOT_UTF8 = "is not valid UTF-8, and may be UTF-16 or an older encoding: save it as UTF-8"
 # The characters that word processors and messengers put around an id or substitute for its dashes.
 _ID_DECORATION = re.compile(r"[\s{}\"'\u200b-\u200d\u2060\ufeff\u2010-\u2015\u2212-]|urn:uuid:")
 _DIGITS = re.compile(r"[0-9a-f]{32}")
@@ -19,7 +20,7 @@ _SHORT_TEXT = 256
 
 
 class UserInputError(ValueError):
-    """User input is invalid. The message completes a sentence about the input: "is saved as UTF-16"."""
+    """User input is invalid. The message completes a sentence about the input: "is not a valid id"."""
 
 
 def normalize(form: Literal["NFC", "NFD", "NFKC", "NFKD"], text: str) -> str:
@@ -48,11 +49,13 @@ def read_text(data: bytes) -> str:
 
     Raises `UserInputError`.
     """
-    _refuse_utf16(data)
     try:
-        text = data.decode("utf-8").removeprefix(BYTE_ORDER_MARK)
+        text = data.decode("utf-8-sig")
     except UnicodeDecodeError:
-        raise UserInputError("is not valid UTF-8 and may use an older encoding: save it as UTF-8") from None
+        raise UserInputError(_NOT_UTF8) from None
+    # UTF-16 without a byte order mark is often valid UTF-8, with a zero byte beside each letter.
+    if "\0" in text:
+        raise UserInputError(_NOT_UTF8)
     # Large JSON bodies come through here too, and a search for one character is far faster than for two.
     return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
 
@@ -62,14 +65,10 @@ def read_lines(data: bytes) -> list[bytes]:
 
     Any line endings are accepted. Raises `UserInputError`.
     """
-    _refuse_utf16(data)
+    if data[:2] in _UTF16_MARKS or b"\0" in data[:2]:
+        raise UserInputError(_NOT_UTF8)
     lines = data.removeprefix(BYTE_ORDER_MARK.encode()).splitlines()
     return [stripped for line in lines if (stripped := line.strip(b" \t"))]
-
-
-def _refuse_utf16(data: bytes) -> None:
-    if data[:2] in _UTF16_MARKS or b"\0" in data[:2]:
-        raise UserInputError("is saved as UTF-16: save it as UTF-8")
 
 
 def normalize_id(text: str) -> str:

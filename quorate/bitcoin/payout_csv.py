@@ -1,5 +1,6 @@
 """The parser of payout files. All rows become one transfer, so a row has no note of its own."""
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from chains.bitcoin.transaction import TxOutput
@@ -25,7 +26,9 @@ class OutputRow(NamedTuple):
     external_id: str
 
 
-def parse_outputs(text: str, book: AddressBook, network: str, decimal_mark: str = "") -> list[OutputRow]:
+def parse_outputs(
+    text: str, book: AddressBook, network: str, decimal_mark: str = "", skipped: Collection[str] = ()
+) -> list[OutputRow]:
     """Parse the payments in a file. Raises `CsvFileError` with the faults of all rows."""
     recipients, coin = RecipientDirectory(book), get_coin(network)
 
@@ -39,4 +42,4 @@ def parse_outputs(text: str, book: AddressBook, network: str, decimal_mark: str 
         payment = parse_payment(network, address, format_btc(amount))
         return OutputRow(row.number, payment, row.cells.get("external_id", ""))
 
-    return parse_rows(text, _LAYOUT, MAX_PAYMENTS, decimal_mark, parse)
+    return parse_rows(text, _LAYOUT, MAX_PAYMENTS, decimal_mark, skipped, parse)

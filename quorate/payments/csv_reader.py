@@ -1,18 +1,18 @@
 """The reader of uploaded and pasted CSV files, in the forms in which spreadsheets save them."""
 
-import codecs
 import csv
 import io
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import islice, takewhile
 
 from wire.typed_input import amount_readings, has_exponent, parse_amount, remove_invisible
-from wire.user_input import MAX_TYPED_LENGTH, UserInputError, normalize
+from wire.user_input import MAX_TYPED_LENGTH, UserInputError, normalize, read_text
 
 _MAX_QUOTED = 60
+_SKIPPED = "skipped"
 # These limits keep the refusal of any file quick. The header is searched for once with each delimiter.
 _LAST_HEADER_ROW = 200
 _MAX_FILLED_CELLS = 100
@@ -54,6 +54,14 @@ class CsvFileError(ValueError):
     def __init__(self, *problems: str) -> None:
         super().__init__(" ".join(problems))
         self.problems = problems
+
+
+class UnknownColumnsError(CsvFileError):
+    """A file has further columns, whose `headings` are not all skipped. Such a column could matter."""
+
+    def __init__(self, headings: Sequence[str], problem: str) -> None:
+        super().__init__(problem)
+        self.headings = headings
 
 
 class _OversizedRowError(CsvFileError):
@@ -125,26 +133,22 @@ class CsvTable:
 
 
 def decode_csv(content: bytes, max_size: int) -> str:
-    """Return the text of a file in UTF-8, UTF-16 or Windows-1252. Raises `CsvFileError`."""
+    """Return the text of a file in UTF-8. Any other encoding would be a guess. Raises `CsvFileError`."""
     if len(content) > max_size:
         raise CsvFileError(f"The file is larger than {max_size // 1024:,} KB. Split it into smaller files.")
-    if content.startswith((b"PK\3\4", b"\xd0\xcf\x11\xe0")):
-        raise CsvFileError("The file is a spreadsheet workbook. Save it as CSV, and upload that file.")
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    for encoding in ("utf-16",) if is_utf16 else ("utf-8-sig", "cp1252"):
-        try:
-            text = content.decode(encoding)
-        except UnicodeDecodeError:
-            continue
-        if "\0" not in text:
-            return text.removesuffix("\x1a")
-    raise CsvFileError("The file's encoding is not supported. Save it as CSV in UTF-8.")
+    try:
+        return read_text(content).removesuffix("\x1a")
+    except UserInputError:
+        raise CsvFileError(
+            "The file is not UTF-8 text. Save it as “CSV UTF-8”, and upload it again."
+        ) from None
 
 
-def read_csv(text: str, layout: CsvLayout, max_rows: int) -> CsvTable:
+def read_csv(text: str, layout: CsvLayout, max_rows: int, skipped: Collection[str] = ()) -> CsvTable:
     """Find the delimiter and the header, which may be below a title. Raises `CsvFileError`.
 
     Reading stops at the first row beyond `max_rows`, which is returned so that the caller refuses the file.
+    `skipped` has the headings of the further columns that the user has chosen to leave out.
     """
     oversized = None
     for delimiter in _DELIMITERS:
@@ -165,7 +169,7 @@ def read_csv(text: str, layout: CsvLayout, max_rows: int) -> CsvTable:
             if sum(map(bool, title)) >= len(layout.required) and any(map(_DATA_CELL.fullmatch, title)):
                 raise CsvFileError(f"Row {earlier} is above the header. Move it below the header.")
         rows = islice(_read_rows(text, delimiter), len(above) + 1, len(above) + 2 + max_rows)
-        return _build_table(delimiter, _parse_header(number, cells, layout), layout, rows)
+        return _build_table(delimiter, _parse_header(number, cells, layout, skipped), layout, rows)
     if layout.is_header_optional and (delimiter := _delimiter_without_header(text, layout)):
         rows = islice(_read_rows(text, delimiter), max_rows + 1)
         return _build_table(delimiter, layout.required, layout, rows)
@@ -275,16 +279,19 @@ def _delimiter_without_header(text: str, layout: CsvLayout) -> str:
     return ""
 
 
-def _parse_header(number: int, headings: list[str], layout: CsvLayout) -> list[str]:
-    columns = list(map(layout.column_of, headings))
-    for position, (heading, column) in enumerate(zip(headings, columns, strict=True)):
-        if heading and not column:
-            known = ", ".join(map(layout.heading_of, layout.headings))
-            raise CsvFileError(
-                f"Row {number}: the column {quote_cell(heading)} is unknown. Remove it, or use one of:"
-                f" {known}."
-            )
-        if column and column in columns[:position]:
+def _parse_header(number: int, headings: list[str], layout: CsvLayout, skipped: Collection[str]) -> list[str]:
+    """Return the column of each heading, which is "" for an empty one and `_SKIPPED` for a further one."""
+    columns = [layout.column_of(heading) or (heading and _SKIPPED) for heading in headings]
+    further = [" ".join(x.split()) for x, column in zip(headings, columns, strict=True) if column == _SKIPPED]
+    if unknown := next((heading for heading in further if heading not in skipped), None):
+        known = ", ".join(map(layout.heading_of, layout.headings))
+        raise UnknownColumnsError(
+            list(dict.fromkeys(further)),
+            f"Row {number}: the column {quote_cell(unknown)} is unknown. Tick each column to skip below, or"
+            f" use one of: {known}.",
+        )
+    for position, column in enumerate(columns):
+        if column in layout.headings and column in columns[:position]:
             raise CsvFileError(f"Row {number}: two columns name the {layout.heading_of(column)}. Remove one.")
     return columns
 
@@ -299,7 +306,7 @@ def _build_table(
     def build_row(number: int, cells: list[str], text: str) -> CsvRow:
         numbers = [] if start is None else _read_bare_numbers(text, start)
         problem = _check_cell_count(columns, cells, ",".join(numbers[:2]))
-        values = dict(zip(columns, cells, strict=False))
+        values = {column: cell for column, cell in zip(columns, cells, strict=False) if column != _SKIPPED}
         return CsvRow(number, values, problem and f"Row {number} {problem}.", numbers if may_shift else ())
 
     return CsvTable(delimiter, [build_row(*row) for row in rows])

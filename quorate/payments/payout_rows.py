@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 
 from quorate.payments.csv_reader import CsvFileError, CsvLayout, CsvRow, quote_cell, read_csv
@@ -21,10 +21,15 @@ _EXPONENT = re.compile(r"[0-9]+(?:[.,][0-9]+)?E[+-][0-9]+", re.IGNORECASE)
 
 
 def parse_rows[T](
-    text: str, layout: CsvLayout, limit: int, decimal_mark: str, parse: Callable[[CsvRow, str], T]
+    text: str,
+    layout: CsvLayout,
+    limit: int,
+    decimal_mark: str,
+    skipped: Collection[str],
+    parse: Callable[[CsvRow, str], T],
 ) -> list[T]:
     """Parse each row with its decimal separator. Raises `CsvFileError` with the `WireError` of every row."""
-    table = read_csv(text, layout, limit)
+    table = read_csv(text, layout, limit, skipped)
     if not 0 < len(table.rows) <= limit:
         count = "more rows. Split it into smaller files" if table.rows else "0 rows below its header"
         raise CsvFileError(f"One approval covers 1 to {limit} payments, but the file has {count}.")

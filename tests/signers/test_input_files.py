@@ -140,8 +140,8 @@ def named(path: Path) -> Any:
 CASELESS = ("node.key", "hex.key", "mnemonic")
 # Nobody can say what these bytes were meant to be: the file is refused by the name of its encoding.
 UNREADABLE = {
-    "UTF-16": "is saved as UTF-16",
-    "UTF-16 without a mark": "is saved as UTF-16",
+    "UTF-16": "may be UTF-16",
+    "UTF-16 without a mark": "may be UTF-16",
     "an old code page": "is not valid UTF-8",
 }
 # Of these formats a title is no part; a PEM file may have one.
@@ -206,5 +206,5 @@ def test_environment_token_and_tls_files_with_a_byte_order_mark_are_accepted_or_
 def test_a_utf16_card_is_refused_and_an_anchor_with_a_utf8_bom_is_accepted(tmp_path: Path, sample) -> None:
     card, anchor = str(sample("card-utf16.json")), str(sample("anchor-utf8-bom.json"))
     run_ok(tmp_path / "n1", "init")
-    assert "is saved as UTF-16" in run(tmp_path / "n1", "pin", card, "--checked-how", "x").output
+    assert "may be UTF-16" in run(tmp_path / "n1", "pin", card, "--checked-how", "x").output
     assert f"vault {ID}" in run_ok(tmp_path / "n1", "anchor", "pin", anchor, "--checked-how", "x")

@@ -78,7 +78,7 @@ def test_utf8_files_with_a_bom_or_crlf_are_accepted_and_other_encodings_are_refu
     assert read_lines(b"\xef\xbb\xbfone \r\n\r\n \t\n\ttwo", "it") == [b"one", b"two"]
     for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
         for read in (read_text, read_lines):
-            with pytest.raises(Fault, match=r"^it: is saved as UTF-16"):
+            with pytest.raises(Fault, match=r"^it: is not valid UTF-8"):
                 read("one".encode(encoding), "it")
     # Its mark alone, before letters that have no zero byte.
     with pytest.raises(Fault, match="UTF-16"):

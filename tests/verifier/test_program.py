@@ -175,7 +175,7 @@ def test_a_utf16_file_exits_with_status_2(folder: Path, capsys: pytest.CaptureFi
     (folder / "anchor.json").write_text(vault().anchor().encode().decode(), encoding="utf-16")
     with pytest.raises(SystemExit) as caught:
         run_in_process(folder)
-    assert (caught.value.code, "anchor.json: is saved as UTF-16" in capsys.readouterr().err) == (2, True)
+    assert (caught.value.code, "anchor.json: is not valid UTF-8" in capsys.readouterr().err) == (2, True)
 
 
 def test_control_characters_in_a_document_are_escaped_in_the_output(folder: Path) -> None:

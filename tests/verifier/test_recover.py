@@ -227,7 +227,7 @@ def test_failures_print_a_message_instead_of_a_traceback(
             offline_machine.start("verify", "alice", "bob.forged"),
             "is stored in a format that this program does not support",
         ),
-        (offline_machine.start("verify", "alice.utf16", "bob"), "alice.utf16: is saved as UTF-16"),
+        (offline_machine.start("verify", "alice.utf16", "bob"), "alice.utf16: is not valid UTF-8"),
         (offline_machine.start("verify", "alice", "bob", passwords="\udcfc\n" * 2), "is not valid UTF-8"),
     )
     for done, words in cases:

@@ -1,7 +1,7 @@
 """The import and export of the address book's tables as CSV files."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from enum import StrEnum
 from functools import partial
 
@@ -53,7 +53,14 @@ def _protect(column: str, cell: str) -> str:
     return cell if re.fullmatch("0x[0-9a-fA-F]{40}", cell) else mark_as_text(cell)
 
 
-def import_rows(draft: Draft, table: Table, text: str, mode: ImportMode, decimal_mark: str = "") -> list[Row]:
+def import_rows(
+    draft: Draft,
+    table: Table,
+    text: str,
+    mode: ImportMode,
+    decimal_mark: str = "",
+    skipped: Collection[str] = (),
+) -> list[Row]:
     """Return all rows that the draft's table has after importing a file.
 
     `decimal_mark` is "." or ",", or "" to detect it. Raises `CsvFileError` with the faults of all rows.
@@ -61,7 +68,7 @@ def import_rows(draft: Draft, table: Table, text: str, mode: ImportMode, decimal
     edited = draft[table]
     headings = {column.name: column.headings for column in table.columns}
     required = tuple(column.name for column in table.columns if not column.is_optional)
-    file = read_csv(text, CsvLayout(headings, required, is_header_optional=True), table.max_rows)
+    file = read_csv(text, CsvLayout(headings, required, is_header_optional=True), table.max_rows, skipped)
     if len(file.rows) > table.max_rows:
         raise CsvFileError(f"A vault can have {table.max_rows:,} {table.noun}s, but the file has more rows.")
     if not file.rows and edited.rows:

@@ -27,8 +27,8 @@ from quorate.console.address_book.tables import (
     Table,
 )
 from quorate.console.forms.base import MemberContext, form_view
+from quorate.console.forms.csv_upload import CsvUploadForm, RowsField
 from quorate.console.vaults.vault_forms import require_vault_member
-from quorate.payments.csv_reader import CsvFileError, decode_csv
 from vaults.models import Vault
 from wire.typed_input import chain_name
 
@@ -220,18 +220,10 @@ def edit_entry(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-class ImportForm(forms.Form):
-    """The form for uploading or pasting a table. An uploaded file is copied into `rows` for corrections."""
+class ImportForm(CsvUploadForm):
+    """The form for importing one table of the address book."""
 
-    file = forms.FileField(label="CSV file", required=False)
-    rows = forms.CharField(
-        label="Or paste the rows",
-        help_text="You can copy them from a spreadsheet. A file that you choose replaces this text.",
-        required=False,
-        strip=False,
-        max_length=MAX_FILE_SIZE,
-        widget=forms.Textarea(attrs={"rows": 8, "spellcheck": "false"}),
-    )
+    rows = RowsField(MAX_FILE_SIZE)
     mode = forms.ChoiceField(
         label="Existing entries",
         choices=(
@@ -242,22 +234,12 @@ class ImportForm(forms.Form):
         initial=ImportMode.ADD.value,
         widget=forms.RadioSelect,
     )
-    decimal_mark = forms.ChoiceField(
-        label="Decimal separator",
-        required=False,
-        choices=(("", "Detect it from the amounts"), (".", "Point (1,250.50)"), (",", "Comma (1.250,50)")),
-    )
+    field_order = ("file", "rows", "skipped_columns", "mode")
 
     def __init__(self, post_data: Any, files: Any, draft: Draft, table: Table) -> None:
-        self._draft, self._table, self._file_problem = draft, table, ""
+        self._draft, self._table = draft, table
         self.result: list[Row] = []
-        if post_data is not None and "file" in files:
-            post_data = post_data.copy()
-            try:
-                post_data["rows"] = decode_csv(files["file"].read(MAX_FILE_SIZE + 1), MAX_FILE_SIZE)
-            except CsvFileError as error:
-                self._file_problem = str(error)
-        super().__init__(post_data)
+        super().__init__(self.copy_file(post_data, files))
         *others, last = (column.headings[0] for column in table.columns if not column.is_optional)
         optional = "".join(
             f" The column {each.headings[0]} is optional." for each in table.columns if each.is_optional
@@ -273,14 +255,11 @@ class ImportForm(forms.Form):
         values = self.cleaned_data
         if self.errors:
             return values
-        if self._file_problem or not values["rows"].strip():
-            self.add_error("file", self._file_problem or "Choose a CSV file with entries, or paste its rows.")
-            return values
-        try:
-            mode, mark = ImportMode(values["mode"]), values.get("decimal_mark", "")
-            self.result = import_rows(self._draft, self._table, values["rows"], mode, mark)
-        except CsvFileError as error:
-            self.add_error("rows", forms.ValidationError(["Nothing was imported.", *error.problems]))
+
+        def parse(text: str, *choices: Any) -> list[Row]:
+            return import_rows(self._draft, self._table, text, ImportMode(values["mode"]), *choices)
+
+        self.result = self.parse_rows(parse, "Nothing was imported.") or []
         return values
 
 

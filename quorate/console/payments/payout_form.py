@@ -16,6 +16,7 @@ from chains.bitcoin.transfers import MAX_PAYMENTS
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
 from quorate.bitcoin.payout_csv import parse_outputs
 from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.csv_upload import CsvUploadForm, RowsField
 from quorate.console.forms.networks import read_network
 from quorate.console.forms.typed_fields import ExternalIdField
 from quorate.console.payments.bitcoin_transfer_form import BitcoinTransferForm, preview_or_pay
@@ -29,7 +30,6 @@ from quorate.console.payments.pay_form import (
 from quorate.console.requests.request_actions import RequestForm, redirect_to_earlier
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.payments import external_ids
-from quorate.payments.csv_reader import CsvFileError, decode_csv
 from quorate.payments.errors import RowError
 from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, PayoutRow, parse_payouts
 from quorate.payments.evm.preparation import MAX_ROWS, describe_payment
@@ -56,11 +56,8 @@ class EarlierRow(NamedTuple):
     new_id: str
 
 
-class PayoutFileForm(RequestForm):
-    """The fields for uploading or pasting a payout file, and the checks that it is paid once.
-
-    An uploaded file is copied into `rows` as text, because the submission after the preview sends no file.
-    """
+class PayoutFileForm(CsvUploadForm, RequestForm):
+    """The fields of a payout file, and the checks that it is paid once."""
 
     file = forms.FileField(
         label="CSV file",
@@ -68,21 +65,7 @@ class PayoutFileForm(RequestForm):
         "and note. A recipient is an address, or a name in the address book.",
         required=False,
     )
-    rows = forms.CharField(
-        label="Or paste the rows",
-        help_text="A file that you choose replaces this text.",
-        required=False,
-        strip=False,
-        max_length=MAX_FILE_SIZE,
-        widget=forms.Textarea(
-            attrs={"rows": 6, "spellcheck": "false", "placeholder": "recipient,asset,amount,external id,note"}
-        ),
-    )
-    decimal_mark = forms.ChoiceField(
-        label="Decimal separator",
-        required=False,
-        choices=(("", "Detect it from the amounts"), (".", "Point (1,250.50)"), (",", "Comma (1.250,50)")),
-    )
+    rows = RowsField(MAX_FILE_SIZE, "recipient,asset,amount,external id,note")
     external_id = ExternalIdField(
         help_text="Your id of the whole file, such as payroll-june. It is required unless every row has its "
         "own. Each id is paid only once. To pay the rows that were cancelled or have reverted, upload the "
@@ -92,7 +75,6 @@ class PayoutFileForm(RequestForm):
 
     attempt_model: ClassVar[type[Attempt | BitcoinAttempt]]
     vault: Vault
-    _file_problem = ""
     # Each row is its number, its payment and its external id.
     _payments: Sequence[tuple[int, Hashable, str]] = ()
     # The review page shows these.
@@ -103,30 +85,11 @@ class PayoutFileForm(RequestForm):
     earlier_request: TssRequest | None = None
     _file_history: IdHistory | None = None
 
-    def copy_file(self, post_data: Any, files: Any) -> Any:
-        """Return the data to bind the form to."""
-        if post_data is not None and "file" in files:
-            post_data = post_data.copy()
-            try:
-                post_data["rows"] = decode_csv(files["file"].read(MAX_FILE_SIZE + 1), MAX_FILE_SIZE)
-            except CsvFileError as error:
-                self._file_problem = str(error)
-        return post_data
-
     def parse_file(self, parse: Callable[..., list[Any]], book: AddressBook, network: object) -> list[Any]:
         """Return the parsed rows, or none if the form has an error."""
-        if self.errors.keys() & {"rows", "chain", "decimal_mark"}:
+        if "chain" in self.errors:
             return []
-        if self._file_problem or not self.cleaned_data["rows"].strip():
-            self.add_error(
-                "file", self._file_problem or "Choose a CSV file with payments, or paste its rows."
-            )
-            return []
-        try:
-            return parse(self.cleaned_data["rows"], book, network, self.cleaned_data["decimal_mark"])
-        except CsvFileError as error:
-            self.add_error("rows", forms.ValidationError(list(error.problems)))
-            return []
+        return self.parse_rows(lambda text, *choices: parse(text, book, network, *choices)) or []
 
     def check_rows(self, rows: Sequence[tuple[int, Hashable, str]]) -> None:
         """Store each row's number, payment and own id, and check the file's id against them."""
@@ -252,7 +215,7 @@ class PayoutFileForm(RequestForm):
 
 class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
     attempt_model = BitcoinAttempt
-    field_order = ("file", "rows", "decimal_mark", "external_id", "description")
+    field_order = ("file", "rows", "skipped_columns", "decimal_mark", "external_id", "description")
 
     def __init__(self, post_data: Any, files: Any, vault: Vault, network: str) -> None:
         BitcoinTransferForm.__init__(self, self.copy_file(post_data, files), vault, network)
@@ -291,7 +254,16 @@ class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
 class PayoutForm(PayoutFileForm, TransferForm):
     chain = forms.TypedChoiceField(label="Chain", coerce=int)
     attempt_model = Attempt
-    field_order = ("file", "rows", "decimal_mark", "external_id", "chain", "account", "description")
+    field_order = (
+        "file",
+        "rows",
+        "skipped_columns",
+        "decimal_mark",
+        "external_id",
+        "chain",
+        "account",
+        "description",
+    )
 
     def __init__(self, post_data: Any, files: Any, vault: Vault, from_index: int | None = None) -> None:
         TransferForm.__init__(self, self.copy_file(post_data, files), vault, from_index)

@@ -9,38 +9,35 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.console.forms.base import as_form_errors, form_view, require_member
-from quorate.console.payments.payout_form import PayoutForm
+from quorate.console.forms.csv_upload import CsvUploadForm, RowsField
 from quorate.deposits.models import Rate
 from quorate.deposits.statements import rates
-from quorate.payments.csv_reader import CsvFileError, decode_csv
 from vaults.errors import as_api_errors
 
 _LISTED_RATES = 31
 
 
-class RatesForm(forms.Form):
+class RatesForm(CsvUploadForm):
     file = forms.FileField(
         label="CSV file",
         help_text="The header must name the columns date, asset, currency and rate. A row looks like"
         " 2026-01-31,ETH,USD,3120.55 and replaces an earlier rate of that day.",
+        required=False,
     )
-    decimal_mark = PayoutForm.base_fields["decimal_mark"]
+    rows = RowsField(rates.MAX_FILE_SIZE, "date,asset,currency,rate")
+    field_order = ("file", "rows", "skipped_columns")
+
+    def __init__(self, post_data: Any, files: Any) -> None:
+        super().__init__(self.copy_file(post_data, files), label_suffix="")
 
     def clean(self) -> dict[str, Any]:
-        values = self.cleaned_data
-        if not self.errors:
-            try:
-                text = decode_csv(values["file"].read(rates.MAX_FILE_SIZE + 1), rates.MAX_FILE_SIZE)
-                values["rates"] = rates.parse_rates(text, values["decimal_mark"])
-            except CsvFileError as error:
-                self.add_error("file", forms.ValidationError(list(error.problems)))
-        return values
+        return self.cleaned_data | {"rates": self.parse_rows(rates.parse_rates)}
 
 
 @form_view
 def upload_rates(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id, rates.RATE_SCOPE)
-    form = RatesForm(ctx.post_data, request.FILES or None, label_suffix="")
+    form = RatesForm(ctx.post_data, request.FILES)
     if form.is_valid():
         count = form.cleaned_data["rates"].save(ctx.actor, ctx.organisation)
         messages.success(request, f"{count:,} {'rate was' if count == 1 else 'rates were'} saved.")

@@ -1,7 +1,7 @@
 """The daily rates that a team uploads or sends by API. No approval depends on them."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from datetime import date
 
@@ -105,9 +105,9 @@ class RateList:
         return len(rows)
 
 
-def parse_rates(text: str, decimal_mark: str = "") -> RateList:
+def parse_rates(text: str, decimal_mark: str = "", skipped: Collection[str] = ()) -> RateList:
     """Parse a file of rates. Without a `decimal_mark`, its rates must show one. Raises `CsvFileError`."""
-    table = read_csv(text, _LAYOUT, MAX_RATES)
+    table = read_csv(text, _LAYOUT, MAX_RATES, skipped)
     if not 0 < len(table.rows) <= MAX_RATES:
         raise CsvFileError(f"The file must have 1 to {MAX_RATES:,} rows below its header.")
     mark, rates, problems = decimal_mark or table.detect_decimal_mark(), RateList(), []

@@ -1,6 +1,6 @@
 """The parser of batch payout files: CSV as spreadsheets save it, with one transfer in each row."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from chains.evm_networks import evm_chain
@@ -34,7 +34,9 @@ class PayoutRow:
     order: TransferOrder
 
 
-def parse_payouts(text: str, book: AddressBook, chain_id: int, decimal_mark: str = "") -> list[PayoutRow]:
+def parse_payouts(
+    text: str, book: AddressBook, chain_id: int, decimal_mark: str = "", skipped: Collection[str] = ()
+) -> list[PayoutRow]:
     """Parse the transfers in a payout file. Raises `CsvFileError` with the faults of all rows.
 
     `decimal_mark` is "." or ",". If it is "", the file's amounts must show which one they use.
@@ -44,7 +46,7 @@ def parse_payouts(text: str, book: AddressBook, chain_id: int, decimal_mark: str
     def parse(row: CsvRow, mark: str) -> PayoutRow:
         return PayoutRow(row.number, _parse_order(row.cells, recipients, chain_id, mark))
 
-    return parse_rows(text, _LAYOUT, MAX_ROWS, decimal_mark, parse)
+    return parse_rows(text, _LAYOUT, MAX_ROWS, decimal_mark, skipped, parse)
 
 
 def _parse_order(

@@ -39,8 +39,7 @@ VARIANTS = {
     "plain": FILE,
     "byte order mark and CRLF": FILE.replace("\n", "\r\n").encode("utf-8-sig"),
     "old Macintosh": FILE.replace("\n", "\r"),
-    "Windows-1252": FILE.encode("cp1252"),
-    "Unicode text": FILE.replace(",", "\t").encode("utf-16"),
+    "tabs": FILE.replace(",", "\t"),
     "German": "sep=;\n" + FILE.replace(",", ";").replace("1250.5", "1.250,50"),
     "French": FILE.replace(",", ";").replace("1250.5", "1\u202f250,5"),
     "thousands": FILE.replace("1250.5", '"1,250.50"'),
@@ -145,8 +144,15 @@ def test_a_name_is_valid_only_on_its_chain():
 
 
 @pytest.mark.core
-def test_an_excel_workbook_is_refused_with_the_advice_to_save_it_as_csv():
-    assert "Save it as CSV" in file_error(b"PK\3\4")
+@pytest.mark.parametrize("encoding", ["cp1250", "cp1252", "mac_roman", "utf-16", "utf-16-le", "workbook"])
+def test_anything_but_utf_8_is_refused_with_one_message(encoding):
+    content = b"PK\3\4\x14\0" if encoding == "workbook" else FILE.encode(encoding)
+    assert file_error(content) == "The file is not UTF-8 text. Save it as “CSV UTF-8”, and upload it again."
+
+
+def test_a_skipped_column_cannot_hide_the_second_half_of_an_amount():
+    with pytest.raises(CsvFileError, match="can be read in two ways"):
+        parse_payouts("recipient,asset,amount,status\npayroll,USDC,12,500\n", BOOK, 1, ".", ["status"])
 
 
 def with_last_cells(cells):

@@ -193,7 +193,7 @@ def test_the_review_of_the_largest_file_names_the_wallet_that_pays(bitcoin, olga
     bitcoin.mine()
     rows = "Recipient;Amount (BTC)\r\n" + "".join(f"{outside_address(n + 1)};0,00005\r\n" for n in range(200))
     assert "1 to 200 payments" in words(post(bitcoin, olga, "payout", rows=f"{rows}{PAYEE};0,1"), 400)
-    file = SimpleUploadedFile("a.csv", rows.encode("utf-16"))
+    file = SimpleUploadedFile("a.csv", rows.encode("utf-8-sig"))
     review = post(bitcoin, olga, "payout", file=file, external_id="june")
     assert "from the wallet “Hot”" in words(review)
     post(bitcoin, olga, "payout", **hidden_fields(review), act="send")
