@@ -49,7 +49,9 @@ class WelcomePage:
         if not any(hmac.compare_digest(each.csrf_token, self.session.csrf_token) for each in claimed):
             text = "Start Quorate Signer again, and paste your invitation link into the page that it opens."
             return PageRenderer().message(403, "Your node is not set up yet", text)
-        form = parse_body(request.body, request.upload) if request.method == "POST" else None
+        form = (
+            parse_body(request.body, request.upload, request.boundary) if request.method == "POST" else None
+        )
         if form is not None and not self.session.has_sent(form):
             return self._renderer.message(403, "Page expired", "Reload the page and try again.")
         if form and not find_form(path):

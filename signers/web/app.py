@@ -60,6 +60,7 @@ class PageRequest:
     headers: Mapping[str, str]
     body: bytes = b""
     upload: Upload | None = None
+    boundary: bytes = b""
 
 
 def screen_request(request: PageRequest, origins: tuple[str, ...]) -> PageResponse | None:
@@ -164,7 +165,7 @@ class PageApp:
         """Check the CSRF token of a POST, and pass the request of a logged-in browser to its view."""
         path, _, query = target.partition("?")
         is_post = request.method == "POST"
-        form = parse_body(request.body, request.upload) if is_post else parse_form(query)
+        form = parse_body(request.body, request.upload, request.boundary) if is_post else parse_form(query)
         if not is_post:
             return self._run_view(session, renderer, request.method, path, form)
         if not session.has_sent(form):

@@ -153,9 +153,8 @@ class PageServer(ThreadingHTTPServer):
         if not re.search(rb'(^|&)once=\w|name="once"', request.body):
             return respond(request)
         key = sha256(repr((request.path, request.headers)).encode())
-        # The first line of an upload is its boundary, which differs each time.
-        boundary, is_upload, parts = request.body.partition(b"\r\n")
-        key.update(parts.replace(boundary, b"") if is_upload else request.body)
+        # A browser chooses a new boundary for each upload.
+        key.update(request.body.replace(request.boundary, b""))
         response = self._form_responses.get(key.digest()) or respond(request)
         if response.status < 400 and response.file is None:
             newest = list(self._form_responses.items())[-_MAX_REMEMBERED_FORMS:]
@@ -177,17 +176,19 @@ class _PageRequestHandler(BaseHTTPRequestHandler):
         if not (length.isascii() and length.isdigit() and len(length) < 12 and int(length) <= limit):
             self._send(PageResponse(413, "The request is too large."))
             return
+        is_multipart = self.headers.get_content_type() == "multipart/form-data"
+        boundary = f"--{self.headers.get_boundary('')}".encode(errors="replace") if is_multipart else b""
         try:
-            body, upload = read_body(self.rfile, int(length), fields)
+            body, upload = read_body(self.rfile, int(length), boundary, fields)
         except (OSError, ValueError) as error:
             self._send(PageResponse(413, f"The request could not be received: {error}."))
         else:
-            self._dispatch(body, upload)
+            self._dispatch(body, upload, boundary)
 
-    def _dispatch(self, body: bytes, upload: Upload | None = None) -> None:
+    def _dispatch(self, body: bytes, upload: Upload | None = None, boundary: bytes = b"") -> None:
         names = ("Host", "Origin", "Sec-Fetch-Site", "Sec-Fetch-Mode", "Cookie")
         headers = {name: self.headers.get(name, "") for name in names}
-        self._send(self.server.submit(PageRequest(self.command, self.path, headers, body, upload)))
+        self._send(self.server.submit(PageRequest(self.command, self.path, headers, body, upload, boundary)))
 
     def _send(self, response: PageResponse) -> None:
         self.server.upload_path = response.upload_path or self.server.upload_path

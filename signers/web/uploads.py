@@ -54,16 +54,17 @@ class _MultipartForm(dict[str, str]):
 
 
 def read_body(
-    stream: io.BufferedIOBase, length: int, limit: int = MAX_FORM_BYTES
+    stream: io.BufferedIOBase, length: int, boundary: bytes, limit: int = MAX_FORM_BYTES
 ) -> tuple[bytes, Upload | None]:
     """Return the body of a POST with the hash of its file in place of that file, and the file.
 
+    `boundary` is the line between the parts of a multipart form, and is empty for any other body.
     Raises OSError, or ValueError if the file has no end or the other fields are too large.
     """
     chunks = (stream.read(min(_CHUNK_BYTES, length - at)) for at in range(0, length, _CHUNK_BYTES))
     body, upload = next(chunks, b""), None
-    if head := re.match(rb'(--[^\r]+)\r.*?; name="file".*?\r\n\r\n', body[:MAX_FORM_BYTES], re.DOTALL):
-        upload, rest = _read_file(body[head.end() :], chunks, b"\r\n" + head[1])
+    if boundary and (head := re.match(rb'.*?; name="file".*?\r\n\r\n', body[:MAX_FORM_BYTES], re.DOTALL)):
+        upload, rest = _read_file(body[head.end() :], chunks, b"\r\n" + boundary)
         body = head[0] + upload.hash + rest
     if len(body := body + next(chunks, b"")) > limit:
         raise ValueError("the form is too large")
@@ -86,14 +87,13 @@ def _read_file(data: bytes, chunks: Iterator[bytes], boundary: bytes) -> tuple[U
     return upload, data[end:]
 
 
-def parse_body(body: bytes, upload: Upload | None) -> dict[str, str]:
-    """Return the fields of a result of `read_body`. The first line of a multipart form is its boundary."""
-    if not body.startswith(b"--"):
+def parse_body(body: bytes, upload: Upload | None, boundary: bytes) -> dict[str, str]:
+    """Return the fields of a result of `read_body`."""
+    if not boundary:
         return parse_form(body.decode(errors="replace"))
-    boundary, _, parts = body.partition(b"\r\n")
     fields = _MultipartForm()
     fields.upload = upload
-    for part in parts.split(b"\r\n" + boundary, 10):
+    for part in body.split(b"\r\n" + boundary, 10):
         headers, _, value = part.partition(b"\r\n\r\n")
         if name := re.search(rb'; name="(\w+)"', headers):
             fields[name[1].decode()] = value.decode(errors="replace")

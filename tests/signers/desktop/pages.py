@@ -13,6 +13,7 @@ from signers.web.sessions import BrowserSession
 from signers.web.uploads import read_body
 
 ORIGIN = "http://127.0.0.1:1"
+BOUNDARY = b"--boundary"
 
 
 def start_page(node, taken_port=0, set_start_at_login=lambda enabled: None):
@@ -39,11 +40,17 @@ class Visitor:
         self.prefix, self.cookie = headers["Location"].rstrip("/"), headers["Set-Cookie"].partition(";")[0]
         self.token = BrowserSession("", self.cookie.partition("=")[2]).csrf_token
 
-    def send(self, method, path, body=b""):
+    def send(self, method, path, body=b"", boundary=b""):
         headers = {"Host": ORIGIN.removeprefix("http://"), "Origin": ORIGIN, "Cookie": self.cookie}
         headers |= {"Sec-Fetch-Site": "", "Sec-Fetch-Mode": ""}
         return self.page.respond(
-            PageRequest(method, self.prefix + path, headers, *read_body(io.BytesIO(body), len(body)))
+            PageRequest(
+                method,
+                self.prefix + path,
+                headers,
+                *read_body(io.BytesIO(body), len(body), boundary),
+                boundary,
+            )
         )
 
     def get(self, path):
@@ -77,7 +84,7 @@ class Visitor:
         return kit
 
     def upload(self, path, file, **form):
-        return self.send("POST", path, encode_upload(file, **{"token": self.token} | form))
+        return self.send("POST", path, encode_upload(file, **{"token": self.token} | form), BOUNDARY)
 
 
 def encode_upload(file, **form):

@@ -156,7 +156,7 @@ def test_joining_and_restoring_need_the_session_its_token_and_a_retired_node():
     visitor = Visitor(WelcomePage(links.append, None, None))
     assert visitor.post("/join", link="forged", token="wrong").status == 403
     upload = f'--b\r\nContent-Disposition: form-data; name="token"\r\n\r\n{visitor.token}\r\n--b--\r\n'
-    assert "you have not confirmed" in visitor.send("POST", "/restore", upload.encode()).text
+    assert "you have not confirmed" in visitor.send("POST", "/restore", upload.encode(), b"--b").text
     assert visitor.send("POST", "/restore", b"\xff").status == 403
     visitor.post("/join", link="mine")
     visitor.cookie += "x"

@@ -10,15 +10,16 @@ from signers.cli.app import _NodeFolder
 from signers.cli.context import CliContext
 from signers.desktop.welcome import WelcomePage
 from signers.web import backup_pages, uploads
-from tests.signers.desktop.pages import Visitor, encode_upload, start_page
+from tests.signers.desktop.pages import BOUNDARY, Visitor, encode_upload, start_page
 from tests.signers.web.page_client import holder
 from tests.signers.world import VAULT
 
 __all__ = ["holder"]
+MULTIPART = "multipart/form-data; boundary=boundary"
 
 
 def read(body):
-    return uploads.parse_body(*uploads.read_body(io.BytesIO(body), len(body)))
+    return uploads.parse_body(*uploads.read_body(io.BytesIO(body), len(body), BOUNDARY), BOUNDARY)
 
 
 def test_only_the_file_is_spooled_wherever_a_chunk_ends(monkeypatch):
@@ -27,6 +28,16 @@ def test_only_the_file_is_spooled_wherever_a_chunk_ends(monkeypatch):
         file = (b"\r\n--boundar" * 60)[:size]
         form = read(encode_upload(file, token="t", password="p\xe4ss"))
         assert (uploads.uploaded_file(form).load(), form["token"], form["password"]) == (file, "t", "p\xe4ss")
+
+
+def test_only_the_content_type_makes_a_body_multipart(holder):
+    holder.get("/backup")
+    body = encode_upload(b"no kit", token=holder.token, password="a long password")
+    for kind, status in (("application/x-www-form-urlencoded", 403), (MULTIPART, 400)):
+        response, _ = holder._call(
+            "POST", "/backup/test", body, {"Origin": holder.origin, "Content-Type": kind}
+        )
+        assert response.status == status
 
 
 def test_the_same_file_is_the_same_upload():
@@ -51,7 +62,9 @@ def test_the_server_takes_a_large_file_in_little_memory_and_only_on_the_upload_p
     )
     tracemalloc.start()
     try:
-        _, text = holder._call("POST", "/backup/test", body, {"Origin": holder.origin})
+        _, text = holder._call(
+            "POST", "/backup/test", body, {"Origin": holder.origin, "Content-Type": MULTIPART}
+        )
         assert tracemalloc.get_traced_memory()[1] < 16 << 20
     finally:
         tracemalloc.stop()
