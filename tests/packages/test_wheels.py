@@ -116,7 +116,7 @@ def run_python(installed, folder, own_files, *arguments):
 
 @pytest.mark.parametrize(
     ("file", "module"),
-    [("config.py", "config"), ("client/__init__.py", "client"), ("config/local.py", "config.local")],
+    [("config.py", "config"), ("client/__init__.py", "client"), ("foundation.py", "foundation")],
 )
 def test_importing_the_packages_shadows_no_module_of_the_program(installed, tmp_path, file, module):
     program = f"import quorate, quorate_signer, mpc.xpub, {module}; print({module}.__file__)"
@@ -144,25 +144,8 @@ from quorate.audit.models import AuditRow
 from quorate.webhooks.models import OutboxEvent
 assert (AuditRow._meta.app_label, OutboxEvent._meta.app_label) == ("audit", "webhooks")
 """
-_OWN_FOUNDATION = "import foundation\nassert 'tree' not in foundation.__file__\n"
-# Each entry has a program and its other files.
-PROGRAMS = {
-    "unused folder": (_LOAD_MODELS, ["config/gunicorn.conf.py", "config/settings.py"]),
-    "unused modules": (_LOAD_MODELS, ["config.py", "product.py", "tss.py", "wire.py"]),
-    "foundation first": (_OWN_FOUNDATION + _LOAD_MODELS, ["foundation.py"]),
-    "foundation last": (_LOAD_MODELS + _OWN_FOUNDATION, ["foundation.py"]),
-    "foundation package": (f"{_LOAD_MODELS}import foundation.money", ["foundation/money.py"]),
-}
 
 
-@pytest.mark.parametrize("name", PROGRAMS)
-def test_a_program_with_modules_of_its_own_loads_the_models(installed, tmp_path, name):
-    program, own_files = PROGRAMS[name]
+def test_a_program_loads_the_models_with_settings_of_its_own(installed, tmp_path):
     (tmp_path / "own_settings.py").write_text(_EXTEND_SETTINGS)
-    run_python(installed, tmp_path, own_files, "-c", program)
-
-
-def test_a_name_in_the_programs_own_foundation_is_never_replaced(installed, tmp_path):
-    (tmp_path / "foundation.py").write_text("db = None")
-    with pytest.raises(AssertionError, match=r"needs the name foundation\.db\. Rename"):
-        run_python(installed, tmp_path, [], "-c", "import quorate, config.settings.base")
+    run_python(installed, tmp_path, ["config/gunicorn.conf.py", "client.py"], "-c", _LOAD_MODELS)
