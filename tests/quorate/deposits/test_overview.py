@@ -123,10 +123,11 @@ def test_problems_are_ranked_by_the_money_at_risk(books, vault, ada, monkeypatch
     for number in range(5):
         create_vault(actor=SYSTEM, organisation=vault.organisation, name=f"Trial {number}", type=vault.type)
     monkeypatch.setattr(selectors, "_LIST_LIMIT", 2)  # The limit of the list of vaults does not apply here.
-    assert ranking() == ["Treasury", "Rich", "Dust", "Empty", "Trial 4"]
+    trials = [f"Trial {number}" for number in reversed(range(5))]
+    assert ranking() == ["Treasury", "Rich", "Dust", "Empty", *trials]
     books.rate(0, "ETH", "2000")
     books.rate(0, "USDC", "1")
-    assert ranking() == ["Rich", "Treasury", "Dust", "Empty", "Trial 4"]
+    assert ranking() == ["Rich", "Treasury", "Dust", "Empty", *trials]
 
 
 def test_the_overview_polls_until_every_chain_has_been_read(books, ada, monkeypatch):
