@@ -218,6 +218,7 @@ LOGGING: dict[str, Any] = {
         },
         # At level INFO this library logs complete URLs, which may contain a password.
         "httpx2": {"level": "WARNING"},
+        "httpcore2": {"level": "WARNING"},
         # Uvicorn configures its loggers before Django is loaded. These entries give its lines the common
         # format.
         "uvicorn": {"handlers": [], "propagate": True},

@@ -17,6 +17,7 @@ import httpx2
 from django.db import connection
 
 from foundation.runtime.connection_errors import describe_connection_error
+from foundation.runtime.outgoing_http import create_client
 from foundation.runtime.thread_pool import release_connection
 from quorate.payments.endpoints import Endpoint
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
@@ -366,4 +367,4 @@ def _endpoint(chain: int | str, url: str) -> Endpoint:
 @cache
 def _client() -> httpx2.Client:
     """Return the shared HTTP client. It follows no redirects, so keys reach only the configured URLs."""
-    return httpx2.Client(timeout=_TIMEOUT_S, follow_redirects=False)
+    return create_client(_TIMEOUT_S)

@@ -1,32 +1,37 @@
 """The HTTP client for webhooks, with limits on total time and response size.
 
 It follows no redirects, uses no proxies and decompresses nothing. A connection goes to an IP address that has
-just passed the SSRF check, and is reused while it stays open. TLS verifies the host name in the URL. The
-client is built on `http.client`, which ignores redirects and the environment's proxy settings.
+just passed the SSRF check, and is reused while it stays open. TLS verifies the host name in the URL.
 """
 
-import functools
 import select
 import socket
 import ssl
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
 from http import HTTPStatus
-from http.client import HTTPConnection, HTTPException
 from typing import Any
 
+import httpcore2
+
 from foundation.runtime.connection_errors import describe_connection_error
+from foundation.runtime.outgoing_http import load_authorities
 from quorate.webhooks.ssrf import ForbiddenUrlError, IpAddress, WebhookTarget, resolve
 
 MAX_RESPONSE = 64 * 1024
+# An address that drops packets must leave time for the host's other addresses.
+_CONNECT_S = 3.0
+_FAILURES = (httpcore2.ProtocolError, OSError)
 
 
 @dataclass(frozen=True)
 class WebhookResponse:
     """The result of one POST.
 
-    If there was no response, `status` is None and `failure` gives the reason from a fixed set of texts.
+    If there was no response, `status` is None and `failure` gives the reason from a fixed set of texts. A
+    body that is too long or breaks off is dropped, and does not take the status back.
     `retry_after` is the raw Retry-After header. `milliseconds` is the time from the DNS lookup to the end of
     the response.
     """
@@ -50,31 +55,39 @@ class WebhookClient:
     """An HTTP client for one target, which reuses its connection for as long as the server allows.
 
     `timeout` is the limit in seconds for a whole POST. `tls` sets the trusted certificate authorities, and
-    defaults to those of the system.
+    defaults to the coordinator's.
     """
 
     def __init__(self, target: WebhookTarget, *, timeout: float, tls: ssl.SSLContext | None = None) -> None:
         self.target = target
-        self._timeout = timeout
-        self._tls = tls
-        self._connection: _PinnedConnection | None = None
+        self._timeout, self._tls, self._network = timeout, tls, _CheckedNetwork(target)
+        self._connection: httpcore2.HTTPConnection | None = None
+        self._url = httpcore2.URL(
+            scheme=target.scheme, host=target.host, port=target.port, target=target.path
+        )
+        host = f"[{target.host}]" if ":" in target.host else target.host
+        is_default = target.port == (443 if target.scheme == "https" else 80)
+        self._headers = {
+            "Host": host if is_default else f"{host}:{target.port}",
+            "Accept-Encoding": "identity",
+        }
 
     def post(self, body: bytes, headers: Mapping[str, str]) -> WebhookResponse:
         """Send a POST and return the result. Network and server failures are returned, never raised."""
         started_at = time.monotonic()
-        deadline = started_at + self._timeout
+        self._network.deadline = started_at + self._timeout
         try:
-            status, text, retry_after = self._send(body, headers, deadline)
-            if status == HTTPStatus.UNAUTHORIZED and (both := add_underscores(headers)) != headers:
-                status, text, retry_after = self._send(body, both, deadline)
-        except (OSError, HTTPException, ForbiddenUrlError, _ResponseTooLargeError, ValueError) as error:
+            response = self._send(body, headers)
+            if response.status == HTTPStatus.UNAUTHORIZED and (both := add_underscores(headers)) != headers:
+                response = self._send(body, both)
+        except ForbiddenUrlError as error:
+            response = WebhookResponse(None, failure=f"not sent: the URL {error}")
+        except _FAILURES as error:
+            failure = describe_connection_error(error) or "the response is missing, or is not valid HTTP"
+            response = WebhookResponse(None, failure=failure)
+        if response.status is None:
             self.close()
-            return WebhookResponse(
-                None, failure=_describe_failure(error), milliseconds=_elapsed_ms(started_at)
-            )
-        return WebhookResponse(
-            status, body=text, retry_after=retry_after, milliseconds=_elapsed_ms(started_at)
-        )
+        return replace(response, milliseconds=int((time.monotonic() - started_at) * 1000))
 
     def close(self) -> None:
         """Close the connection, if there is one."""
@@ -82,151 +95,101 @@ class WebhookClient:
             self._connection.close()
         self._connection = None
 
-    def _send(self, body: bytes, headers: Mapping[str, str], deadline: float) -> tuple[int, str, str]:
-        """POST on a reused or new connection, and return the status, body text and Retry-After header."""
-        if self._connection is not None and not self._connection.is_reusable():
-            self.close()
-        if self._connection is not None:
-            try:
-                return self._exchange(self._connection, body, headers, deadline)
-            except ConnectionError:
-                # The server has just closed the idle connection, so retry on a new one.
-                self.close()
-        connection = _PinnedConnection(self.target, resolve(self.target), deadline, self._tls)
-        self._connection = connection
-        connection.connect()
-        return self._exchange(connection, body, headers, deadline)
+    def _send(self, body: bytes, headers: Mapping[str, str]) -> WebhookResponse:
+        kept = self._connection
+        if kept is not None and kept.is_available() and not kept.has_expired():
+            # The server may just have closed the idle connection, so a failure is retried on a new one.
+            with suppress(ConnectionError, httpcore2.RemoteProtocolError):
+                return self._exchange(kept, body, headers)
+        self.close()
+        tls = (self._tls or load_authorities()) if self.target.scheme == "https" else None
+        self._connection = httpcore2.HTTPConnection(self._url.origin, tls, network_backend=self._network)
+        return self._exchange(self._connection, body, headers)
 
     def _exchange(
-        self, connection: _PinnedConnection, body: bytes, headers: Mapping[str, str], deadline: float
-    ) -> tuple[int, str, str]:
-        """Send the request on `connection`, and return the status, body text and Retry-After header."""
-        connection.set_deadline(deadline)
-        connection.request("POST", self.target.path, body=body, headers=dict(headers))
-        response = connection.getresponse()
-        content = response.read(MAX_RESPONSE + 1)
-        if len(content) > MAX_RESPONSE:
-            raise _ResponseTooLargeError
-        if response.will_close:
-            self.close()
-        if response.getheader("Content-Encoding", "identity") == "identity":
-            text = content.decode("utf-8", "replace").replace("\x00", "")
-        else:
-            text = ""  # We asked for no compression, and decompressing could trigger a decompression bomb.
-        return response.status, text, response.getheader("Retry-After", "")
+        self, connection: httpcore2.HTTPConnection, body: bytes, headers: Mapping[str, str]
+    ) -> WebhookResponse:
+        content, is_complete, sent = bytearray(), False, [*{**self._headers, **headers}.items()]
+        with (
+            connection.stream("POST", self._url, headers=sent, content=body) as response,
+            suppress(*_FAILURES),
+        ):
+            for chunk in response.iter_stream():
+                content += chunk
+                if len(content) > MAX_RESPONSE:
+                    break
+            else:
+                is_complete = True
+        received = {name.lower(): value.decode("latin-1") for name, value in response.headers}
+        # We asked for no compression, and decompressing could trigger a decompression bomb.
+        is_plain = received.get(b"content-encoding", "identity") == "identity"
+        # A body that was cut could end in the first part of an echoed secret, which no mask would match.
+        text = content.decode("utf-8", "replace").replace("\x00", "") if is_plain and is_complete else ""
+        return WebhookResponse(response.status, text, retry_after=received.get(b"retry-after", ""))
 
 
-class _ResponseTooLargeError(Exception):
-    """The error raised when a response body exceeds MAX_RESPONSE."""
+class _CheckedNetwork(httpcore2.NetworkBackend):
+    """Connections to the checked IP addresses of a target, which prevents DNS rebinding."""
+
+    def __init__(self, target: WebhookTarget) -> None:
+        self._target, self.deadline = target, 0.0
+
+    def seconds_left(self) -> float:
+        """Return the seconds until the deadline. Raises TimeoutError if it has passed."""
+        if (left := self.deadline - time.monotonic()) <= 0:
+            raise TimeoutError
+        return left
+
+    def connect_tcp(self, host: str, port: int, *_: Any, **__: Any) -> httpcore2.NetworkStream:
+        *others, last = resolve(self._target)
+        for address in others:
+            with suppress(OSError):
+                return self._connect(address, min(_CONNECT_S, self.seconds_left() / 2))
+        return self._connect(last, self.seconds_left())
+
+    def _connect(self, address: IpAddress, timeout: float) -> httpcore2.NetworkStream:
+        with ExitStack() as stack:
+            sock = stack.enter_context(
+                socket.socket(socket.AF_INET6 if address.version == 6 else socket.AF_INET)
+            )
+            sock.settimeout(timeout)
+            sock.connect((str(address), self._target.port))
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            stack.pop_all()
+        return _DeadlineStream(sock, self)
 
 
-class _DeadlineMixin:
-    """A socket mixin that gives each read only the time left until a deadline.
+@dataclass(frozen=True)
+class _DeadlineStream(httpcore2.NetworkStream):
+    """A connection whose steps get only the time that is left, so that a slow server cannot hold it."""
 
-    A server therefore cannot hold the connection by sending data slowly.
-    """
+    sock: socket.socket
+    network: _CheckedNetwork
 
-    deadline = float("inf")
+    def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
+        return self._limit().recv(max_bytes)
 
-    def recv_into(self, *arguments: Any) -> int:
-        self.settimeout(_seconds_left(self.deadline))  # type: ignore[attr-defined]
-        received: int = super().recv_into(*arguments)  # type: ignore[misc]
-        return received
+    def write(self, buffer: bytes, timeout: float | None = None) -> None:
+        if buffer:
+            self._limit().sendall(buffer)
 
+    def start_tls(
+        self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
+    ) -> httpcore2.NetworkStream:
+        # The new socket takes over the connection, so this closes something only after an error.
+        with self.sock:
+            return replace(self, sock=ssl_context.wrap_socket(self._limit(), server_hostname=server_hostname))
 
-class _DeadlineSocket(_DeadlineMixin, socket.socket):
-    pass
+    def close(self) -> None:
+        self.sock.close()
 
-
-class _DeadlineTlsSocket(_DeadlineMixin, ssl.SSLSocket):
-    pass
-
-
-class _PinnedConnection(HTTPConnection):
-    """An HTTP connection to already checked IP addresses, which prevents DNS rebinding."""
-
-    sock: Any
-
-    def __init__(
-        self, target: WebhookTarget, addresses: list[IpAddress], deadline: float, tls: ssl.SSLContext | None
-    ) -> None:
-        self.default_port = 443 if target.scheme == "https" else 80
-        super().__init__(target.host, target.port)
-        self._addresses = addresses
-        self._deadline = deadline
-        self._context = (tls or _system_tls()) if target.scheme == "https" else None
-
-    def connect(self) -> None:
-        sock = self._open_socket()
-        if self._context is not None:
-            try:
-                # This timeout covers the whole handshake.
-                sock.settimeout(_seconds_left(self._deadline))
-                self._context.sslsocket_class = _DeadlineTlsSocket
-                sock = self._context.wrap_socket(sock, server_hostname=self.host)
-            except BaseException:
-                sock.close()
-                raise
-        self.sock = sock
-        self.set_deadline(self._deadline)
-
-    def set_deadline(self, deadline: float) -> None:
-        """Set the deadline for all further sending and receiving."""
-        self.sock.deadline = deadline
-        self.sock.settimeout(_seconds_left(deadline))
-
-    def is_reusable(self) -> bool:
-        """Return whether the connection is open and has received no unexpected data."""
-        if self.sock is None:
-            return False
+    def get_extra_info(self, info: str) -> Any:
+        if info != "is_readable":
+            return None
         poll = select.poll()
         poll.register(self.sock, select.POLLIN)
-        return not poll.poll(0)
+        return bool(poll.poll(0))
 
-    def _open_socket(self) -> socket.socket:
-        """Connect to the first address that accepts the connection. Raises the last OSError if none does."""
-        last_error: OSError = OSError("no address")
-        for address in self._addresses:
-            sock = _DeadlineSocket(socket.AF_INET6 if address.version == 6 else socket.AF_INET)
-            try:
-                sock.settimeout(_seconds_left(self._deadline))
-                sock.connect((str(address), self.port))
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            except OSError as error:
-                sock.close()
-                last_error = error
-                continue
-            return sock
-        raise last_error
-
-
-@functools.cache
-def _system_tls() -> ssl.SSLContext:
-    """Return the shared TLS context that trusts the system's certificate authorities."""
-    # The context is cached, because loading the certificates costs more than a delivery.
-    return ssl.create_default_context()
-
-
-def _seconds_left(deadline: float) -> float:
-    """Return the seconds until `deadline`. Raises TimeoutError if it has passed."""
-    left = deadline - time.monotonic()
-    if left <= 0:
-        raise TimeoutError
-    return left if left != float("inf") else 1e6
-
-
-def _elapsed_ms(started_at: float) -> int:
-    return int((time.monotonic() - started_at) * 1000)
-
-
-def _describe_failure(error: Exception) -> str:
-    """Return a fixed description of the error. The exception's text could reveal parts of the URL."""
-    match error:
-        case ForbiddenUrlError():
-            return f"not sent: the URL {error}"
-        case _ResponseTooLargeError():
-            return f"the response is larger than {MAX_RESPONSE} bytes"
-        case OSError():
-            return describe_connection_error(error)
-        case _:
-            return "the response is not valid HTTP"
+    def _limit(self) -> socket.socket:
+        self.sock.settimeout(self.network.seconds_left())
+        return self.sock

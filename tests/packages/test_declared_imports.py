@@ -93,7 +93,7 @@ def test_every_imported_package_is_declared(package):
 
 
 def test_a_missing_requirement_is_found():
-    requirements = [line for line in declared("quorate")[1] if not line.startswith("joserfc")]
-    assert set(undeclared_imports({"quorate/accounts"}, requirements)) == {"joserfc"}
+    requirements = [line for line in declared("quorate")[1] if not line.startswith("pyotp")]
+    assert set(undeclared_imports({"quorate/accounts"}, requirements)) == {"pyotp"}
     source = 'def late():\n    from a.b import c\n"""\nimport duties are no import\n"""\nimport os, sys\n'
     assert imported_packages(source, set()) == {"a"}

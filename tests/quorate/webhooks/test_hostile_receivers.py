@@ -76,7 +76,7 @@ def _endless(connection: socket.socket) -> None:
 
 
 @pytest.mark.parametrize("kind", ["silence", "header", "headers", "body", "endless", "length", "garbage"])
-def test_a_slow_oversized_or_invalid_response_fails_within_the_deadline(kind: str) -> None:
+def test_a_slow_oversized_or_invalid_response_ends_within_the_deadline(kind: str) -> None:
     """Dribbled headers and bodies, silence, a body without end: the whole exchange has one deadline."""
     rude: RawSocketServer
     long = b"y" * 100_000
@@ -84,7 +84,10 @@ def test_a_slow_oversized_or_invalid_response_fails_within_the_deadline(kind: st
         "silence": lambda connection: (rude.ending.wait(), None)[1],
         "header": _dribble(b"HTTP/1.1 200 OK\r\nX-Slow: " + long, lambda: rude.ending),
         "headers": _dribble(b"HTTP/1.1 200 OK\r\n" + b"A: b\r\n" * 10_000, lambda: rude.ending),
-        "body": _dribble(b"HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n" + long, lambda: rude.ending),
+        "body": lambda c: (
+            c.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\nok"),
+            _dribble(b" " * 99_998, lambda: rude.ending)(c),
+        )[1],
         "endless": _endless,
         "length": lambda c: c.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 9999999999\r\n\r\n" + long),
         "garbage": lambda c: c.sendall(b"SSH-2.0-OpenSSH_9.2\r\n" * 3),
@@ -95,15 +98,38 @@ def test_a_slow_oversized_or_invalid_response_fails_within_the_deadline(kind: st
         answer = client.post(b"{}", {})
     finally:
         rude.close()
-    assert answer.status is None
-    expected = {
-        "endless": "the response is larger than 65536 bytes",
-        "length": "the response is larger than 65536 bytes",
-        "garbage": "the response is not valid HTTP",
-    }
-    assert answer.failure == expected.get(kind, "the request timed out before a complete response arrived")
+    # The status counts, but an incomplete body must not pass for the "ok" of a callback.
+    expected = dict.fromkeys(("body", "endless", "length"), (200, ""))
+    expected["garbage"] = None, "the response is missing, or is not valid HTTP"
+    timed_out = None, "the request timed out before a complete response arrived"
+    assert (answer.status, answer.failure, answer.body) == (*expected.get(kind, timed_out), "")
     # A single read never timed out: it is the sum that did.
     assert answer.milliseconds < 20_000
+
+
+@pytest.mark.core
+def test_an_interim_response_is_not_taken_for_the_answer() -> None:
+    def talk(connection: socket.socket) -> None:
+        connection.sendall(b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n")
+        server.ending.wait()
+
+    with contextlib.closing(server := RawSocketServer(talk)):
+        client = http_client.WebhookClient(ssrf.parse_target(server.url), timeout=60)
+        with contextlib.closing(client):
+            assert client.post(b"{}", {}).status == 500
+
+
+def test_an_address_that_drops_packets_leaves_time_for_the_next(receiver, monkeypatch) -> None:
+    records = [
+        (socket.AF_INET, socket.SOCK_STREAM, 6, "", (x, receiver.port)) for x in ("127.0.0.2", "127.0.0.1")
+    ]
+    # A listener whose backlog is full drops further packets.
+    with socket.create_server(records[0][4], backlog=0), socket.create_connection(records[0][4]):
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: records)
+        monkeypatch.setattr(http_client, "_CONNECT_S", 0.2)
+        target = ssrf.parse_target(f"http://hooks.localhost:{receiver.port}/")
+        with contextlib.closing(http_client.WebhookClient(target, timeout=30)) as client:
+            assert client.post(b"{}", {}).status == 200
 
 
 def test_a_gzip_bomb_is_not_unpacked(tenant: Tenant, receiver: Receiver) -> None:

@@ -1,24 +1,20 @@
 """The verification of ID tokens and logout tokens with the identity provider's current keys."""
 
+import json
+import time
+from contextlib import suppress
 from functools import lru_cache
-from typing import Any, cast
+from typing import Any
 
+import jwt
 from django.conf import settings
-from joserfc import jwt
-from joserfc.errors import (
-    BadSignatureError,
-    ClaimError,
-    InvalidKeyIdError,
-    JoseError,
-    UnsupportedAlgorithmError,
-)
-from joserfc.jwk import KeySet
-from joserfc.jws import JWSRegistry
 
 from quorate.accounts.services.oidc.discovery import CACHE_S, Provider, cache_period
 from quorate.accounts.services.oidc.transport import ProviderRefusal, ProviderUnavailable, fetch_json, quoted
 
 Claims = dict[str, Any]
+# Each key comes with the fields of its JWK.
+KeySet = list[tuple[dict[str, Any], Any]]
 
 MAX_CLOCK_SKEW_S = 300
 # Anybody can send a logout token with an unknown key. Such tokens cause one download in this period.
@@ -32,6 +28,9 @@ _ALGORITHMS = (
     *(f"{family}{bits}" for family in ("RS", "PS", "ES") for bits in (256, 384, 512)),
     *("EdDSA", "Ed25519"),
 )
+_JWS = jwt.PyJWS()
+# RFC 9864 gives EdDSA on this curve a name of its own.
+_JWS.register_algorithm("Ed25519", _JWS.get_algorithm_by_name("EdDSA"))
 
 
 def verify_id_token(provider: Provider, token: str, nonce: str) -> Claims:
@@ -75,27 +74,33 @@ class _UnknownKey(ProviderRefusal):
 
 def _decode(provider: Provider, token: str, keys: KeySet) -> Claims:
     """Verify the token's signature, and return its claims."""
-    registry = JWSRegistry(algorithms=_ALGORITHMS, strict_check_header=False)
     try:
-        decoded = jwt.decode(token, keys, registry=registry)
-    except InvalidKeyIdError, BadSignatureError:
-        raise _UnknownKey(
-            "The token is not signed with a key that the identity provider publishes. Try again, or tell the "
-            "identity provider's administrator."
-        ) from None
-    except UnsupportedAlgorithmError:
+        header = jwt.get_unverified_header(token)
+    except jwt.PyJWTError, ValueError:
+        header = {}
+    if not header or "enc" in header:
+        raise _invalid("is not a signed JWT", "Turn off token encryption in the identity provider.")
+    if (algorithm := header.get("alg")) not in _ALGORITHMS:
         raise _invalid(
             "is not signed with a public-key algorithm",
             "Select one, such as RS256, in the identity provider.",
-        ) from None
-    except JoseError, ValueError, TypeError:
-        raise _invalid("is not a signed JWT", "Turn off token encryption in the identity provider.") from None
-    if not provider.supports("id_token_signing_alg_values_supported", decoded.header["alg"]):
+        )
+    if not provider.supports("id_token_signing_alg_values_supported", algorithm):
         raise _invalid(
-            f"is signed with {decoded.header['alg']}, which the discovery document does not list",
+            f"is signed with {algorithm}, which the discovery document does not list",
             "Tell the identity provider's administrator.",
         )
-    return decoded.claims
+    for fields, key in keys:
+        is_named = header.get("kid") in (None, fields.get("kid"))
+        if is_named and fields.get("use", "sig") == "sig" and fields.get("alg", algorithm) == algorithm:
+            # A key of another type than the algorithm's raises TypeError.
+            with suppress(jwt.PyJWTError, TypeError, ValueError):
+                if isinstance(claims := json.loads(_JWS.decode(token, key, [algorithm])), dict):
+                    return claims
+    raise _UnknownKey(
+        "The token is not signed with a key that the identity provider publishes. Try again, or tell the "
+        "identity provider's administrator."
+    )
 
 
 def _check_claims(provider: Provider, claims: Claims, required: tuple[str, ...]) -> None:
@@ -121,14 +126,15 @@ def _check_claims(provider: Provider, claims: Claims, required: tuple[str, ...])
     if not all(type(value) in (int, float) for value in times.values()):
         raise _invalid("has a time that is not a number", "Tell the identity provider's administrator.")
     times.setdefault("exp", times["iat"] + _DEFAULT_LIFETIME_S)
-    try:
-        jwt.JWTClaimsRegistry(leeway=MAX_CLOCK_SKEW_S).validate(times)
-    except ClaimError as error:
+    now = time.time()
+    # The comparisons are written so that NaN fails them.
+    is_alive = now <= times.pop("exp") + MAX_CLOCK_SKEW_S
+    if not (is_alive and all(each <= now + MAX_CLOCK_SKEW_S for each in times.values())):
         raise _invalid(
-            "has expired" if error.claim == "exp" else "is not valid yet",
+            "is not valid yet" if is_alive else "has expired",
             "Check the clocks of the coordinator and the identity provider, which may differ by at most "
             f"{MAX_CLOCK_SKEW_S // 60} minutes.",
-        ) from None
+        )
 
 
 def _invalid(problem: str, advice: str) -> ProviderRefusal:
@@ -136,14 +142,19 @@ def _invalid(problem: str, advice: str) -> ProviderRefusal:
 
 
 def _fetch_keys(url: str) -> KeySet:
-    document = fetch_json("key set", url)
-    try:
-        return KeySet.import_key_set(cast(Any, document))
-    except JoseError, KeyError, TypeError, ValueError:
+    listed, keys = fetch_json("key set", url).get("keys"), []
+    for fields in listed if isinstance(listed, list) else ():
+        # PyJWT would tie a key to one algorithm, so `_decode` compares that field itself.
+        with suppress(jwt.PyJWTError, KeyError, TypeError, ValueError):
+            keys.append(
+                (fields, jwt.PyJWK(fields | {"alg": "EdDSA" if fields["kty"] == "OKP" else None}).key)
+            )
+    if not keys:
         raise ProviderUnavailable(
             "The identity provider publishes no usable key. Its administrator must select a signing key, "
             "for example for RS256."
-        ) from None
+        )
+    return keys
 
 
 @lru_cache(maxsize=2)

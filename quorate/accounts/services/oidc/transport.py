@@ -1,19 +1,12 @@
 """HTTP requests to the identity provider, and the errors that say why one failed."""
 
-import os
-import ssl
-from contextlib import suppress
-from functools import cache
 from http import HTTPStatus
-from ipaddress import ip_address, ip_network
-from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
-from urllib.request import getproxies, proxy_bypass
 
-import certifi
 import httpx2
 
+from foundation.runtime.outgoing_http import create_client
 from quorate.accounts.errors import AccountError
 
 _TIMEOUT_S = 5
@@ -52,7 +45,7 @@ def fetch_json(
     subject = f"The identity provider's {name} at {urlsplit(url).netloc.rpartition('@')[2]}"
     headers = {"Accept": "application/json"} | ({"Authorization": authorization} if authorization else {})
     try:
-        with httpx2.Client(transport=_ProviderTransport(), timeout=_TIMEOUT_S) as client:
+        with create_client(_TIMEOUT_S) as client:
             response = client.request(
                 "GET" if form is None else "POST",
                 url,
@@ -61,12 +54,15 @@ def fetch_json(
                 # Credentials go only to the URL that the discovery document names.
                 follow_redirects=form is None and not authorization,
             )
-    # httpx2 raises the last two for a proxy variable with an unknown scheme, or with SOCKS.
-    except (httpx2.HTTPError, httpx2.InvalidURL, ValueError, ImportError) as failure:
+    except OSError:
+        raise ProviderUnavailable(
+            "The coordinator cannot read its CA certificates. Its operator must check REQUESTS_CA_BUNDLE."
+        ) from None
+    except (httpx2.HTTPError, httpx2.InvalidURL, ValueError) as failure:
         if "[SSL" in str(failure):
             raise ProviderUnavailable(
                 f"{subject} has a TLS certificate that the coordinator does not accept. If it is from a "
-                "private certificate authority, the coordinator's operator must set REQUESTS_CA_BUNDLE."
+                "private certificate authority, the coordinator's operator must add it to SSL_CERT_FILE."
             ) from None
         raise ProviderUnavailable(f"{subject} is not responding. Try again, or log in another way.") from None
     try:
@@ -83,49 +79,6 @@ def fetch_json(
     if not isinstance(body, dict):
         raise ProviderUnavailable(f"{subject} did not return a JSON object. Tell the coordinator's operator.")
     return body
-
-
-class _ProviderTransport(httpx2.BaseTransport):
-    """A transport that chooses the proxy for each request, and so also for each redirect.
-
-    By itself, httpx2 fails on a SOCKS proxy that it would not use, and ignores `verify` for a proxy with TLS.
-    """
-
-    def handle_request(self, request: httpx2.Request) -> httpx2.Response:
-        tls = _load_authorities()
-        with httpx2.HTTPTransport(verify=tls, proxy=_find_proxy(request.url, tls)) as transport:
-            response = transport.handle_request(request)
-            response.read()
-        return response
-
-
-def _find_proxy(url: httpx2.URL, tls: ssl.SSLContext) -> httpx2.Proxy | None:
-    """Return the environment's proxy for `url`, unless NO_PROXY lists its domain, address or network."""
-    proxies = getproxies()
-    address = proxies.get(url.scheme) or proxies.get("all")
-    if not address or proxy_bypass(url.netloc.decode()):
-        return None
-    for entry in proxies.get("no", "").split(","):
-        with suppress(ValueError):
-            if ip_address(url.host) in ip_network(entry.strip(), strict=False):
-                return None
-    proxy = httpx2.URL(address if "://" in address else f"http://{address}")
-    return httpx2.Proxy(proxy, ssl_context=tls if proxy.scheme == "https" else None)
-
-
-def _load_authorities() -> ssl.SSLContext:
-    """Return a context that trusts the operator's file or folder of CAs, or else Mozilla's list."""
-    path = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE")
-    if not path:
-        return _load_mozilla_authorities()
-    try:
-        if Path(path).is_dir():
-            return ssl.create_default_context(capath=path)
-        return ssl.create_default_context(cafile=path)
-    except OSError:
-        raise ProviderUnavailable(
-            "The coordinator cannot read its CA certificates. Its operator must check REQUESTS_CA_BUNDLE."
-        ) from None
 
 
 def oauth_error(code: object, description: object, secrets: tuple[str, ...] = ()) -> AccountError:
@@ -148,9 +101,3 @@ def quoted(value: object) -> str:
     """Return a value from outside in quotation marks, shortened and on one line, for a message or a log."""
     text = "".join(each if each.isprintable() else " " for each in str(value)[:_MAX_QUOTED_CHARACTERS])
     return f"“{text}”"
-
-
-@cache
-def _load_mozilla_authorities() -> ssl.SSLContext:
-    """Parse the long list only once. An operator's file is read each time, because it can change."""
-    return ssl.create_default_context(cafile=certifi.where())

@@ -10,10 +10,10 @@ import pytest
 import requests
 import trustme
 from joserfc import jwt
-from joserfc.jwk import OctKey
+from joserfc.jwk import ECKey, OctKey, OKPKey, RSAKey
 
 from quorate.accounts.models import ProviderAccount, ProviderSession
-from quorate.accounts.services.oidc import discovery, login, transport
+from quorate.accounts.services.oidc import discovery, login, tokens, transport
 from tests.quorate.accounts.oidc.model_provider import CLIENT_ID, CLIENT_SECRET, PROFILES, signing_key
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user, pass_minutes, send_logout
 
@@ -140,6 +140,43 @@ def test_only_advertised_public_key_algorithms_are_accepted(provider):
         assert "not signed with a public-key algorithm" in send_logout(token).json()["error"]
 
 
+@pytest.mark.parametrize(
+    ("algorithm", "kind", "size"),
+    [
+        *(
+            ("PS256", RSAKey, 2048),
+            ("RS512", RSAKey, 2048),
+            ("ES256", ECKey, "P-256"),
+            ("ES512", ECKey, "P-521"),
+        ),
+        *(("EdDSA", OKPKey, "Ed448"), ("Ed25519", OKPKey, "Ed25519")),
+    ],
+)
+@pytest.mark.filterwarnings("ignore::joserfc.errors.SecurityWarning")
+def test_a_token_is_verified_with_the_named_signing_key_only(provider, algorithm, kind, size):
+    key, other = (kind.generate_key(size, {"kid": "own"}) for _ in range(2))
+    token = jwt.encode({"alg": algorithm, "kid": "own"}, {"sub": "alice"}, key, algorithms=[algorithm])
+    own, unusable = (
+        key.as_dict(private=False),
+        [1, {}, {"kty": "RSA"}, {"kty": "oct", "k": "AA", "kid": "own"}],
+    )
+
+    def decode(*keys):
+        provider.responses["keys"] = 200, {"keys": [*unusable, *keys]}
+        return tokens._decode(discovery.Provider({}), token, tokens._fetch_keys(f"{provider.origin}/keys"))
+
+    for changes in ({}, {"alg": algorithm, "use": "sig"}):
+        assert decode(signing_key("own").as_dict(private=False), own | changes) == {"sub": "alice"}
+    for wrong in (
+        other.as_dict(private=False),
+        own | {"kid": "x"},
+        own | {"use": "enc"},
+        own | {"alg": "RS384"},
+    ):
+        with pytest.raises(transport.ProviderRefusal, match="not signed with a key"):
+            decode(wrong)
+
+
 def test_a_failure_of_the_provider_is_reported_with_its_cause(provider):
     create_user("alice")
     provider.token_claims = {"email": None}
@@ -224,7 +261,7 @@ def test_a_proxy_with_tls_is_verified_with_the_operators_authorities(tmp_path, m
 
 
 @pytest.mark.core
-@pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
+@pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "SSL_CERT_FILE"])
 def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_path, monkeypatch, variable):
     authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("127.0.0.1").configure_cert(context)
@@ -233,7 +270,7 @@ def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_p
     with HTTPServer(("127.0.0.1", 0), BaseHTTPRequestHandler) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
         url = f"https://127.0.0.1:{server.server_port}"
-        for cause in ("must set REQUESTS_CA_BUNDLE", "responded with HTTP 501"):
+        for cause in ("must add it to SSL_CERT_FILE", "responded with HTTP 501"):
             thread = threading.Thread(target=server.handle_request, daemon=True)
             thread.start()
             with pytest.raises(transport.ProviderUnavailable, match=cause):
@@ -243,6 +280,7 @@ def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_p
     with pytest.raises(transport.ProviderUnavailable, match="is not responding"):
         transport.fetch_json("key set", url)
     (tmp_path / "ca.pem").write_text("damaged")
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(tmp_path / "ca.pem"))
     with pytest.raises(transport.ProviderUnavailable, match="cannot read its CA certificates"):
         transport.fetch_json("key set", url)
 
