@@ -119,14 +119,9 @@ def read_text(data: bytes, what: str) -> str:
 
 def read_lines(data: bytes, what: str) -> list[bytes]:
     """Return the non-empty lines of an ASCII file, whatever its line endings are. Raises `Fault`."""
-    refuse_utf16(data, what)
+    require(data[:2] not in (b"\xff\xfe", b"\xfe\xff") and b"\0" not in data[:2], what, NOT_UTF8)
     lines = data.removeprefix(b"\xef\xbb\xbf").splitlines()
     return [line.strip(b" \t") for line in lines if line.strip(b" \t")]
-
-
-def refuse_utf16(data: bytes, what: str) -> None:
-    marked = data[:2] in (b"\xff\xfe", b"\xfe\xff") or b"\0" in data[:2]
-    require(not marked, what, NOT_UTF8)
 
 
 # --- Canonical JSON (RFC 8785, with further restrictions) ---------------------------------------------------

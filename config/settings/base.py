@@ -218,6 +218,7 @@ LOGGING: dict[str, Any] = {
         },
         # At level INFO this library logs complete URLs, which may contain a password.
         "httpx2": {"level": "WARNING"},
+        # At level DEBUG this one logs the headers of responses, which may echo a secret.
         "httpcore2": {"level": "WARNING"},
         # Uvicorn configures its loggers before Django is loaded. These entries give its lines the common
         # format.
