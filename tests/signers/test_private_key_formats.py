@@ -223,7 +223,10 @@ def test_import_bring_shows_the_public_key_and_reports_if_it_is_already_loaded(w
     assert again.stdout == first.stdout
     assert f"already loaded for an import into vault {VAULT}" in again.stderr
     assert len(world.store("a").private_keys.all()) == 1
-    for encoding, words in (("utf-16", "may be UTF-16"), ("latin-1", "is not valid UTF-8")):
+    for encoding, words in (
+        ("utf-16", "is not valid UTF-8, and may be UTF-16"),
+        ("latin-1", "is not valid UTF-8"),
+    ):
         typed = f"{SECRET.hex()}\u00fc\n".encode(encoding)
         assert f"bad_encoding: the private key {words}" in run(folder, *bring, input=typed).stderr
     assert "Treasury is not a valid id" in run(folder, "import", "bring", "Treasury").stderr
