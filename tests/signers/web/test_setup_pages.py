@@ -88,8 +88,7 @@ def test_r33_a_notification_address_is_saved_only_after_its_test_message_is_conf
         _, asked = browser.post("/messages", token=token, address=phone.url)
         assert browser.post("/messages/arrived", **hidden_fields(other_tab))[0].status == 409
         assert (
-            "No notification was sent"
-            in browser.post("/messages", token=token, address="https://a:[b@127.0.0.1/")[1]
+            "not a valid URL" in browser.post("/messages", token=token, address="https://a:[b@127.0.0.1/")[1]
         )
         assert telling.address == ""
         assert browser.post("/messages/arrived", **hidden_fields(asked))[0].status == 303
