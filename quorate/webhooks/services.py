@@ -271,7 +271,7 @@ def send_test_event(
     with transaction.atomic():
         # `outbox.emit` would choose the endpoints itself, and move the field `test` into a template.
         event = OutboxEvent.objects.create(organisation_id=organisation.pk, type=type, data=data)
-        outbox.create_deliveries([event], active)
+        outbox.create_deliveries([event], list(active))
         pubsub.notify_event(str(organisation.pk), type)
         actor.record_audit_event(
             "webhook_event.test_sent", f"webhook_event:{event.event_id}", {"type": type}, organisation.pk
