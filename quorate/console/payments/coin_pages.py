@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 from django import forms
 from django.contrib import messages
 from django.core.paginator import Paginator
+from django.db import transaction
 from django.db.models import Q
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
@@ -151,10 +152,12 @@ def freeze(ctx: MemberContext, vault: Vault, network: str) -> HttpResponse:
         with as_form_errors(form):
             account = accounts.get_account(vault, network)
             reason = form.cleaned_data["reason"]
-            if reason not in ("", first := freezes.freeze_coin(ctx.actor, account, outpoint, reason).reason):
-                earlier = f"with the reason “{first}”" if first else "without a reason"
-                advice = "To change that, unfreeze it and freeze it again."
-                raise wrong_state(f"The coin is already frozen, {earlier}. {advice}", "reason")
+            with transaction.atomic():
+                first = freezes.freeze_coin(ctx.actor, account, outpoint, reason).reason
+                if reason not in ("", first):
+                    earlier = f"with the reason “{first}”" if first else "without a reason"
+                    advice = "To change that, unfreeze it and freeze it again."
+                    raise wrong_state(f"The coin is already frozen, {earlier}. {advice}", "reason")
             messages.success(ctx.request, "The coin is frozen.")
             return HttpResponseRedirect(_link_list(vault, network, state="frozen"))
     return ctx.render_form(
