@@ -82,7 +82,7 @@ def main() -> None:
         )
         django.setup()
         with (
-            patch("quorate.payments.failover._exchange", (chain := Chain()).exchange),
+            patch("quorate.networks.providers.failover._exchange", (chain := Chain()).exchange),
             patch("quorate.bitcoin.addresses.OWN_ADDRESSES", {}),
         ):
             _measure(chain)

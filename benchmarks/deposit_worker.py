@@ -31,9 +31,9 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
     from django.db import connection
     from django.utils import timezone
 
-    from quorate.deposits.evm import worker
     from quorate.deposits.models import VaultScan
-    from quorate.payments.evm import addresses
+    from quorate.evm import addresses
+    from quorate.evm.scanning import worker
     from quorate.payments.models import WatchedAddress
     from vaults import services as vaults
     from vaults.actors import Actor
@@ -62,7 +62,7 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
 
 def follow(seconds: float) -> list[tuple[int, float]]:
     """Follow the chain. Return the first new block and the end of each series of passes that had no pause."""
-    from quorate.deposits.evm.worker import JOB
+    from quorate.evm.scanning.worker import JOB
 
     ends, series = time.monotonic() + seconds, []
     while time.monotonic() < ends:
@@ -84,8 +84,8 @@ def make_pass(has_round: bool) -> int:
     """Make passes until the next pause, and return the number of addresses that the round has compared."""
     from django.utils import timezone
 
-    from quorate.deposits.evm.worker import JOB
     from quorate.deposits.models import ChainCursor, VaultScan
+    from quorate.evm.scanning.worker import JOB
 
     if has_round:
         VaultScan.objects.update(check_at=timezone.now())

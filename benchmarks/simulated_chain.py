@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, NamedTuple
 
-from quorate.deposits.evm.reading.balance_program import build_call
+from quorate.evm.scanning.reading.balance_program import build_call
 from tests.quorate.payments.fake_chain import transfer_log
 
 TOKENS = [f"0x{digit * 40}" for digit in "123"]

@@ -112,7 +112,7 @@ class AppSettings:
     # The number of requests per second that one party may send to one relay room.
     ROOM_CALL_RATE: int = 50
     # The URLs of RPC providers for EVM chains, by chain id: one URL, or several in the order of preference
-    # (`quorate.payments.evm.provider`).
+    # (`quorate.evm.provider`).
     ETHEREUM_NODES: Mapping[int, str | Sequence[str]] = {}
     # The number of blocks after which a transfer is final, by chain id. Other chains use their provider's
     # "finalized" block.
@@ -121,7 +121,7 @@ class AppSettings:
     BITCOIN_NODES: Mapping[str, str | Sequence[str]] = {}
     BITCOIN_CONFIRMATIONS: Mapping[str, int] = {}
     # The ids of the chains that are not scanned for deposits, whose blocks are not traced, and whose logs are
-    # not compared with their bloom filters (`quorate.deposits.evm.reading`).
+    # not compared with their bloom filters (`quorate.evm.scanning.reading`).
     CHAINS_WITHOUT_DEPOSITS: Collection[int] = ()
     CHAINS_WITHOUT_TRACES: Collection[int] = ()
     CHAINS_WITHOUT_BLOOMS: Collection[int] = ()

@@ -2,7 +2,7 @@
 
 import secrets
 
-from quorate.payments import endpoints, failover
+from quorate.networks.providers import endpoints, failover
 
 
 def forget_providers():

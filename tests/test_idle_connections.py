@@ -28,7 +28,7 @@ from client.signing import _double_sha256
 from quickstart.processes import coordinator_command
 from quickstart.wallets import DemoWalletUser
 from quorate import cli
-from quorate.payments.evm.provider import RpcProvider
+from quorate.evm.provider import RpcProvider
 from quorate.setup import smoke_test
 from signers.coordinator.transport import HttpTransport, JsonClient, TransportError
 from signers.rooms.relay_client import HttpRelay

@@ -160,17 +160,17 @@ LIMITS = [
     ),
     (
         "Rows in a payout",
-        "quorate.payments.evm.preparation:MAX_ROWS",
+        "quorate.evm.transfers.preparation:MAX_ROWS",
         "quorate/payments/test_payout_csv.py::test_a_batch_has_at_most_64_rows",
     ),
     (
         "Nonces",
-        "quorate.payments.evm.services:MAX_NONCE_GAP",
+        "quorate.evm.transfers.services:MAX_NONCE_GAP",
         "quorate/payments/test_nonces.py::test_a_nonce_more_than_256_ahead_is_refused",
     ),
     (
         "Blocks in a rescan",
-        "quorate.deposits.evm.rescans:MAX_RESCAN_BLOCKS",
+        "quorate.evm.scanning.rescans:MAX_RESCAN_BLOCKS",
         "quorate/deposits/test_api.py::test_a_rescan_needs_a_followed_chain_and_a_bounded_range",
     ),
     (

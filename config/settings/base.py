@@ -31,6 +31,7 @@ INSTALLED_APPS = [
     "quorate.waas",
     "quorate.payments",
     "quorate.deposits",
+    "quorate.evm",
     "quorate.bitcoin",
     "quorate.cobo",
     "quorate.rpc",

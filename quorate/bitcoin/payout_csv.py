@@ -7,8 +7,8 @@ from chains.bitcoin.transaction import TxOutput
 from chains.bitcoin.transfers import MAX_PAYMENTS
 from quorate.bitcoin.naming import get_coin
 from quorate.bitcoin.representation import format_btc
-from quorate.payments.csv_reader import CsvLayout, CsvRow, parse_csv_amount
-from quorate.payments.payout_rows import PAYMENT_HEADINGS, blame_column, parse_rows
+from quorate.networks.files.csv_reader import CsvLayout, CsvRow, parse_csv_amount
+from quorate.networks.files.payout_rows import PAYMENT_HEADINGS, blame_column, parse_rows
 from quorate.payments.recipients import RecipientDirectory
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook

@@ -11,9 +11,8 @@ from chains.bitcoin.transfers import DECIMALS
 from foundation.app_settings import app_settings
 from quorate.bitcoin.blocks import CONSENSUS, Block, Header, InvalidBlock, parse_block
 from quorate.bitcoin.models import NetworkCursor
-from quorate.payments.endpoints import Endpoint
-from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
-from quorate.payments.failover import (
+from quorate.networks.providers.endpoints import Endpoint
+from quorate.networks.providers.failover import (
     BadResponse,
     Behind,
     FailoverClient,
@@ -25,6 +24,7 @@ from quorate.payments.failover import (
     parse_result,
     post,
 )
+from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
 from vaults.errors import wrong_state
 
 REGTEST = "btc-regtest"

@@ -36,7 +36,7 @@ from quorate.bitcoin.provider import configured_networks
 from quorate.bitcoin.representation import find_transfer, format_btc, format_rate, serialize_total
 from quorate.bitcoin.statement import BitcoinSource
 from quorate.deposits.crediting import NotCreditable
-from quorate.deposits.evm.selectors import received_by
+from quorate.deposits.selectors import received_by
 from quorate.networks import descriptions as shown
 from quorate.networks.amounts import MINUS
 from quorate.networks.matching import match_hex, match_words, parse_ends

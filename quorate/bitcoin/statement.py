@@ -25,8 +25,8 @@ from quorate.bitcoin.models import (
 )
 from quorate.bitcoin.naming import NETWORK_NAMES, format_script, get_coin
 from quorate.bitcoin.scanning.rescans import load_header
-from quorate.deposits.statements.cached_source import EARLIEST, ROWS_PER_QUERY, CachedSource, read_by_time
-from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, name_transfers
+from quorate.networks.statements.cached_source import EARLIEST, ROWS_PER_QUERY, CachedSource, read_by_time
+from quorate.networks.statements.source import Asset, Coverage, Entry, Kind, name_transfers
 from quorate.payments.models import TransferState
 
 # This has a transfer's output ids by recipient and signed amount, in the order of the outputs.

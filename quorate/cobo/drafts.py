@@ -17,12 +17,12 @@ from quorate.cobo.networks.bitcoin import get_network
 from quorate.cobo.networks.evm import get_chain, get_sender
 from quorate.cobo.publishing import publish
 from quorate.cobo.representation import describe_source
+from quorate.evm.balances import read_balances
+from quorate.evm.transfers import services
+from quorate.evm.transfers.gas import resolve_gas_index
+from quorate.evm.transfers.orders import OrderedTransfers, Plan
+from quorate.evm.transfers.preparation import TransferOrder, describe_payment
 from quorate.payments.errors import ProviderRefusal
-from quorate.payments.evm import services
-from quorate.payments.evm.balances import read_balances
-from quorate.payments.evm.gas import resolve_gas_index
-from quorate.payments.evm.orders import OrderedTransfers, Plan
-from quorate.payments.evm.preparation import TransferOrder, describe_payment
 from quorate.payments.models import Transfer
 from tss.builders import RequestParams
 from tss.builders.params import NATIVE

@@ -17,11 +17,11 @@ from quorate.cobo.models import Wallet
 from quorate.cobo.networks.bitcoin import BITCOIN_NETWORKS
 from quorate.cobo.networks.evm import describe_prices, fee_type
 from quorate.cobo.responses import CoboFeeEstimate
-from quorate.deposits.evm.sweep_senders import select_holdings
+from quorate.evm.sweeps.sweep_senders import select_holdings
+from quorate.evm.transfers import fees
+from quorate.evm.transfers.preparation import prepare_transfers
+from quorate.evm.transfers.replacement import prepare_replacement
 from quorate.payments.attempts import find_newest
-from quorate.payments.evm import fees
-from quorate.payments.evm.preparation import prepare_transfers
-from quorate.payments.evm.replacement import prepare_replacement
 from quorate.payments.models import Transfer
 from vaults import policies
 from vaults.errors import invalid, wrong_state

@@ -22,9 +22,9 @@ from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.networks.bitcoin import BITCOIN_NETWORKS
 from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output, describe_outputs
+from quorate.evm.transfers import fees, replacement
 from quorate.payments.attempts import cancel_if_unsigned
 from quorate.payments.drivers import get_driver, list_drivers
-from quorate.payments.evm import fees, replacement
 from quorate.payments.models import AttemptState, Transfer
 from quorate.restore import guard
 from quorate.restore.detection import count_on_commit

@@ -7,7 +7,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from quorate.cobo.models import Wallet
-from quorate.payments.evm import addresses
+from quorate.evm import addresses
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault

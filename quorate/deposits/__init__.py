@@ -1,1 +1,1 @@
-"""Deposits on EVM chains, and the balances that follow from them (docs/development/deposits.md)."""
+"""Deposits: their models, and what all networks share (docs/development/deposits.md)."""

@@ -264,7 +264,7 @@ class Deposit(AssetAtAddress, BaseDeposit):
 class Dated(models.Model):
     """The columns by which statements find a row. Releases before 0.6.0 leave them null."""
 
-    # While this is null, the row waits for `quorate.deposits.statements.upkeep`.
+    # While this is null, the row waits for `quorate.evm.scanning.upkeep`.
     vault_id = models.UUIDField(null=True, blank=True)
     mined_at = models.DateTimeField(null=True, blank=True)
 

@@ -1,1 +1,1 @@
-"""EVM chains behind the interfaces of `quorate.networks`. Their records are in `payments` and `deposits`."""
+"""EVM chains: transfers, sweeps and the scan for deposits. The models are in `payments` and `deposits`."""

@@ -10,17 +10,17 @@ from chains.evm_networks import evm_chain
 from chains.schemes import ECDSA
 from foundation.runtime.trigram_index import contains_text
 from mpc.xpub import HARDENED
-from quorate.deposits.evm.selectors import IS_HELD, ListedBalances, followed_chains
-from quorate.deposits.evm.settlement import find_obstacle
-from quorate.deposits.evm.totals import load_totals
-from quorate.deposits.evm.usage import count_daily_requests
 from quorate.deposits.models import AddressBalance, ChainCursor, Deposit
 from quorate.deposits.representation import format_signed
+from quorate.evm import accounts, addresses
+from quorate.evm.scanning.selectors import IS_HELD, ListedBalances, followed_chains
+from quorate.evm.scanning.settlement import find_obstacle
+from quorate.evm.scanning.totals import load_totals
+from quorate.evm.scanning.usage import count_daily_requests
 from quorate.evm.search import parse_address
 from quorate.networks.amounts import shorten
 from quorate.networks.descriptions import AddressList, AddressSearch
 from quorate.networks.matching import match_hex, parse_ends
-from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import WatchedAddress
 from vaults.models import Vault
 from wire.typed_input import chain_name

@@ -6,8 +6,8 @@ from uuid import UUID
 
 from django.db.models import OuterRef, QuerySet
 
-from quorate.payments.evm import queue
-from quorate.payments.evm.selectors import has_attempt
+from quorate.evm.transfers import queue
+from quorate.evm.transfers.selectors import has_attempt
 from quorate.payments.models import OPEN_STATES, Account, Attempt, Transfer, TransferState
 from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import TssRequest

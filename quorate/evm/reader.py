@@ -11,21 +11,21 @@ from chains.decoders.effects import Effect
 from chains.evm_networks import evm_chain
 from foundation.runtime.distinct_values import distinct_values
 from quorate.deposits.crediting import NotCreditable, explain_not_creditable
-from quorate.deposits.evm.matching import find_watched
-from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import AddressBalance, Adjustment, Deposit, DepositState, HoldReason, VaultScan
 from quorate.deposits.representation import find_transfer
-from quorate.deposits.statements.evm import EvmSource
-from quorate.evm import address_list, balances, queues
+from quorate.evm import accounts, address_list, addresses, balance_cache, queues
+from quorate.evm import balance_lines as balances
+from quorate.evm.provider import configured_chains
+from quorate.evm.scanning.matching import find_watched
+from quorate.evm.scanning.selectors import IS_HELD, followed_chains
 from quorate.evm.search import find_deposits, find_transfers
+from quorate.evm.statement import EvmSource
+from quorate.evm.transfers.preparation import describe_payment
+from quorate.evm.transfers.representation import find_delay
 from quorate.networks import descriptions as shown
 from quorate.networks.amounts import MINUS, shorten
 from quorate.networks.reader import Reader, Rows
 from quorate.payments.allocation import AllocationState
-from quorate.payments.evm import accounts, addresses, balance_cache
-from quorate.payments.evm.preparation import describe_payment
-from quorate.payments.evm.provider import configured_chains
-from quorate.payments.evm.representation import find_delay
 from quorate.payments.models import OPEN_STATES, AddressCounter, Attempt, Transfer, TransferState
 from tss.models import TssRequest
 from vaults.models import Vault

@@ -9,8 +9,8 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 from chains.addresses import evm_checksum_address
 from foundation.runtime.distinct_values import distinct_values
 from foundation.runtime.trigram_index import contains_text
-from quorate.deposits.evm.selectors import received_by
 from quorate.deposits.models import Deposit
+from quorate.deposits.selectors import received_by
 from quorate.networks.descriptions import Search
 from quorate.networks.matching import match_hex, match_words, parse_ends
 from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress

@@ -1,1 +1,1 @@
-"""The interfaces through which all kinds of network are read, and the statement and API routes on them."""
+"""What all kinds of network use: their interfaces, API routes, statements, files and RPC providers."""

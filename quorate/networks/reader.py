@@ -15,8 +15,8 @@ from django.utils.module_loading import import_string
 from chains.decoders.effects import Effect
 from quorate.deposits.crediting import NotCreditable
 from quorate.deposits.models import BaseDeposit
-from quorate.deposits.statements.source import Source
 from quorate.networks import descriptions as shown
+from quorate.networks.statements.source import Source
 from quorate.payments.allocation import AllocationState
 from quorate.payments.drivers import Driver, list_drivers
 from quorate.payments.models import OPEN_STATES, BaseAttempt, BaseTransfer, TransferState

@@ -1,1 +1,1 @@
-"""Transfers: what all networks share, and in `evm` the pipeline for EVM chains."""
+"""Transfers: their models, and what all networks share."""

@@ -65,7 +65,7 @@ class BaseCounter(models.Model):
 
 
 class AddressCounter(BaseCounter):
-    """The state of a vault's address allocation (`quorate.payments.evm.addresses`). Its row is the lock."""
+    """The state of a vault's address allocation (`quorate.evm.addresses`). Its row is the lock."""
 
     vault = models.OneToOneField(Vault, on_delete=models.PROTECT, primary_key=True, related_name="+")
 
@@ -143,7 +143,7 @@ class Account(Leased):
 
 
 class BalanceSnapshot(Leased):
-    """The cached balances of a vault's addresses on one chain (`quorate.payments.evm.balance_cache`)."""
+    """The cached balances of a vault's addresses on one chain (`quorate.evm.balance_cache`)."""
 
     vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
     chain_id = models.BigIntegerField()

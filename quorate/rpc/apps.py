@@ -6,7 +6,7 @@ class RpcConfig(AppConfig):
     verbose_name = "JSON-RPC"
 
     def ready(self) -> None:
-        from quorate.payments.evm.restore.rebuild import transfer_rebuilt
+        from quorate.evm.transfers.restore.rebuild import transfer_rebuilt
         from quorate.rpc.deduplication import record_rebuilt_payment
         from quorate.rpc.models import RpcKey
         from vaults.revocations import kinds

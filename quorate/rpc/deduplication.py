@@ -10,8 +10,8 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
-from quorate.payments.evm.accounts import Sender, contract_address
-from quorate.payments.evm.preparation import TransferOrder
+from quorate.evm.accounts import Sender, contract_address
+from quorate.evm.transfers.preparation import TransferOrder
 from quorate.payments.models import OPEN_STATES, Attempt, Transfer, TransferState
 from quorate.rpc.context import RETRY_HINT, RpcContext, join_cutoff
 from quorate.rpc.errors import FORBIDDEN, PENDING, DeferredError, RpcError

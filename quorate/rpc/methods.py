@@ -11,8 +11,9 @@ from chains.decoders.eip712 import TypedData
 from chains.schemes import ECDSA
 from chains.wallet_chains import personal_sign_message
 from product import VERSION
-from quorate.payments.evm import accounts, queue
-from quorate.payments.evm.provider import RpcProvider, parse_quantity
+from quorate.evm import accounts
+from quorate.evm.provider import RpcProvider, parse_quantity
+from quorate.evm.transfers import queue
 from quorate.rpc import deduplication, signing_requests, transactions
 from quorate.rpc.context import RpcContext
 from quorate.rpc.errors import INVALID_PARAMS, NO_METHOD, RpcError

@@ -6,9 +6,10 @@ cast and forge take their nonce from the latest block, which shows no transfer t
 from django.db.models import Q
 from django.utils import timezone
 
-from quorate.payments.evm import accounts, queue
-from quorate.payments.evm.preparation import ChainView, TransferOrder
-from quorate.payments.evm.services import MAX_NONCE_GAP
+from quorate.evm import accounts
+from quorate.evm.transfers import queue
+from quorate.evm.transfers.preparation import ChainView, TransferOrder
+from quorate.evm.transfers.services import MAX_NONCE_GAP
 from quorate.payments.models import Account, Transfer, TransferState
 from quorate.rpc.errors import FORBIDDEN, DeferredError, RpcError
 

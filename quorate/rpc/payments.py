@@ -9,11 +9,12 @@ from django.db import OperationalError
 from django.utils import timezone
 
 from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
+from quorate.evm import accounts
+from quorate.evm.provider import RpcProvider
+from quorate.evm.transfers import queue, replacement, services
+from quorate.evm.transfers.preparation import prepare_transfers
+from quorate.evm.transfers.representation import find_delay
 from quorate.payments import lifecycle
-from quorate.payments.evm import accounts, queue, replacement, services
-from quorate.payments.evm.preparation import prepare_transfers
-from quorate.payments.evm.provider import RpcProvider
-from quorate.payments.evm.representation import find_delay
 from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
 from quorate.restore.state import require_not_restored
 from quorate.rpc import deduplication, named_nonces, transactions, waiting

@@ -9,10 +9,10 @@ from typing import Any
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from quorate.payments.evm import accounts
-from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
-from quorate.payments.evm.provider import RpcProvider
-from quorate.payments.evm.services import build_batch
+from quorate.evm import accounts
+from quorate.evm.provider import RpcProvider
+from quorate.evm.transfers.preparation import TransferOrder, prepare_transfers
+from quorate.evm.transfers.services import build_batch
 from quorate.rpc import transactions
 from quorate.rpc.context import (
     RpcContext,

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from chains.decoders.ethereum import ACCESS_LIST, DYNAMIC_FEE, LEGACY
-from quorate.payments.evm.preparation import TransferOrder
+from quorate.evm.transfers.preparation import TransferOrder
 from quorate.rpc.errors import INVALID_PARAMS, RpcError
 from vaults.errors import as_api_errors
 from wire.codec.canonical_json import MAX_SAFE_INTEGER

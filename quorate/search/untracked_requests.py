@@ -11,8 +11,8 @@ from django.db.models import OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from quorate.dashboard.models import SearchProgress, SearchTerm
+from quorate.evm.transfers.selectors import has_attempt
 from quorate.payments.drivers import list_drivers
-from quorate.payments.evm.selectors import has_attempt
 from tss.models import RequestType, TssRequest
 
 _REQUESTS_PER_STEP = 2000

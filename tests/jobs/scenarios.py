@@ -12,10 +12,10 @@ from foundation.audit.sequencer import current_rows
 from foundation.events import outbox
 from quorate.accounts.services import invitations
 from quorate.bitcoin.models import NetworkCursor
-from quorate.deposits.evm import worker as deposit_worker
 from quorate.deposits.models import ChainCursor, Deposit
 from quorate.emails import approver_emails
-from quorate.payments.evm import balance_cache
+from quorate.evm import balance_cache
+from quorate.evm.scanning import worker as deposit_worker
 from quorate.payments.models import BalanceSnapshot, NodeAnswer, RestoreCause
 from quorate.restore import state
 from quorate.webhooks import services as webhooks

@@ -15,10 +15,10 @@ from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer
 from quorate.bitcoin.representation import format_btc, format_rate
 from quorate.bitcoin.scanning import rescans
 from quorate.bitcoin.transfers.orders import BitcoinOrder
+from quorate.networks.api import query
 from quorate.networks.api.adapter import ApiAdapter, any_of, refuse_parameters
+from quorate.networks.api.schemas import FROM_INDEX_PARAMETER
 from quorate.networks.reader import Rows
-from quorate.payments.api import query
-from quorate.payments.api.schemas import FROM_INDEX_PARAMETER
 from quorate.payments.errors import ProviderUnavailable
 from quorate.restore.state import refusals_postponed
 from tss.api import filters

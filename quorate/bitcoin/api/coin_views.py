@@ -8,7 +8,7 @@ from quorate.bitcoin.api.schemas import FREEZE, UNFREEZE
 from quorate.bitcoin.models import BitcoinAccount
 from quorate.bitcoin.representation import serialize_coin
 from quorate.networks.api.adapter import any_of
-from quorate.payments.api.query import parse_texts
+from quorate.networks.api.query import parse_texts
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.declared import Body
 from vaults.api.operations import TEXT, ApiOperation, QueryParameter, choice

@@ -3,7 +3,7 @@
 from chains.bitcoin.transfers import MAX_PAYMENTS, NETWORKS
 from mpc.signing import MAX_ITEMS
 from quorate.bitcoin.freezes import MAX_REASON
-from quorate.payments.api.schemas import (
+from quorate.networks.api.schemas import (
     ADDRESS_ID,
     ADDRESS_OPTIONS,
     PAYMENT_ID,

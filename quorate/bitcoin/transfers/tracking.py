@@ -22,9 +22,9 @@ from quorate.bitcoin.provider import BitcoinProvider
 from quorate.bitcoin.transfers.driver import DRIVER
 from quorate.bitcoin.transfers.mempool_fees import advise_fee
 from quorate.bitcoin.transfers.signing import encode_outputs
+from quorate.networks.providers.failover import BROADCASTS
 from quorate.payments import attempts, lifecycle
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
-from quorate.payments.failover import BROADCASTS
 from quorate.payments.models import OPEN_STATES, AttemptState, RestoreCause, RestoreFinding, TransferState
 from quorate.restore import state
 from tss.requests.lifecycle import CANCELLABLE_STATES

@@ -9,7 +9,7 @@ from django.db.models import Q, QuerySet
 
 from quorate.cobo.networks.adapter import choose_adapter
 from quorate.cobo.wallets import SUBTYPE, TYPE
-from quorate.payments.api.query import parse_texts
+from quorate.networks.api.query import parse_texts
 from vaults.api.base import ApiRequest
 from vaults.api.operations import TEXT, QueryParameter, choice
 from vaults.api.pagination import parse_page_parameters

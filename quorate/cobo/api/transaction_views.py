@@ -11,7 +11,7 @@ from quorate.cobo.models import Entry, Order, drop_id
 from quorate.cobo.networks.adapter import list_adapters
 from quorate.cobo.representation import serialize_entry
 from quorate.cobo.responses import CALLBACK_STATUSES, TYPES, CoboCallbackMessage, CoboTransaction
-from quorate.payments.api.query import parse_texts, parse_times
+from quorate.networks.api.query import parse_texts, parse_times
 from quorate.payments.drivers import list_drivers
 from quorate.webhooks.representation import show_url
 from tss.api.filters import DIRECTIONS

@@ -17,13 +17,14 @@ from quorate.cobo.models import Entry, Wallet, WalletAddress
 from quorate.cobo.networks.adapter import CoboAdapter
 from quorate.cobo.representation import WALLET_KIND, describe_output, describe_receipt, start_entry
 from quorate.cobo.responses import CoboAddress, CoboChain, CoboTokenBalance
-from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import AddressBalance, ChainCursor, Deposit, DepositState
 from quorate.deposits.representation import find_transfer, serialize_deposit
+from quorate.evm import addresses
+from quorate.evm.accounts import Sender, as_sender
+from quorate.evm.scanning.selectors import IS_HELD, followed_chains
+from quorate.evm.transfers import queue
+from quorate.evm.transfers.representation import find_delay
 from quorate.networks.reader import Rows
-from quorate.payments.evm import addresses, queue
-from quorate.payments.evm.accounts import Sender, as_sender
-from quorate.payments.evm.representation import find_delay
 from quorate.payments.models import Attempt, Transfer, WatchedAddress
 from vaults import policies
 from vaults.actors import Actor

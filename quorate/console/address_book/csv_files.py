@@ -8,7 +8,7 @@ from functools import partial
 from quorate.console.address_book.drafts import Draft
 from quorate.console.address_book.edits import RowIndex
 from quorate.console.address_book.tables import TIERS, CellError, ParseContext, Row, Table
-from quorate.payments.csv_reader import (
+from quorate.networks.files.csv_reader import (
     CsvFileError,
     CsvLayout,
     CsvRow,

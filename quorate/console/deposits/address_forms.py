@@ -19,9 +19,9 @@ from quorate.console.forms.base import MemberContext, as_form_errors, form_view
 from quorate.console.forms.networks import read_network
 from quorate.console.forms.typed_fields import ExternalIdField
 from quorate.console.vaults.vault_forms import require_vault_member
-from quorate.deposits.evm import rescans
+from quorate.evm import addresses
+from quorate.evm.scanning import rescans
 from quorate.payments.allocation import MAX_LABEL
-from quorate.payments.evm import addresses
 from quorate.payments.models import MAX_SKIPPED, WatchedAddress
 from vaults.errors import wrong_state
 from vaults.models import Vault

@@ -14,9 +14,9 @@ from quorate.console.forms.base import MemberContext, as_form_errors, form_view
 from quorate.console.forms.networks import read_network
 from quorate.console.forms.review import matches_review
 from quorate.console.vaults.vault_forms import require_vault_member
-from quorate.deposits.evm import rescans
-from quorate.deposits.evm.selectors import followed_chains
 from quorate.deposits.representation import serialize_rescan
+from quorate.evm.scanning import rescans
+from quorate.evm.scanning.selectors import followed_chains
 from vaults.models import Vault
 
 _SCOPE = "mpc_vault.update"

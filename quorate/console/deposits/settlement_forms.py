@@ -14,10 +14,10 @@ from quorate.console.forms.base import (
     require_member,
 )
 from quorate.console.vaults.vault_forms import require_vault_member
-from quorate.deposits.evm import settlement
-from quorate.deposits.evm.selectors import ListedBalances
 from quorate.deposits.models import AddressBalance, AssetAtAddress, Deposit
 from quorate.deposits.representation import format_signed
+from quorate.evm.scanning import settlement
+from quorate.evm.scanning.selectors import ListedBalances
 
 
 class DepositSettlementForm(forms.Form):

@@ -16,13 +16,13 @@ from quorate.console.payments.pay_form import first_senders
 from quorate.console.requests.sign_forms import PaymentForm
 from quorate.console.templatetags.quorate import neutral
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
-from quorate.deposits.evm.selectors import followed_chains
-from quorate.deposits.evm.sweep_senders import find_senders, load_holdings, select_holdings, sort_holdings
 from quorate.deposits.models import AddressBalance
 from quorate.evm.reader import coin_symbol
-from quorate.payments.evm import queue
-from quorate.payments.evm.representation import serialize_sweep
-from quorate.payments.evm.sweeps.creation import create_sweep, plan_sweep
+from quorate.evm.scanning.selectors import followed_chains
+from quorate.evm.sweeps.creation import create_sweep, plan_sweep
+from quorate.evm.sweeps.sweep_senders import find_senders, load_holdings, select_holdings, sort_holdings
+from quorate.evm.transfers import queue
+from quorate.evm.transfers.representation import serialize_sweep
 from quorate.payments.models import Sweep, WatchedAddress
 from vaults import policies
 from vaults.errors import as_api_errors

@@ -16,7 +16,7 @@ from django.http import HttpResponse, HttpResponseBase, StreamingHttpResponse
 from django.utils.http import content_disposition_header
 from django.utils.text import slugify
 
-from quorate.payments.csv_reader import mark_inner_formulas
+from quorate.networks.files.csv_reader import mark_inner_formulas
 from vaults.models import Organisation, Vault
 
 # A spreadsheet evaluates a cell that starts with one of these characters, or with a full-width form.

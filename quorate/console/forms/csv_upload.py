@@ -5,7 +5,7 @@ from typing import Any
 
 from django import forms
 
-from quorate.payments.csv_reader import CsvFileError, UnknownColumnsError, decode_csv
+from quorate.networks.files.csv_reader import CsvFileError, UnknownColumnsError, decode_csv
 
 
 class RowsField(forms.CharField):

@@ -4,7 +4,7 @@ from django.http import Http404, HttpRequest
 
 from quorate.bitcoin.naming import NETWORK_NAMES
 from quorate.bitcoin.provider import configured_networks
-from quorate.payments.evm.provider import configured_chains
+from quorate.evm.provider import configured_chains
 
 
 def read_network(request: HttpRequest) -> str:

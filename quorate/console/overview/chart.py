@@ -10,7 +10,7 @@ from django.utils import timezone
 from chains.amounts import MAX_DECIMALS
 from quorate.console.overview.prices import DAYS, Prices
 from quorate.networks.amounts import MINUS, format_value, shorten
-from quorate.networks.daily_series import Day, load_daily_series
+from quorate.networks.statements.daily_series import Day, load_daily_series
 from vaults.models import Vault
 
 # No symbol contains a space, so this choice cannot be an asset.

@@ -25,7 +25,7 @@ from quorate.console.forms.networks import list_networks
 from quorate.console.forms.typed_fields import AmountField, RecipientField, parse_linked_amount
 from quorate.console.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.console.requests.sign_forms import PaymentForm
-from quorate.payments.payout_rows import blame_column
+from quorate.networks.files.payout_rows import blame_column
 from quorate.payments.recipients import RecipientDirectory
 from tss.models import TssRequest
 from vaults import policies

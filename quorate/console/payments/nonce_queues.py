@@ -18,8 +18,8 @@ from quorate.console.payments.fee_bump_forms import require_transfer
 from quorate.console.permissions import Viewer
 from quorate.console.requests.request_actions import preview_or_submit
 from quorate.evm import queues
-from quorate.payments.evm import replacement
-from quorate.payments.evm.preparation import PreparedTransfers
+from quorate.evm.transfers import replacement
+from quorate.evm.transfers.preparation import PreparedTransfers
 from quorate.payments.models import Account, Transfer, TransferState
 from tss.models import TssRequest
 from vaults.errors import wrong_state

@@ -24,15 +24,16 @@ from quorate.console.payments.bitcoin_transfer_form import BitcoinPaymentForm, p
 from quorate.console.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.console.requests.sign_forms import PaymentForm
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
-from quorate.payments.evm import accounts, queue, services
-from quorate.payments.evm.gas import resolve_gas_index
-from quorate.payments.evm.preparation import (
+from quorate.evm import accounts
+from quorate.evm.provider import configured_chains, has_provider
+from quorate.evm.transfers import queue, services
+from quorate.evm.transfers.gas import resolve_gas_index
+from quorate.evm.transfers.preparation import (
     PreparedTransfers,
     TransferOrder,
     describe_payment,
     prepare_transfers,
 )
-from quorate.payments.evm.provider import configured_chains, has_provider
 from quorate.payments.models import Transfer
 from quorate.payments.recipients import RecipientDirectory
 from tss.models import TssRequest

@@ -29,13 +29,13 @@ from quorate.console.payments.pay_form import (
 )
 from quorate.console.requests.request_actions import RequestForm, redirect_to_earlier
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
+from quorate.evm.payout_csv import MAX_FILE_SIZE, PayoutRow, parse_payouts
+from quorate.evm.transfers.preparation import MAX_ROWS, describe_payment
+from quorate.networks.files.payout_rows import describe_identical_rows
 from quorate.payments import external_ids
 from quorate.payments.errors import RowError
-from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, PayoutRow, parse_payouts
-from quorate.payments.evm.preparation import MAX_ROWS, describe_payment
 from quorate.payments.models import UNPAID_STATES, Attempt, BaseTransfer, Transfer, TransferState
 from quorate.payments.payout_repeats import Repeat, check_file_id, find_repeats
-from quorate.payments.payout_rows import describe_identical_rows
 from quorate.payments.resubmission import MAX_RETRIES, IdHistory, list_family, may_pay, trace_ids
 from quorate.restore.state import require_not_restored
 from tss.models import TssRequest

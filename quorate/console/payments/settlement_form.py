@@ -8,7 +8,7 @@ from quorate.console.forms.base import as_form_errors, check_recent_login, form_
 from quorate.console.payments import transfer_details
 from quorate.console.payments.transfer_pages import get_transfer_or_404
 from quorate.console.permissions import get_viewer
-from quorate.payments.evm.settlement import settle_transfer
+from quorate.evm.transfers.settlement import settle_transfer
 from quorate.payments.models import Transfer
 from vaults import policies
 

@@ -11,7 +11,7 @@ from django.urls import reverse
 from quorate.console.forms.base import as_form_errors, form_view, require_member
 from quorate.console.forms.csv_upload import CsvUploadForm, RowsField
 from quorate.deposits.models import Rate
-from quorate.deposits.statements import rates
+from quorate.networks.statements import rates
 from vaults.errors import as_api_errors
 
 _LISTED_RATES = 31

@@ -19,8 +19,8 @@ from quorate.console.forms.base import as_form_errors
 from quorate.console.forms.date_range import StrictDateRangeForm, TimeZoneField
 from quorate.console.payments.transfer_details import find_own_addresses
 from quorate.deposits.representation import format_signed
-from quorate.deposits.statements.rates import parse_currency
-from quorate.networks.statement import Report, list_sources, snapshot
+from quorate.networks.statements.rates import parse_currency
+from quorate.networks.statements.statement import Report, list_sources, snapshot
 from vaults import policies
 from vaults.errors import as_api_errors
 from vaults.models import Vault

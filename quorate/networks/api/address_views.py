@@ -2,8 +2,8 @@
 
 from quorate.networks.api import adapter
 from quorate.networks.api.adapter import on_all_networks
+from quorate.networks.api.schemas import ADDRESS, NEW_ADDRESS
 from quorate.payments import responses
-from quorate.payments.api.schemas import ADDRESS, NEW_ADDRESS
 from tss.api.addresses import AddressListView
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import TEXT, ApiOperation, QueryParameter

@@ -6,12 +6,16 @@ from django.db import transaction
 from django.db.models import Q
 
 from quorate.deposits import responses
-from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS, NEW_RESCAN, RESCAN_TO_CANCEL
 from quorate.deposits.models import DepositState
-from quorate.networks.api import adapter
+from quorate.networks.api import adapter, query
 from quorate.networks.api.adapter import on_all_networks
-from quorate.payments.api import query
-from quorate.payments.api.schemas import CHAIN_ID
+from quorate.networks.api.deposit_schemas import (
+    BALANCE_PARAMETERS,
+    DEPOSIT_PARAMETERS,
+    NEW_RESCAN,
+    RESCAN_TO_CANCEL,
+)
+from quorate.networks.api.schemas import CHAIN_ID
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total

@@ -4,16 +4,16 @@ import re
 from datetime import datetime, timedelta
 from itertools import islice
 
-from quorate.deposits.api.schemas import (
+from quorate.networks.api.deposit_schemas import (
     MAX_MOVEMENTS,
     MOVEMENT_PARAMETERS,
     NEW_RATES,
     RATE_DELETION,
     STATEMENT_PARAMETERS,
 )
-from quorate.deposits.statements import rates, responses
-from quorate.networks.statement import Report, snapshot
-from quorate.payments.api.query import parse_chain_id
+from quorate.networks.api.query import parse_chain_id
+from quorate.networks.statements import rates, responses
+from quorate.networks.statements.statement import Report, snapshot
 from tss.api.filters import parse_time
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.declared import Body

@@ -6,11 +6,9 @@ from typing import Any
 
 from django.http import HttpRequest
 
-from quorate.networks.api import adapter
+from quorate.networks.api import adapter, query
 from quorate.networks.api.adapter import on_all_networks
-from quorate.payments import lifecycle, responses
-from quorate.payments.api import query
-from quorate.payments.api.schemas import (
+from quorate.networks.api.schemas import (
     ADDRESS,
     CHAIN_ID,
     FROM_INDEX_PARAMETER,
@@ -20,6 +18,7 @@ from quorate.payments.api.schemas import (
     NEW_TRANSFER,
     REPLACEMENT,
 )
+from quorate.payments import lifecycle, responses
 from quorate.payments.drivers import get_driver
 from quorate.payments.models import BaseTransfer, TransferState
 from quorate.restore.state import refusals_postponed

@@ -9,7 +9,7 @@ from embit.transaction import Transaction, TransactionInput, TransactionOutput
 
 from quorate.bitcoin import provider
 from quorate.bitcoin.models import BitcoinAttempt
-from quorate.payments.failover import NotAllowed
+from quorate.networks.providers.failover import NotAllowed
 from tests.bitcoin_nodes import _FAUCET, _OP_TRUE, Knots, start_node
 from tests.quorate.bitcoin.conftest import Bitcoin
 from tests.quorate.restore.conftest import site  # noqa: F401

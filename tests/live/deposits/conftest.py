@@ -7,9 +7,9 @@ import httpx2
 import pytest
 from django.conf import settings
 
-from quorate.deposits.evm import leased_chain, retries
-from quorate.deposits.evm.reading import balances
-from quorate.payments import failover
+from quorate.evm.scanning import leased_chain, retries
+from quorate.evm.scanning.reading import balances
+from quorate.networks.providers import failover
 from quorate.payments.models import AddressCounter
 from tests.live.deposits.exchange import CONFIRMATIONS, CUSTOMER, UNLISTED_TOKEN, Exchange
 from tests.live.differential.anvil import anvil, deploy_source

@@ -9,9 +9,8 @@ import urllib3
 
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
-from quorate.deposits import metrics
-from quorate.deposits.evm import worker
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow, TraceGap, VaultScan
+from quorate.evm.scanning import metrics, worker
 from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call
 from tests.quorate.payments.fake_chain import TOKEN, RpcFailure

@@ -4,8 +4,8 @@ import httpx2
 import pytest
 from django.conf import settings
 
-from quorate.deposits.evm.reading import networks
-from quorate.payments import failover, pacing
+from quorate.evm.scanning.reading import networks
+from quorate.networks.providers import failover, pacing
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail
 from tests.quorate.payments.fake_chain import ETHER, TOKEN, transfer_log
 

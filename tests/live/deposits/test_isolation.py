@@ -7,10 +7,10 @@ import pytest
 from django.conf import settings
 
 from foundation.runtime import db_clock
-from quorate.deposits.evm import differences, leased_chain, search
-from quorate.deposits.evm.reading import log_ranges
 from quorate.deposits.models import BalanceReading, ChainCursor
-from quorate.payments import failover
+from quorate.evm.scanning import differences, leased_chain, search
+from quorate.evm.scanning.reading import log_ranges
+from quorate.networks.providers import failover
 from quorate.payments.models import WatchedAddress
 from tests.live.deposits.exchange import TRACE_METHODS, UNLISTED_TOKEN, fail, found, hide_logs
 from tests.quorate.payments.fake_chain import ETHER, TOKEN

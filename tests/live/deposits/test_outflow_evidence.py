@@ -3,11 +3,11 @@
 import pytest
 
 from chains.decoders import rlp
-from quorate.deposits.evm.reading import networks
-from quorate.deposits.evm.reading.blocks import read_transactions
-from quorate.deposits.evm.reading.logs import LogReader
-from quorate.deposits.evm.reading.receipt_root import encode_receipt, matches_root
-from quorate.payments.evm.provider import RpcProvider
+from quorate.evm.provider import RpcProvider
+from quorate.evm.scanning.reading import networks
+from quorate.evm.scanning.reading.blocks import read_transactions
+from quorate.evm.scanning.reading.logs import LogReader
+from quorate.evm.scanning.reading.receipt_root import encode_receipt, matches_root
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN
 from tests.live.differential.anvil import anvil
 from tests.quorate.payments.conftest import BOOK

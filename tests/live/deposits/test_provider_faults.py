@@ -3,8 +3,8 @@
 import pytest
 from django.conf import settings
 
-from quorate.payments import failover, pacing
-from quorate.payments.evm import provider
+from quorate.evm import provider
+from quorate.networks.providers import failover, pacing
 from tests.live.deposits.exchange import CONFIRMATIONS, TRACE_METHODS, fail
 from tests.quorate.payments.fake_chain import ETHER
 

@@ -8,10 +8,10 @@ from django.core.management import CommandError, call_command
 from django.db.models import F
 from django.utils import timezone
 
-from quorate.deposits.evm import balance_check, rescans, scanner
-from quorate.deposits.evm.leased_chain import LeasedChain
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
-from quorate.payments.evm import accounts, addresses
+from quorate.evm import accounts, addresses
+from quorate.evm.scanning import balance_check, rescans, scanner
+from quorate.evm.scanning.leased_chain import LeasedChain
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN
 from tests.quorate.payments.conftest import BOOK
 from tests.quorate.payments.fake_chain import ETHER, TOKEN

@@ -7,12 +7,12 @@ from django.conf import settings
 from django.db.models import F
 
 from foundation.runtime import db_clock
-from quorate.deposits.evm import balance_check, search, settlement
-from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import AddressBalance, BalanceReading, ChainCursor
-from quorate.payments import pacing
-from quorate.payments.evm import addresses
-from quorate.payments.evm.provider import RpcProvider
+from quorate.evm import addresses
+from quorate.evm.provider import RpcProvider
+from quorate.evm.scanning import balance_check, search, settlement
+from quorate.evm.scanning.reading import balances
+from quorate.networks.providers import pacing
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail, found, hide_logs
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.tss.request_helpers import create_member

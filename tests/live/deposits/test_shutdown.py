@@ -5,8 +5,8 @@ from itertools import count
 
 import pytest
 
-from quorate.deposits.evm import leased_chain
 from quorate.deposits.models import ChainCursor, TraceGap
+from quorate.evm.scanning import leased_chain
 from tests.quorate.payments.fake_chain import ETHER
 
 WALLET = f"0x{'a1' * 20}"

@@ -3,10 +3,9 @@
 import pytest
 
 from foundation.runtime import db_clock
-from quorate.deposits.evm import rescans
 from quorate.deposits.models import BalanceReading, DayTotals, Outflow, VaultScan
-from quorate.deposits.statements import upkeep
-from quorate.payments.evm import accounts
+from quorate.evm import accounts
+from quorate.evm.scanning import rescans, upkeep
 from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call
 from tests.live.deposits.exchange import CUSTOMER, fail

@@ -3,8 +3,8 @@
 import pytest
 from django.conf import settings
 
-from quorate.payments.evm import gas_cap
-from quorate.payments.evm.provider import RpcProvider
+from quorate.evm.provider import RpcProvider
+from quorate.evm.transfers import gas_cap
 from tests.live.differential.anvil import anvil
 
 GAS = 20_000_000

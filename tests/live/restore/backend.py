@@ -3,7 +3,7 @@
 import itertools
 from dataclasses import dataclass
 
-from quorate.payments.evm import accounts
+from quorate.evm import accounts
 from tests.live.restore.books import REFUNDED, CoboBooks, NativeBooks
 from tests.live.restore.chain import Movement
 from tests.live.restore.installation import OWN_ADDRESSES

@@ -26,13 +26,13 @@ from quorate.bitcoin.models import BitcoinAttempt, NetworkCursor
 from quorate.bitcoin.tasks import follow_networks
 from quorate.cobo.models import Order
 from quorate.cobo.tasks import advance_orders
-from quorate.deposits import tasks as deposit_tasks  # noqa: F401 (It adds the scan to `poll_due_chains`.)
-from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow
-from quorate.payments.evm.sweeps import worker as sweep_worker
+from quorate.evm import tasks as evm_tasks  # noqa: F401 (It adds its jobs to `poll_due_chains`.)
+from quorate.evm.scanning.reading import balances
+from quorate.evm.sweeps import worker as sweep_worker
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
-from quorate.payments.tasks import poll_due_chains
 from quorate.restore import access, guard
+from quorate.restore.tasks import poll_due_chains
 from quorate.webhooks.representation import event_fields
 from signers.checks.governance import seen_policies
 from signers.store.tables.requests import ASK

@@ -9,7 +9,7 @@ from enum import IntEnum
 
 from django.utils import timezone
 
-from quorate.payments.evm.addresses import FIRST_INDEX
+from quorate.evm.addresses import FIRST_INDEX
 from quorate.payments.models import Sweep
 from quorate.restore.state import is_restored
 from tests.live.restore import oracle

@@ -16,7 +16,7 @@ from chains.bitcoin.key_finder import P2WPKH
 from foundation.events.models import OutboxEvent
 from quorate.bitcoin import accounts, addresses, worker
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer, NetworkCursor
-from quorate.payments import failover
+from quorate.networks.providers import failover
 from tests.quorate.bitcoin.simulated_node import SimulatedNode, read_transactions
 from tests.quorate.payments.conftest import pipeline  # noqa: F401
 

@@ -13,7 +13,7 @@ from quorate.bitcoin import metrics
 from quorate.bitcoin.models import ScannedBlock
 from quorate.bitcoin.scanning import deep_reorgs
 from quorate.bitcoin.statement import BitcoinSource
-from quorate.payments import failover
+from quorate.networks.providers import failover
 from tests.bitcoin_nodes import RpcError
 from tests.quorate.bitcoin.conftest import BTC, NETWORK
 

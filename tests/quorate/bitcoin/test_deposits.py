@@ -27,7 +27,7 @@ from quorate.bitcoin.models import (
     NetworkCursor,
 )
 from quorate.bitcoin.scanning import scanner
-from quorate.payments import failover
+from quorate.networks.providers import failover
 from quorate.payments.models import RestoreCause
 from quorate.restore import guard, state
 from tests.bitcoin_nodes import RpcError

@@ -8,7 +8,7 @@ from django.utils import timezone
 from quorate.bitcoin import provider
 from quorate.bitcoin.models import BitcoinAttempt
 from quorate.bitcoin.transfers.restore import explain_unknown_spends
-from quorate.payments import failover
+from quorate.networks.providers import failover
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import VaultRestore
 from tests.quorate.bitcoin.conftest import NETWORK

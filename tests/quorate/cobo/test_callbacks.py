@@ -131,7 +131,7 @@ def test_an_outage_and_a_crash_after_the_approval_lose_and_double_nothing(backen
     with patch.object(pipeline.chain, "intercept", lambda *_: httpx2.Response(503)):
         backend.work()
     with (
-        patch("quorate.payments.evm.services.wake_account", side_effect=MemoryError),
+        patch("quorate.evm.transfers.services.wake_account", side_effect=MemoryError),
         pytest.raises(MemoryError),
     ):
         backend.work()

@@ -3,10 +3,11 @@
 import pytest
 
 from foundation.events.models import OutboxEvent
-from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import Deposit
 from quorate.deposits.representation import serialize_deposits
-from quorate.payments.evm import addresses, gas
+from quorate.evm import addresses
+from quorate.evm.scanning.reading.blocks import Movement
+from quorate.evm.transfers import gas
 from quorate.payments.models import Transfer
 from tests.quorate.cobo.backend import adopt
 from tests.quorate.deposits.recorded import deposit, record_block

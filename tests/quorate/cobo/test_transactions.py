@@ -10,8 +10,8 @@ from foundation.events.models import OutboxEvent
 from mpc.message_hash import hash_message
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.orders import find_earlier
-from quorate.deposits.evm.settlement import settle_deposit
 from quorate.deposits.models import ChainCursor
+from quorate.evm.scanning.settlement import settle_deposit
 from quorate.payments.models import Transfer
 from tests.quorate.cobo.backend import KINDS, succeeded
 from tests.quorate.deposits.recorded import allocate, deposit, record_block

@@ -6,7 +6,7 @@ from django.core.management import CommandError, call_command
 from foundation.events.models import Delivery
 from quorate.cobo.models import Order
 from quorate.deposits.models import Deposit
-from quorate.payments.evm import addresses
+from quorate.evm import addresses
 from quorate.payments.models import Transfer
 from tests.quorate.cobo.backend import KINDS, adopt, succeeded
 from tests.quorate.deposits.recorded import allocate, deposit

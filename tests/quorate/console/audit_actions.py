@@ -36,7 +36,7 @@ COMPUTED = {
         f"share_set.{state}" for state in share_set_statement.STATES
     },
     ("tss/restore/confirmations.py", "_UPLOADED_EVENT"): {"shown_as_past"},
-    ("quorate/payments/evm/tracking/outcomes.py", "kind"): {"mined", "failed"},
+    ("quorate/evm/transfers/tracking/outcomes.py", "kind"): {"mined", "failed"},
 }
 # This is the default of `change_transfer`.
 DEFAULTS = {"transfer.updated"}

@@ -11,9 +11,9 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from quorate.emails import approver_emails
-from quorate.payments.evm.accounts import find_sender, sender_of
-from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
-from quorate.payments.evm.services import create_sign_request, create_transfers
+from quorate.evm.accounts import find_sender, sender_of
+from quorate.evm.transfers.preparation import TransferOrder, prepare_transfers
+from quorate.evm.transfers.services import create_sign_request, create_transfers
 from tests.due_jobs import list_due
 from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans
 from tests.quorate.console.browsing import OF_A_REQUEST, OF_A_VAULT, PLAIN, TABS, read_page

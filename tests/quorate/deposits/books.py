@@ -6,15 +6,15 @@ from datetime import UTC, datetime
 
 from django.db import transaction
 
-from quorate.deposits.evm.matching import Matcher
-from quorate.deposits.evm.reading.blocks import BlockContents, Movement
-from quorate.deposits.evm.reading.networks import get_rules
-from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
-from quorate.deposits.statements import upkeep
-from quorate.networks.statement import Report
-from quorate.payments.evm.provider import Block
-from quorate.payments.evm.receipts import Receipt
+from quorate.evm.provider import Block
+from quorate.evm.scanning import upkeep
+from quorate.evm.scanning.matching import Matcher
+from quorate.evm.scanning.reading.blocks import BlockContents, Movement
+from quorate.evm.scanning.reading.networks import get_rules
+from quorate.evm.scanning.recording import Recorder
+from quorate.evm.transfers.receipts import Receipt
+from quorate.networks.statements.statement import Report
 from quorate.payments.models import WatchedAddress
 from tests.quorate.deposits.recorded import SENDER
 from tests.quorate.deposits.rows import block_hash

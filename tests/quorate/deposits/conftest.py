@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.payments.evm import addresses
+from quorate.evm import addresses
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.deposits.rows import Rows
 from tests.quorate.payments.conftest import pipeline

@@ -3,8 +3,8 @@
 from django.db import connection
 
 from quorate.deposits.models import AddressBalance, DayTotals, VaultScan
-from quorate.deposits.statements.upkeep import sum_days
-from quorate.payments.evm import balance_cache
+from quorate.evm import balance_cache
+from quorate.evm.scanning.upkeep import sum_days
 from quorate.search.index import index_next_requests
 from tests.foundation.db.query_plans import analyse, copy_row
 from tests.quorate.deposits.recorded import allocate, deposit

@@ -9,14 +9,14 @@ from django.db import transaction
 from django.utils import timezone
 from django.utils.html import strip_tags
 
-from quorate.deposits.evm.holding import Holding
-from quorate.deposits.evm.matching import Matcher
-from quorate.deposits.evm.poisoning import mark_lookalikes
-from quorate.deposits.evm.reading.blocks import BlockContents, Movement
-from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import BalanceReading, Deposit
-from quorate.payments.evm import addresses
-from quorate.payments.evm.provider import Block
+from quorate.evm import addresses
+from quorate.evm.provider import Block
+from quorate.evm.scanning.holding import Holding
+from quorate.evm.scanning.matching import Matcher
+from quorate.evm.scanning.poisoning import mark_lookalikes
+from quorate.evm.scanning.reading.blocks import BlockContents, Movement
+from quorate.evm.scanning.recording import Recorder
 from tests.quorate.payments.fake_chain import TOKEN
 from tests.tss.simulation import SYSTEM
 from vaults.models import RootKey, Vault

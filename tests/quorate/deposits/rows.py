@@ -6,10 +6,10 @@ from dataclasses import replace
 from django.utils import timezone
 
 from foundation.events.models import OutboxEvent
-from quorate.deposits.evm.holding import Holding
 from quorate.deposits.models import AddressBalance, Adjustment, BalanceReading, ChainCursor, Deposit, Outflow
-from quorate.payments.evm.provider import Block
-from quorate.payments.evm.queue import COIN
+from quorate.evm.provider import Block
+from quorate.evm.scanning.holding import Holding
+from quorate.evm.transfers.queue import COIN
 from quorate.payments.models import RestoreCause, WatchedAddress
 from quorate.restore import state
 from vaults.models import Organisation, Vault

@@ -3,8 +3,8 @@
 import secrets
 
 from foundation.runtime import db_clock
-from quorate.payments.evm import accounts
-from quorate.payments.evm.sweeps import worker
+from quorate.evm import accounts
+from quorate.evm.sweeps import worker
 from quorate.payments.models import Sweep
 from tests.quorate.deposits.recorded import SENDER, allocate, deposit
 from tests.quorate.payments.fake_chain import ETHER

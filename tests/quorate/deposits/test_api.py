@@ -11,13 +11,12 @@ from django.utils import timezone
 
 from foundation.events.models import OutboxEvent
 from quorate.console.deposits import rescan_forms
-from quorate.deposits import metrics
-from quorate.deposits.evm import worker
-from quorate.deposits.evm.matching import deposit_id
-from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
-from quorate.payments.evm import accounts, addresses
-from quorate.payments.evm.provider import RpcProvider
+from quorate.evm import accounts, addresses
+from quorate.evm.provider import RpcProvider
+from quorate.evm.scanning import metrics, worker
+from quorate.evm.scanning.matching import deposit_id
+from quorate.evm.scanning.reading.blocks import Movement
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, deposit, imitate, record_block
 from tests.quorate.payments.conftest import BOOK, RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN

@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from quorate.deposits.evm.changes import DepositChanges
-from quorate.deposits.evm.confirmation import hold_unreadable, judge_deposits, reread_skipped
-from quorate.payments.evm.queue import COIN
+from quorate.evm.scanning.changes import DepositChanges
+from quorate.evm.scanning.confirmation import hold_unreadable, judge_deposits, reread_skipped
+from quorate.evm.transfers.queue import COIN
 from tests.quorate.deposits.rows import CHAIN, OTHER_CHAIN, events, outcomes, stored
 from tests.quorate.payments.fake_chain import TOKEN
 

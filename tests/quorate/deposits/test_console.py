@@ -13,10 +13,10 @@ from playwright.sync_api import expect
 
 from quorate.console.deposits import watched_addresses
 from quorate.console.payments import payment_history, vault_balances
-from quorate.deposits.evm import worker
-from quorate.deposits.evm.ledger import Ledger
 from quorate.deposits.models import Deposit
-from quorate.payments.evm import accounts, balance_cache
+from quorate.evm import accounts, balance_cache
+from quorate.evm.scanning import worker
+from quorate.evm.scanning.ledger import Ledger
 from quorate.payments.models import AddressCounter, Sweep, Transfer
 from tests.quorate.console.browsing import post_form
 from tests.quorate.console.live_server import serve

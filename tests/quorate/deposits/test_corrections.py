@@ -4,14 +4,14 @@ import pytest
 from django.conf import settings
 
 from foundation.runtime.leases import Lease
-from quorate.deposits.evm import scanner
-from quorate.deposits.evm.leased_chain import LeasedChain
-from quorate.deposits.evm.reading.blocks import BlockContents, Movement
-from quorate.deposits.evm.retries import Retry
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit
-from quorate.payments import failover
+from quorate.evm import provider
+from quorate.evm.scanning import scanner
+from quorate.evm.scanning.leased_chain import LeasedChain
+from quorate.evm.scanning.reading.blocks import BlockContents, Movement
+from quorate.evm.scanning.retries import Retry
+from quorate.networks.providers import failover
 from quorate.payments.errors import ProviderRefusal
-from quorate.payments.evm import provider
 from tests.provider_notes import forget_providers
 from tests.quorate.deposits.recorded import SENDER
 from tests.quorate.deposits.rows import CHAIN, block_hash, header, outcomes

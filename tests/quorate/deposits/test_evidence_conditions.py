@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorate.deposits.evm import evidence
+from quorate.evm.provider import RpcProvider
+from quorate.evm.scanning import evidence
 from quorate.payments.errors import ProviderUnavailable, RateLimited
-from quorate.payments.evm.provider import RpcProvider
 from tests.quorate.deposits.rows import CHAIN, ORPHANED, block_hash, header
 from tests.quorate.payments.fake_chain import TOKEN
 

@@ -6,13 +6,12 @@ from django.urls import reverse
 from chains.evm_networks import NETWORKS
 from foundation.audit.models import PendingEvent
 from foundation.events.models import OutboxEvent
-from quorate.deposits import metrics
-from quorate.deposits.evm import worker
-from quorate.deposits.evm.holding import Holding
-from quorate.deposits.evm.ledger import Ledger
-from quorate.deposits.evm.reading.networks import RULES
-from quorate.deposits.evm.settlement import settle_deposit
 from quorate.deposits.models import AddressBalance, Adjustment, ChainCursor, Deposit, TraceGap
+from quorate.evm.scanning import metrics, worker
+from quorate.evm.scanning.holding import Holding
+from quorate.evm.scanning.ledger import Ledger
+from quorate.evm.scanning.reading.networks import RULES
+from quorate.evm.scanning.settlement import settle_deposit
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text
 from vaults.actors import Actor
 from vaults.errors import ServiceError

@@ -6,8 +6,8 @@ from django.db import connection
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from quorate.deposits.evm import worker
-from quorate.deposits.evm.ledger import Ledger
+from quorate.evm.scanning import worker
+from quorate.evm.scanning.ledger import Ledger
 from tests.quorate.console.live_server import serve
 from tests.quorate.deposits.recorded import allocate, deposit
 from tests.services.browser import chromium, tab

@@ -9,12 +9,12 @@ from chains.addresses import evm_account
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
-from quorate.deposits.evm.matching import Matcher
-from quorate.deposits.evm.reading.blocks import BlockContents, Movement
-from quorate.deposits.evm.reading.networks import get_rules
-from quorate.deposits.evm.reading.signatures import verify_terms
-from quorate.payments.evm.queue import COIN
-from quorate.payments.evm.receipts import Receipt, parse_receipt
+from quorate.evm.scanning.matching import Matcher
+from quorate.evm.scanning.reading.blocks import BlockContents, Movement
+from quorate.evm.scanning.reading.networks import get_rules
+from quorate.evm.scanning.reading.signatures import verify_terms
+from quorate.evm.transfers.queue import COIN
+from quorate.evm.transfers.receipts import Receipt, parse_receipt
 from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call
 from tests.quorate.deposits.rows import block_hash, header

@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from quorate.deposits.evm import differences
-from quorate.deposits.evm.holding import Holding
 from quorate.deposits.models import BalanceReading
+from quorate.evm.scanning import differences
+from quorate.evm.scanning.holding import Holding
 from tests.quorate.deposits.recorded import allocate, deposit
 
 pytestmark = pytest.mark.paired

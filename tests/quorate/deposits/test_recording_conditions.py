@@ -3,11 +3,11 @@
 import pytest
 
 from quorate.deposits.changes import deposits_changed
-from quorate.deposits.evm.matching import Matcher
-from quorate.deposits.evm.reading.blocks import BlockContents
-from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import AddressBalance, BalanceReading, Outflow
-from quorate.payments.evm.queue import COIN
+from quorate.evm.scanning.matching import Matcher
+from quorate.evm.scanning.reading.blocks import BlockContents
+from quorate.evm.scanning.recording import Recorder
+from quorate.evm.transfers.queue import COIN
 from quorate.restore.detection import load_counter
 from tests.quorate.deposits.rows import CHAIN, ORPHANED, block_hash, events, header, outcomes, stored
 from tests.quorate.payments.fake_chain import TOKEN

@@ -9,12 +9,12 @@ from django.conf import settings
 from django.utils import timezone
 
 from foundation.runtime.leases import Lease
-from quorate.deposits.evm import rescans, scanner
-from quorate.deposits.evm.leased_chain import LeasedChain
-from quorate.deposits.evm.reading.blocks import BlockContents
 from quorate.deposits.models import ChainCursor, VaultScan
-from quorate.deposits.statements.evm import EvmSource
-from quorate.payments.evm.provider import RpcProvider
+from quorate.evm.provider import RpcProvider
+from quorate.evm.scanning import rescans, scanner
+from quorate.evm.scanning.leased_chain import LeasedChain
+from quorate.evm.scanning.reading.blocks import BlockContents
+from quorate.evm.statement import EvmSource
 from quorate.payments.models import RestoreCause, VaultRestore
 from tests.quorate.deposits.rows import CHAIN, block_hash, header
 from tests.tss.simulation import SYSTEM
@@ -156,7 +156,7 @@ def test_after_a_restore_no_rescan_is_cancelled_until_the_blocks_since_the_backu
 
     lose_addresses(scan)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("quorate.deposits.statements.evm.addresses.read_state", lambda _: Mock(problem=""))
+        patch.setattr("quorate.evm.statement.addresses.read_state", lambda _: Mock(problem=""))
         scan.start(15)
         with pytest.raises(ServiceError, match="a restore needs"):
             scan.cancel()

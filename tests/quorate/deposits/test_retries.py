@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from quorate.deposits.evm import retries
-from quorate.deposits.evm.reading.blocks import BlockContents
 from quorate.deposits.models import ChainCursor, TraceGap
+from quorate.evm.scanning import retries
+from quorate.evm.scanning.reading.blocks import BlockContents
 from tests.quorate.deposits.rows import CHAIN, header
 
 DAY = timedelta(days=1)

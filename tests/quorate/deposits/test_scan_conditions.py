@@ -9,15 +9,15 @@ from django.conf import settings
 from django.utils import timezone
 
 from foundation.runtime.leases import Lease
-from quorate.deposits.evm import balance_check, delegations, scanner, search, selection
-from quorate.deposits.evm.leased_chain import LeasedChain
-from quorate.deposits.evm.reading.blocks import BlockContents, Movement
-from quorate.deposits.evm.retries import Retry, add_gap
-from quorate.deposits.evm.selection import Selection
 from quorate.deposits.models import AddressBalance, BalanceReading, ChainCursor, TraceGap, VaultScan
+from quorate.evm.provider import RpcProvider
+from quorate.evm.scanning import balance_check, delegations, scanner, search, selection
+from quorate.evm.scanning.leased_chain import LeasedChain
+from quorate.evm.scanning.reading.blocks import BlockContents, Movement
+from quorate.evm.scanning.retries import Retry, add_gap
+from quorate.evm.scanning.selection import Selection
+from quorate.evm.transfers.queue import COIN
 from quorate.payments.errors import ProviderUnavailable, RateLimited
-from quorate.payments.evm.provider import RpcProvider
-from quorate.payments.evm.queue import COIN
 from quorate.payments.models import WatchedAddress
 from tests.quorate.deposits.rows import CHAIN, ORPHANED, OTHER_CHAIN, block_hash, events, header, stored
 from tests.quorate.payments.fake_chain import TOKEN

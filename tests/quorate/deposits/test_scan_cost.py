@@ -8,8 +8,8 @@ from django.urls import reverse
 from django.utils import timezone
 
 from config.environment import InvalidSetting, read_scan_modes
-from quorate.deposits.evm import usage, worker
 from quorate.deposits.models import ChainCursor
+from quorate.evm.scanning import usage, worker
 
 
 @pytest.mark.parametrize("is_new", [True, False])

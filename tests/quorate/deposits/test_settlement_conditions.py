@@ -7,8 +7,8 @@ import pytest
 from django.utils import timezone
 
 from foundation.audit.models import PendingEvent
-from quorate.deposits.evm.settlement import book_adjustment, settle_deposit
 from quorate.deposits.models import AddressBalance, ChainCursor, DayTotals, Deposit
+from quorate.evm.scanning.settlement import book_adjustment, settle_deposit
 from quorate.payments.errors import VaultRestored
 from tests.quorate.deposits.rows import CHAIN, events, outcomes, stored
 from vaults.actors import Actor

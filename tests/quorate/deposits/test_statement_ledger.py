@@ -7,14 +7,14 @@ import pytest
 from django.contrib.auth.models import User
 from django.core.management import call_command
 
-from quorate.deposits.evm import differences, settlement
-from quorate.deposits.evm.rescans import note_extension
 from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, Deposit, Outflow, VaultScan
-from quorate.deposits.statements import cached_source, evm, upkeep
-from quorate.deposits.statements.cached_source import LATEST
-from quorate.deposits.statements.evm import EvmSource
-from quorate.networks import daily_series
-from quorate.networks.statement import Report
+from quorate.evm import statement as evm
+from quorate.evm.scanning import differences, settlement, upkeep
+from quorate.evm.scanning.rescans import note_extension
+from quorate.evm.statement import EvmSource
+from quorate.networks.statements import cached_source, daily_series
+from quorate.networks.statements.cached_source import LATEST
+from quorate.networks.statements.statement import Report
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Transfer, WatchedAddress
 from tests.foundation.db.query_plans import analyse, copy_row, count_rows_read

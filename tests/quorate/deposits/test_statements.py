@@ -16,8 +16,8 @@ from django.utils import timezone
 from chains.addresses import evm_checksum_address
 from foundation.audit.sequencer import current_rows
 from quorate.deposits.models import Rate
-from quorate.deposits.statements.rates import parse_rates
-from quorate.payments.csv_reader import CsvFileError
+from quorate.networks.files.csv_reader import CsvFileError
+from quorate.networks.statements.rates import parse_rates
 from quorate.payments.models import Transfer
 from tests.quorate.console.browsing import words
 from tests.quorate.console.live_server import serve

@@ -9,10 +9,9 @@ from django.db import connection, transaction
 from django.db.models import F, QuerySet
 from django.utils import timezone
 
-from quorate.deposits.evm import sweep_senders
-from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import AddressBalance
-from quorate.payments.evm.sweeps import batches, creation, planning, worker
+from quorate.evm.scanning.reading.blocks import Movement
+from quorate.evm.sweeps import batches, creation, planning, sweep_senders, worker
 from quorate.payments.models import AddressCounter, Attempt, Sweep, Transfer, WatchedAddress
 from quorate.restore import access
 from tests.quorate.deposits.recorded import allocate, deposit, record_block

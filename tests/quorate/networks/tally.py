@@ -14,10 +14,10 @@ from django.test.utils import isolate_apps
 from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.decoders.effects import Asset, PaymentEffect
 from quorate.deposits.models import BaseDeposit
-from quorate.deposits.statements import source
 from quorate.networks import descriptions as shown
 from quorate.networks.api.adapter import ApiAdapter
 from quorate.networks.reader import Reader
+from quorate.networks.statements import source
 from quorate.payments import drivers
 from quorate.payments.models import BaseAttempt, BaseTransfer
 from tss.models import TssRequest

@@ -16,9 +16,9 @@ from product import ROOT
 from quickstart.processes import python_command
 from quorate.bitcoin.models import BitcoinDeposit
 from quorate.deposits.models import ChainCursor
+from quorate.evm import addresses
 from quorate.networks.reader import get_reader
 from quorate.payments.drivers import list_drivers
-from quorate.payments.evm import addresses
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, bitcoin, pipeline
 from tests.quorate.console.browsing import page, words
 from tests.quorate.console.payments.paying import exported, olga, work

@@ -13,9 +13,10 @@ from django.conf import settings
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
-from quorate.payments import failover, metrics
-from quorate.payments.evm import accounts
-from quorate.payments.evm.tracking import worker
+from quorate.evm import accounts
+from quorate.evm.transfers import metrics
+from quorate.evm.transfers.tracking import worker
+from quorate.networks.providers import failover
 from quorate.payments.models import Account, Attempt, Transfer
 from tests.fixture_cache import cached_setup
 from tests.provider_notes import forget_providers

@@ -7,9 +7,9 @@ import httpx2
 from django.conf import settings
 
 from quorate.bitcoin.provider import BitcoinProvider
-from quorate.payments import failover
-from quorate.payments.evm import accounts
-from quorate.payments.evm.provider import RpcProvider, parse_block
+from quorate.evm import accounts
+from quorate.evm.provider import RpcProvider, parse_block
+from quorate.networks.providers import failover
 from quorate.payments.models import Account
 from tests.quorate.bitcoin.conftest import NETWORK, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode

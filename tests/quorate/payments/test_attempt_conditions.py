@@ -4,13 +4,14 @@ import pytest
 from django.db import connection, transaction
 
 from foundation.events.models import OutboxEvent
+from quorate.evm import accounts
+from quorate.evm.provider import RpcProvider
+from quorate.evm.transfers import queue
+from quorate.evm.transfers.fees import MarketFees
+from quorate.evm.transfers.preparation import TransferOrder, _build_transaction
+from quorate.evm.transfers.tracking.broadcast import _send
+from quorate.evm.transfers.tracking.inclusion import _find_transaction
 from quorate.payments import attempts
-from quorate.payments.evm import accounts, queue
-from quorate.payments.evm.fees import MarketFees
-from quorate.payments.evm.preparation import TransferOrder, _build_transaction
-from quorate.payments.evm.provider import RpcProvider
-from quorate.payments.evm.tracking.broadcast import _send
-from quorate.payments.evm.tracking.inclusion import _find_transaction
 from quorate.payments.models import Account, AttemptState, Transfer
 from tests.quorate.payments.conftest import RECIPIENT
 from vaults.models import Group, GroupStatus, GroupType

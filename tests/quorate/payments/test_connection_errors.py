@@ -10,9 +10,9 @@ import pytest
 import trustme
 from django.conf import settings
 
-from quorate.payments import failover
+from quorate.evm.provider import RpcProvider
+from quorate.networks.providers import failover
 from quorate.payments.errors import ProviderUnavailable
-from quorate.payments.evm.provider import RpcProvider
 
 AUTHORITY = trustme.CA()
 

@@ -4,8 +4,9 @@ import pytest
 from django.conf import settings
 
 from chains.decoders.registry import decode_effects
-from quorate.payments.evm import accounts, replacement, services
-from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
+from quorate.evm import accounts
+from quorate.evm.transfers import replacement, services
+from quorate.evm.transfers.preparation import TransferOrder, prepare_transfers
 from quorate.payments.models import Attempt, Transfer
 from signers.checks.rules.spending_limits import SpendingLimits
 from tests.quorate.payments.conftest import RECIPIENT

@@ -6,11 +6,11 @@ import httpx2
 import pytest
 from django.db import connection
 
+from quorate.evm.transfers import queue, replacement
+from quorate.evm.transfers.driver import DRIVER
+from quorate.evm.transfers.services import _withdraw_gap_fillers
+from quorate.evm.transfers.tracking import gaps
 from quorate.payments.attempts import follow_requests
-from quorate.payments.evm import queue, replacement
-from quorate.payments.evm.driver import DRIVER
-from quorate.payments.evm.services import _withdraw_gap_fillers
-from quorate.payments.evm.tracking import gaps
 from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.payments import pacing
+from quorate.networks.providers import pacing
 
 
 def test_a_rate_limit_slows_the_requests_down_once_and_successes_restore_the_set_rate(monkeypatch):

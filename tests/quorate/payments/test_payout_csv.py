@@ -2,10 +2,10 @@
 
 import pytest
 
-from quorate.payments import csv_reader
-from quorate.payments.csv_reader import CsvFileError, decode_csv
-from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, parse_payouts
-from quorate.payments.evm.preparation import describe_payment
+from quorate.evm.payout_csv import MAX_FILE_SIZE, parse_payouts
+from quorate.evm.transfers.preparation import describe_payment
+from quorate.networks.files import csv_reader
+from quorate.networks.files.csv_reader import CsvFileError, decode_csv
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.quorate.payments.fake_chain import TOKEN
 

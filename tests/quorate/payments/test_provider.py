@@ -8,10 +8,10 @@ from django.conf import settings
 
 from config.environment import InvalidSetting, read_bitcoin_nodes, read_confirmations, read_rpc_providers
 from foundation.runtime.keyed_pool import KeyedPool
-from quorate.payments import endpoints, failover, pacing
+from quorate.evm.provider import RpcProvider, parse_quantity
+from quorate.evm.transfers.receipts import read_receipt
+from quorate.networks.providers import endpoints, failover, pacing
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
-from quorate.payments.evm.provider import RpcProvider, parse_quantity
-from quorate.payments.evm.receipts import read_receipt
 from tests.quorate.payments.fake_chain import FakeChain, RpcFailure
 
 

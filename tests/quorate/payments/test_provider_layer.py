@@ -10,7 +10,7 @@ from django.conf import settings
 from config.environment import read_rpc_providers
 from foundation.runtime.redis_client import redis_client
 from quorate.bitcoin import provider as bitcoin_provider
-from quorate.payments import endpoints, failover
+from quorate.networks.providers import endpoints, failover
 from quorate.payments.errors import ProviderUnavailable
 from quorate.setup import environment_file
 from tests.bitcoin_nodes import Btcd, Knots, start_node

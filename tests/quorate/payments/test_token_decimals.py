@@ -3,7 +3,7 @@
 import httpx2
 import pytest
 
-from quorate.payments.evm import replacement
+from quorate.evm.transfers import replacement
 from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import BOOK
 from tests.quorate.payments.fake_chain import RpcFailure

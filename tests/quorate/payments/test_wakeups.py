@@ -1,7 +1,7 @@
 """Wake-ups of the workers that track accounts."""
 
-from quorate.payments.evm import wakeups
-from quorate.payments.evm.tracking import worker
+from quorate.evm.transfers import wakeups
+from quorate.evm.transfers.tracking import worker
 from quorate.payments.models import Account
 
 

@@ -3,7 +3,7 @@
 import pytest
 from django.urls import reverse
 
-from quorate.payments.evm.addresses import state_first_free_index
+from quorate.evm.addresses import state_first_free_index
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.payments.conftest import read_gauge
 from tests.tss.request_helpers import create_member

@@ -6,7 +6,7 @@ import pytest
 from django.core.management import CommandError
 from django.utils import timezone
 
-from quorate.payments.evm import addresses
+from quorate.evm import addresses
 from quorate.payments.models import RestoreCause, VaultRestore
 from quorate.restore import access, guard, state
 from quorate.status import vault_health

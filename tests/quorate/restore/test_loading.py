@@ -16,7 +16,7 @@ from django.db import ProgrammingError, connection
 
 from foundation.events import event_feed, renumbering
 from quickstart.processes import ROOT
-from quorate.payments.evm import addresses
+from quorate.evm import addresses
 from quorate.payments.models import AccessCheck, AddressCounter, CommitCounter, VaultRestore
 from quorate.restore import access, detection, guard, loading, state
 from tests.quorate.restore.dumps import (

@@ -4,7 +4,7 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.urls import reverse
 
-from quorate.payments.evm import addresses
+from quorate.evm import addresses
 from quorate.restore import state
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.restore.dumps import manage

@@ -8,9 +8,9 @@ from django.conf import settings
 from django.utils import timezone
 
 from quorate.deposits.models import Outflow
+from quorate.evm import accounts
+from quorate.evm.transfers.restore.nonces import explain_unknown_nonces
 from quorate.payments.errors import ProviderUnavailable
-from quorate.payments.evm import accounts
-from quorate.payments.evm.restore.nonces import explain_unknown_nonces
 from quorate.payments.models import AddressCounter, VaultRestore
 from tests.quorate.payments.fake_chain import RpcFailure
 from wire.signing.transfer_request import EvmCall

@@ -14,8 +14,8 @@ from foundation.audit import throttle
 from foundation.db import run_batched
 from foundation.runtime.jobs import Job
 from quorate.payments.models import AccessCheck, AddressCounter, RestartWait, Transfer, VaultRestore
-from quorate.payments.tasks import poll_due_chains
 from quorate.restore import access, detection, guard, metrics, restarts, state
+from quorate.restore.tasks import poll_due_chains
 from signers.workflow.history import restore_upload
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.restore.dumps import lose_redis, manage

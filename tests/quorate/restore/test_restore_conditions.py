@@ -7,9 +7,9 @@ from uuid import uuid4
 import pytest
 from django.db import OperationalError
 
-from quorate.deposits.evm import lost_transfers
-from quorate.payments.evm.receipts import Receipt
-from quorate.payments.evm.tracking.evidence import Verdict, judge
+from quorate.evm.scanning import lost_transfers
+from quorate.evm.transfers.receipts import Receipt
+from quorate.evm.transfers.tracking.evidence import Verdict, judge
 from quorate.payments.models import ReportedRequest, RestoreCause, RestoreFinding, Transfer, VaultRestore
 from quorate.restore import ending, held, progress, rebuild, state
 from tests.due_jobs import run_due

@@ -13,8 +13,8 @@ from foundation.audit.models import AuditRow
 from foundation.events import event_feed
 from foundation.events.models import NodePresence, OutboxEvent
 from foundation.events.renumbering import FIRST_RENUMBERED
+from quorate.evm import addresses
 from quorate.payments.errors import VaultRestored
-from quorate.payments.evm import addresses
 from quorate.payments.models import VaultRestore
 from quorate.restore import detection, guard, state
 from quorate.webhooks.tasks import poll_due_deliveries

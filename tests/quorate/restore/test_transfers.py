@@ -5,13 +5,13 @@ from django.utils import timezone
 
 from quorate.cobo import callbacks
 from quorate.cobo.models import Callback
-from quorate.deposits.evm.changes import DepositChanges
-from quorate.deposits.evm.confirmation import judge_deposits
-from quorate.deposits.evm.holding import Holding
-from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import Deposit
+from quorate.evm import addresses
+from quorate.evm.scanning.changes import DepositChanges
+from quorate.evm.scanning.confirmation import judge_deposits
+from quorate.evm.scanning.holding import Holding
+from quorate.evm.scanning.reading.blocks import Movement
 from quorate.payments.errors import VaultRestored
-from quorate.payments.evm import addresses
 from quorate.payments.lifecycle import change_transfer
 from quorate.payments.models import Attempt, Transfer
 from quorate.rpc import rpc_keys

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from quorate.payments.evm.accounts import contract_address
+from quorate.evm.accounts import contract_address
 from quorate.payments.models import Transfer
 from quorate.rpc.models import Asked
 from tests.quorate.rpc.sample_payments import HIGH_FEES, OTHER, PAYMENT, PENDING, send

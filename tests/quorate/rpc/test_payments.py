@@ -14,9 +14,9 @@ from django.utils import timezone
 from chains.decoders import rlp
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
+from quorate.evm import accounts
+from quorate.evm.transfers.driver import DRIVER
 from quorate.payments.attempts import follow_requests
-from quorate.payments.evm import accounts
-from quorate.payments.evm.driver import DRIVER
 from quorate.payments.models import Account, Attempt, Transfer
 from quorate.rpc import deduplication
 from quorate.rpc.models import Asked

@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from quorate.bitcoin.models import BitcoinAddress
 from quorate.dashboard import metrics
-from quorate.payments.evm import accounts, addresses
+from quorate.evm import accounts, addresses
 from quorate.payments.models import BalanceSnapshot, RestoreCause, VaultRestore
 from quorate.rpc import rpc_keys
 from quorate.status import vault_health

@@ -5,11 +5,11 @@ from datetime import timedelta
 
 from django.utils import timezone
 
-from quorate.deposits.evm import worker as deposit_worker
-from quorate.deposits.evm.holding import Holding
-from quorate.deposits.evm.ledger import Ledger
-from quorate.deposits.evm.settlement import book_adjustment, settle_deposit
 from quorate.deposits.models import AddressBalance, ChainCursor
+from quorate.evm.scanning import worker as deposit_worker
+from quorate.evm.scanning.holding import Holding
+from quorate.evm.scanning.ledger import Ledger
+from quorate.evm.scanning.settlement import book_adjustment, settle_deposit
 from quorate.waas import embedded_issuer
 from quorate.waas.models import ShareSet
 from quorate.waas.services import environments

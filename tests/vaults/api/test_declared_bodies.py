@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.bitcoin.api.schemas import BODIES
-from quorate.payments.api.schemas import NEW_SWEEP, NEW_TRANSFER
+from quorate.networks.api.schemas import NEW_SWEEP, NEW_TRANSFER
 from vaults.api.body import RequestBody
 from vaults.api.declared import Body, Component, Parsed, find_components
 from vaults.api.operations import BOOLEAN, TEXT, array, body_object, strict_object

@@ -16,7 +16,7 @@ from quorate.console.address_book.presets import PRESETS
 from quorate.console.address_book.tables import RECIPIENTS, TIERS, TOKENS, ParseContext
 from quorate.console.exports.csv_writer import csv_response
 from quorate.dashboard.models import PolicyDraft
-from quorate.payments.csv_reader import CsvFileError, decode_csv
+from quorate.networks.files.csv_reader import CsvFileError, decode_csv
 from tests.chains.library_transactions import SOLANA
 from tests.chains.sample_addresses import SEGWIT
 from tests.quorate.console.address_book.book_pages import USDC, address

@@ -8,12 +8,12 @@ from django.utils import timezone
 from foundation.events import outbox
 from foundation.events.models import WebhookEndpoint
 from quorate.console import urls as form_urls
-from quorate.deposits.evm.holding import Holding
 from quorate.deposits.models import AddressBalance, ChainCursor
-from quorate.payments.evm import addresses
-from quorate.payments.evm.accounts import find_sender
-from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
-from quorate.payments.evm.services import create_transfers
+from quorate.evm import addresses
+from quorate.evm.accounts import find_sender
+from quorate.evm.scanning.holding import Holding
+from quorate.evm.transfers.preparation import TransferOrder, prepare_transfers
+from quorate.evm.transfers.services import create_transfers
 from quorate.rpc.rpc_keys import create_key
 from tests.quorate.deposits.recorded import deposit
 from tests.quorate.deposits.sweeping import create_finished_sweep

@@ -17,10 +17,10 @@ from foundation.events.models import Delivery
 from quorate.accounts.services import invitations
 from quorate.console import urls
 from quorate.console.address_book.presets import PRESETS
-from quorate.deposits.evm import rescans, worker
-from quorate.deposits.evm.ledger import Ledger
 from quorate.deposits.models import AddressBalance, ChainCursor, Rate, VaultScan
-from quorate.payments.evm import addresses
+from quorate.evm import addresses
+from quorate.evm.scanning import rescans, worker
+from quorate.evm.scanning.ledger import Ledger
 from quorate.rpc.rpc_keys import create_key
 from quorate.vault_setup import archiving, key_plans
 from quorate.webhooks.services import create_endpoint, update_endpoint

@@ -11,8 +11,8 @@ from embit.psbt import PSBT
 from chains.decoders.ethereum import EvmTransaction
 from foundation.runtime.jobs import Job
 from mpc.xpub import ExtendedPublicKey
-from quorate.payments import tasks
-from quorate.payments.evm import balance_cache
+from quorate.evm import balance_cache, tasks
+from quorate.restore.tasks import poll_due_chains
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.quorate.console.browsing import submit_form
 from tests.quorate.console.conftest import recently_logged_in
@@ -78,7 +78,7 @@ def work(pipeline, monkeypatch):
             task, *arguments = queued.pop()
             if task == tasks.refresh_balances.name:
                 tasks.refresh_balances(*arguments)
-        tasks.poll_due_chains()
+        poll_due_chains()
 
     monkeypatch.setattr(balance_cache.task_queue, "enqueue", lambda *message: queued.append(message))
     monkeypatch.setattr(balance_cache.JOB, "dispatch", dispatch)

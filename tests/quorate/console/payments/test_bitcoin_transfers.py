@@ -15,7 +15,7 @@ from quorate.bitcoin.representation import format_btc
 from quorate.cobo import wallets
 from quorate.cobo.networks.adapter import choose_adapter
 from quorate.console.payments import payment_history
-from quorate.deposits.statements.rates import parse_rates
+from quorate.networks.statements.rates import parse_rates
 from quorate.search.index import index_next_requests
 from quorate.status.vault_health import HELD
 from tests.quorate.bitcoin.conftest import (

@@ -7,7 +7,7 @@ import pytest
 from django.urls import reverse
 
 from chains.wallet_chains import personal_sign_message
-from quorate.payments.evm.accounts import sender_at
+from quorate.evm.accounts import sender_at
 from tests.quorate.console.browsing import (
     hidden_fields,
     preview_and_submit,

@@ -9,7 +9,7 @@ from django.urls import reverse
 
 from foundation.audit.models import PendingEvent
 from foundation.events.models import OutboxEvent
-from quorate.payments.evm.settlement import settle_transfer
+from quorate.evm.transfers.settlement import settle_transfer
 from tests.quorate.console.conftest import browser_of, recently_logged_in
 from tests.quorate.payments.conftest import pipeline
 from tests.tss.request_helpers import create_member

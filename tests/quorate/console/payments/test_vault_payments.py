@@ -8,8 +8,8 @@ from django.urls import reverse
 from django.utils import timezone
 
 from quorate.console.payments import payment_history
-from quorate.payments.evm import accounts, balance_cache
-from quorate.payments.failover import display_host
+from quorate.evm import accounts, balance_cache
+from quorate.networks.providers.failover import display_host
 from quorate.payments.models import BalanceSnapshot, Transfer
 from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.console.browsing import TABS, count_queries, page, words

@@ -1,1 +1,0 @@
-"""The REST API for deposits, rescans and the balances of all watched addresses."""

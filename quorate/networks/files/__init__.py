@@ -1,0 +1,1 @@
+"""The readers of the CSV files that people upload."""

@@ -1,0 +1,1 @@
+"""JSON-RPC requests to providers, with failover and pacing."""
