@@ -1,7 +1,6 @@
 """The order of an address's nonces, by which each of its signed transactions counts as an outflow once."""
 
 from datetime import datetime
-from typing import Any
 
 from django.db.models import QuerySet, Subquery
 
@@ -13,15 +12,15 @@ from vaults.models import Vault
 _NONCE_LIMIT = 2**63
 
 
-def find_block(account: Account, nonce: int, **_: Any) -> tuple[int, str] | None:
-    """Return the number and the hash of the scanned block with this nonce. This receives a Django signal."""
+def find_block(account: Account, nonce: int) -> tuple[int, str] | None:
+    """Return the number and the hash of the scanned block with this nonce."""
     rows = Outflow.objects.filter(address__address=account.address.lower(), chain_id=account.chain_id)
     rows = rows.filter(first_nonce__lte=nonce, last_nonce__gte=nonce).order_by("-block_number")
     return rows.values_list("block_number", "block_hash").first()
 
 
-def select_senders(vault: Vault, chain_id: int, since: datetime, **_: Any) -> QuerySet[WatchedAddress]:
-    """Select the addresses that have sent a transaction since this time. This receives a Django signal."""
+def select_senders(vault: Vault, chain_id: int, since: datetime) -> QuerySet[WatchedAddress]:
+    """Select the addresses that have sent a transaction since this time."""
     rows = Outflow.objects.filter(chain_id=chain_id, vault_id=vault.pk, mined_at__gte=since)
     return WatchedAddress.objects.filter(pk__in=rows.exclude(first_nonce=None).values("address"))
 

@@ -5,15 +5,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 from datetime import timedelta
 from functools import cached_property
-from typing import Any
 
 from django.db.models import Max, Min, Q
-from django.dispatch import Signal
 
 from mpc.xpub import HARDENED
 from quorate.evm import accounts, addresses
 from quorate.evm.provider import RpcProvider, configured_chains, parse_quantity
-from quorate.evm.transfers.tracking.inclusion import nonce_sought
+from quorate.evm.scanning.nonces import find_block, select_senders
 from quorate.networks.providers.pacing import Pacer
 from quorate.payments.models import Account, VaultRestore
 from quorate.restore.rebuild import select_reported
@@ -23,9 +21,6 @@ from vaults.models import Curve
 from wire.address_list import MAX_COUNT
 from wire.signing.conflict_keys import evm_payments
 
-# This is sent with the arguments `vault`, `chain_id` and `since`. A receiver returns the watched addresses
-# that have sent a transaction since that time.
-senders_sought = Signal()
 # A block's time may be earlier than the coordinator's time at which its transactions were signed.
 _CLOCK_MARGIN = timedelta(minutes=10)
 
@@ -64,7 +59,8 @@ class _ChainCheck:
         paying = self._vault.transfers.filter(sweep_id=None, fills_gap=False).values("account")
         rows = self._vault.evm_accounts.filter(chain_id=self._chain_id, pk__in=paying).order_by("pk")
         payers = list(map(accounts.sender_of, rows))
-        for sender in dict.fromkeys([*payers, *senders, *self._list_scanned_senders()]):
+        scanned = map(accounts.as_sender, select_senders(self._vault, self._chain_id, self._since))
+        for sender in dict.fromkeys([*payers, *senders, *scanned]):
             if not (end := self._provider.transaction_count(sender.address, "pending")):
                 continue
             account = accounts.find_account(self._vault, self._chain_id, sender)
@@ -79,12 +75,6 @@ class _ChainCheck:
                 first = next(each for each in used if each not in known)
                 more = f" and {count - 1} more" if count > 1 else ""
                 yield f"{account} has used nonce {first}{more}, for which no node has reported a transfer."
-
-    def _list_scanned_senders(self) -> list[accounts.Sender]:
-        found: Any = senders_sought.send(
-            Account, vault=self._vault, chain_id=self._chain_id, since=self._since
-        )
-        return [accounts.as_sender(each) for _, rows in found for each in rows]
 
     def _read_transfers(self, account: Account) -> tuple[int, set[int]]:
         """Return the first nonce that the backup does not show as mined, and the signed nonces from it on."""
@@ -102,8 +92,7 @@ class _ChainCheck:
         """
         if self._backup_block < 0:
             return 0
-        found: Any = nonce_sought.send(Account, account=account, nonce=nonce)
-        if any(block and block[0] <= self._backup_block for _, block in found):
+        if (block := find_block(account, nonce)) and block[0] <= self._backup_block:
             return nonce + 1
         parameters = account.address, hex(self._backup_block)
         return self._provider.read_optional(parse_quantity, "eth_getTransactionCount", *parameters) or 0

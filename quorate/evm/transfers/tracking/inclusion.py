@@ -14,11 +14,11 @@ from itertools import groupby
 from typing import Any
 
 from django.db.models import F, QuerySet
-from django.dispatch import Signal
 from django.utils import timezone
 
 from quorate.evm import balance_cache
 from quorate.evm.provider import Block, RpcProvider, parse_hash, parse_quantity
+from quorate.evm.scanning.nonces import find_block
 from quorate.evm.transfers import queue
 from quorate.evm.transfers.receipts import Receipt, read_receipt, read_receipts
 from quorate.evm.transfers.tracking import attribution, broadcast, evidence, finality, outcomes
@@ -30,9 +30,6 @@ from tss.services import cancel_request
 from vaults.errors import ServiceError
 from wire.signing.transfer_request import EvmCall
 
-# This is sent with the arguments `account` and `nonce`. A receiver may return the number and hash of its
-# block.
-nonce_sought = Signal()
 # One step handles at most this many nonces, so that a long queue does not delay other accounts.
 STEP_SIZE = 50
 _UNIDENTIFIED = (
@@ -225,9 +222,9 @@ class BlockTracker:
 
     def _find_scanned_block(self, nonce: int) -> int | None:
         """Return the block in which the deposit scan has seen the nonce. This needs no past state."""
-        for _, found in nonce_sought.send(Account, account=self._account, nonce=nonce):
-            if found and (block := self._canonical_block(found[0])) and block.hash == found[1]:
-                return block.number
+        found = find_block(self._account, nonce)
+        if found and (block := self._canonical_block(found[0])) and block.hash == found[1]:
+            return block.number
         return None
 
     def _find_block_of_nonce(self, nonce: int) -> int:
