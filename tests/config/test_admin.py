@@ -43,7 +43,8 @@ def admin_url_name(model: Any) -> str:
 
 
 def filtered_fields(table):
-    return [entry[0] if isinstance(entry, tuple) else entry for entry in table.list_filter]
+    entries = (entry[0] if isinstance(entry, tuple) else entry for entry in table.list_filter)
+    return [getattr(entry, "parameter_name", entry) for entry in entries]
 
 
 def test_every_model_is_registered() -> None:

@@ -7,6 +7,7 @@ them with the schemas here.
 from functools import partial
 from typing import Any
 
+from mpc.signing import MAX_ITEMS
 from mpc.xpub import HARDENED
 from quorate.payments.allocation import MAX_LABEL
 from quorate.payments.models import TransferState
@@ -14,7 +15,6 @@ from vaults.api.declared import Component, Parsed
 from vaults.api.operations import TEXT, TIME, UUID, QueryParameter, Schema, array, choice, strict_object
 from vaults.api.schemas import PAGE_PARAMETERS
 from wire.codec.client_fields import MAX_EXTERNAL_ID, ClientFields, read_external_id
-from wire.intents.sign_batch import MAX_ITEMS
 from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE
 from wire.signing.sweep_request import MAX_SENDERS
 

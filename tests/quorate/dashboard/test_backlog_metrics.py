@@ -6,6 +6,7 @@ import pytest
 from django.utils import timezone
 
 from foundation.audit.sequencer import append_pending
+from quorate.accounts.models import Submission
 from quorate.dashboard import metrics, retention
 from quorate.dashboard.models import Letter
 from quorate.search import index
@@ -55,7 +56,8 @@ def test_the_pruning_backlog_metric_grows_with_time_and_is_zero_after_pruning(ke
         scopes=["mpc_key_group.create"],
     )
     SignedRequest.objects.create(api_key=key.api_key, status=200, keep_until=now)
-    nothing = dict.fromkeys(("signed_requests", "messages", "events", "sessions", "emails"), 0)
+    Submission.objects.create(key="form")
+    nothing = dict.fromkeys(("signed_requests", "messages", "events", "sessions", "emails", "submissions"), 0)
     assert read_days("quorate_pruning_backlog_seconds") == nothing
     skip_days(monkeypatch, 400)
     days = read_days("quorate_pruning_backlog_seconds")
