@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 from django.conf import settings
+from django.contrib.auth.models import User
 from django.db import connection
 from django.urls import reverse
 from django.utils import timezone
@@ -219,3 +220,13 @@ def test_reloads_and_changed_reviews_in_a_browser(bitcoin, monkeypatch):
         at.keep_all("form-review-changed")
         press("Submit request")
         assert BitcoinTransfer.objects.count() == 1
+
+
+def test_a_reloaded_password_change_is_not_counted_as_a_wrong_password(ada):
+    user = User.objects.get(username="ada")
+    user.set_password("the old password")
+    user.save()
+    browser, new = recently_logged_in("ada"), "a new long password"
+    form = fill_in(browser, "/account/password", present="the old password", password=new, again=new)
+    assert "has been changed" in words(form.send())
+    assert "already submitted, so nothing was done again" in words(form.send(follow=True))
