@@ -164,5 +164,6 @@ nav:
       - development/deposits.md
       - development/bitcoin.md
       - development/database-access.md
+      - development/decisions.md
       - development/testing.md
       - development/campaigns.md
