@@ -70,8 +70,8 @@ class SavedCopy:
         """Return a warning if the node knows of shares that are later than its own, and so than its kits'."""
         missed = ", and ".join(list_missed_shares(self._store))
         return missed and (
-            f"Your key share is OUTDATED, and so is every kit of it: your node has {missed}. Keep all your"
-            " kits, and ask your administrator to press Rotate key shares."
+            f"Your node may be OUTDATED: it has {missed}. Keep all your kits, because a later kit may have"
+            " the newer share, and ask your administrator to press Rotate key shares."
         )
 
     @property

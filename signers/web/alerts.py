@@ -5,7 +5,7 @@ from urllib.parse import quote
 from signers.backups.saved_copy import SavedCopy
 from signers.checks.governance.freeze_checks import describe_freeze
 from signers.checks.governance.seen_policies import iterate_readable
-from signers.checks.holders.holdings import REMOVED, is_removed
+from signers.checks.holders.holdings import describe_removal, is_removed
 from signers.checks.request_warnings import is_restored
 from signers.checks.share_sets.retired_shares import list_retired, map_alerts
 from signers.errors import NodeError
@@ -50,7 +50,9 @@ def list_alerts(node: SignerNode) -> list[tuple[str, str, str]]:
     retired = list_retired(store)
     for vault_id in sorted({each.record.vault_id for each in retired}):
         if is_removed(store, vault_id):
-            alerts.append((f"Vault {store.vault_names.label(vault_id)}: {REMOVED}", "Vaults", "/vaults"))
+            alerts.append(
+                (f"Vault {store.vault_names.label(vault_id)}: {describe_removal(store)}", "Vaults", "/vaults")
+            )
     for vault_id, text in map_alerts(store, retired).items():
         alerts.append((text, "Old key shares", f"/erasures/{quote(vault_id, safe='')}"))
     # One banner is enough for a node with many vaults. The next one follows when this policy is read.

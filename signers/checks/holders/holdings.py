@@ -7,8 +7,6 @@ from dataclasses import dataclass
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of
 
-REMOVED = "you no longer hold a share. Keep your recovery kits until the other holders have saved theirs."
-
 
 @dataclass(frozen=True)
 class KnownGroup:
@@ -44,6 +42,15 @@ def is_removed(store: NodeStore, vault_id: str) -> bool:
     )
 
 
+def describe_removal(store: NodeStore) -> str:
+    """Return what a holder who was removed from a vault must do. A kit has the shares of all vaults."""
+    if store.shares.active():
+        return (
+            "You no longer hold a share. Keep your recovery kits, which have your shares of other vaults too."
+        )
+    return "You no longer hold a share. Keep your recovery kits until the other holders have saved theirs."
+
+
 def name_nodes(store: NodeStore, node_ids: tuple[str, ...] | frozenset[str]) -> list[str]:
     """Return the holder's own names for these nodes."""
     labels = store.pins.labels() | {store.card().node_id: "you"}
@@ -53,7 +60,7 @@ def name_nodes(store: NodeStore, node_ids: tuple[str, ...] | frozenset[str]) -> 
 def describe_holders(store: NodeStore, vault_id: str) -> list[str]:
     """Return a sentence about each group of the vault, about its replaced nodes, and about a removal."""
     groups, replaced = list_groups(store, vault_id), store.anchors.revoked(vault_id)
-    lines = [REMOVED[0].upper() + REMOVED[1:]] if is_removed(store, vault_id) else []
+    lines = [describe_removal(store)] if is_removed(store, vault_id) else []
     for group in groups.values():
         names = []
         for node_id, name in zip(group.holders, name_nodes(store, group.holders), strict=True):
@@ -83,15 +90,13 @@ def list_missed_shares(store: NodeStore) -> Iterator[str]:
     """Yield a phrase for each share of this node of which it knows that a later one exists (R30)."""
     quarantines, own_id = store.shares.quarantines(), store.card().node_id
     for share in store.shares.active():
-        # A quarantine that rests on a peer's word has this node's own epoch.
-        epochs = [
-            each.epoch + (each.code == "behind_peers")
-            for each in quarantines
-            if (each.vault_id, each.role) == (share.vault_id, share.role)
-        ]
+        own = [each for each in quarantines if (each.vault_id, each.role) == (share.vault_id, share.role)]
+        epochs = [each.epoch for each in own]
         newest = store.anchors.newest(share.group_id)
         if newest and newest.epoch > share.epoch:
             epochs += [newest.epoch] * (own_id in store.anchors.list_set_holders(newest.certificate_hash))
+        held = f"epoch {share.epoch} of vault {store.vault_names.label(share.vault_id)}"
         if (epoch := max(epochs, default=0)) > share.epoch:
-            vault = store.vault_names.label(share.vault_id)
-            yield f"epoch {share.epoch} of vault {vault}, whose group has reached epoch {epoch}"
+            yield f"{held}, whose group has reached epoch {epoch}"
+        elif any(each.code == "behind_peers" and each.epoch >= share.epoch for each in own):
+            yield f"{held}, where another holder reports newer shares that your node has not verified"

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from signers.backups.saved_copy import SavedCopy
+from signers.checks.holders.holdings import describe_removal
 from signers.store.identity import NodeIdentity
 from signers.store.store import RESTORED_UNTIL
 from signers.store.tables.requests import NEVER
@@ -95,6 +96,11 @@ def test_the_replaced_holder_is_told_so_and_is_offered_no_freeze(recovered):
     assert (response.status, "Call the holders" in response.text, buttons(response.text)) == (409, True, [])
 
 
+def test_a_removed_holder_who_has_other_shares_is_told_to_keep_the_kits(recovered):
+    assert "until the other holders have saved theirs" in describe_removal(recovered.store("c"))
+    assert "have your shares of other vaults too" in describe_removal(recovered.store("a"))
+
+
 def test_a_promoted_group_is_shown_as_main(keyed, make_world):
     world = make_world(*"abcd")
     world.keygen("ab")
@@ -127,10 +133,13 @@ def test_r30_a_kit_is_judged_against_the_newest_epoch_that_the_node_knows(keyed)
     assert ("OUTDATED" in (text := read(keyed, "/")), "no confirmed copy" in text) == (False, True)
 
 
-@pytest.mark.parametrize(("code", "epoch"), [("rolled_back", 2), ("behind_peers", 1)])
-def test_r30_a_quarantine_alone_makes_a_kit_outdated(keyed, code, epoch):
+@pytest.mark.parametrize(
+    ("code", "epoch", "text"),
+    [("rolled_back", 2, "has reached epoch 2"), ("behind_peers", 1, "that your node has not verified")],
+)
+def test_r30_a_quarantine_alone_makes_a_kit_outdated(keyed, code, epoch, text):
     keyed.store("a").shares.set_quarantine(Quarantine(VAULT, "main", epoch, code, "", 1))
-    assert "has reached epoch 2" in SavedCopy(keyed.store("a")).warning
+    assert text in SavedCopy(keyed.store("a")).warning
 
 
 def test_every_kind_of_node_warns_of_an_outdated_backup(keyed):
