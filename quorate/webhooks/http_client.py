@@ -102,7 +102,12 @@ class WebhookClient:
             with suppress(ConnectionError, httpcore2.RemoteProtocolError):
                 return self._exchange(kept, body, headers)
         self.close()
-        tls = (self._tls or load_authorities()) if self.target.scheme == "https" else None
+        try:
+            tls = (self._tls or load_authorities()) if self.target.scheme == "https" else None
+        except OSError:
+            return WebhookResponse(
+                None, failure="not sent: the coordinator cannot read its REQUESTS_CA_BUNDLE"
+            )
         self._connection = httpcore2.HTTPConnection(self._url.origin, tls, network_backend=self._network)
         return self._exchange(self._connection, body, headers)
 

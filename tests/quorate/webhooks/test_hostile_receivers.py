@@ -132,6 +132,12 @@ def test_an_address_that_drops_packets_leaves_time_for_the_next(receiver, monkey
             assert client.post(b"{}", {}).status == 200
 
 
+def test_a_missing_file_of_authorities_is_named(monkeypatch, tmp_path) -> None:
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(tmp_path / "missing.pem"))
+    client = http_client.WebhookClient(ssrf.parse_target("https://hooks.localhost/"), timeout=5)
+    assert "cannot read its REQUESTS_CA_BUNDLE" in client.post(b"{}", {}).failure
+
+
 def test_a_gzip_bomb_is_not_unpacked(tenant: Tenant, receiver: Receiver) -> None:
     bomb = gzip.compress(b"\0" * 50_000_000)
     assert len(bomb) < http_client.MAX_RESPONSE

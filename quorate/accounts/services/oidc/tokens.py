@@ -92,7 +92,8 @@ def _decode(provider: Provider, token: str, keys: KeySet) -> Claims:
         )
     for fields, key in keys:
         is_named = header.get("kid") in (None, fields.get("kid"))
-        if is_named and fields.get("use", "sig") == "sig" and fields.get("alg", algorithm) == algorithm:
+        may_verify = fields.get("use", "sig") == "sig" and "verify" in str(fields.get("key_ops", "verify"))
+        if is_named and may_verify and fields.get("alg", algorithm) == algorithm:
             # A key of another type than the algorithm's raises TypeError.
             with suppress(jwt.PyJWTError, TypeError, ValueError):
                 if isinstance(claims := json.loads(_JWS.decode(token, key, [algorithm])), dict):

@@ -165,12 +165,13 @@ def test_a_token_is_verified_with_the_named_signing_key_only(provider, algorithm
         provider.responses["keys"] = 200, {"keys": [*unusable, *keys]}
         return tokens._decode(discovery.Provider({}), token, tokens._fetch_keys(f"{provider.origin}/keys"))
 
-    for changes in ({}, {"alg": algorithm, "use": "sig"}):
+    for changes in ({}, {"alg": algorithm, "use": "sig", "key_ops": ["verify"]}):
         assert decode(signing_key("own").as_dict(private=False), own | changes) == {"sub": "alice"}
     for wrong in (
         other.as_dict(private=False),
         own | {"kid": "x"},
         own | {"use": "enc"},
+        own | {"key_ops": ["encrypt"]},
         own | {"alg": "RS384"},
     ):
         with pytest.raises(transport.ProviderRefusal, match="not signed with a key"):
