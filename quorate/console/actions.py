@@ -13,7 +13,7 @@ from quorate.console.payments.transfer_details import is_unmined
 from quorate.console.permissions import Viewer
 from quorate.networks.reader import get_reader
 from quorate.payments.models import AttemptState, BaseTransfer, TransferState
-from quorate.payments.resubmission import may_pay
+from quorate.payments.resubmission import may_pay, trace_ids
 from quorate.status.node_setup import node_page_url
 from quorate.vault_setup.archiving import is_archived
 from quorate.vault_setup.key_plans import is_planned
@@ -83,6 +83,8 @@ def _link_payout_form(request: TssRequest, transfers: list[BaseTransfer]) -> str
     unpaid = [each for each in transfers if not may_pay(each) and not getattr(each, "sweep_id", None)]
     ids = [id for each in unpaid for id in each.external_ids if not id.startswith("console-")]
     if not ids or request.replaces_id or not request.requester_member_id:
+        return ""
+    if all(may_pay(each.transfer) for each in trace_ids(request.vault, ids).values()):
         return ""
     query = urlencode({"network": getattr(unpaid[0].account, "network", "")})
     return f"{reverse('desk:payout', args=[request.vault_id])}?{query}"

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
@@ -45,13 +45,22 @@ def check_file_id(vault: Vault, file_id: str) -> None:
 
 
 def find_repeats(
-    vault: Vault, rows: Mapping[int, Hashable], list_payments: ListPayments, attempts: QuerySet[Any]
+    vault: Vault,
+    rows: Mapping[int, Hashable],
+    list_payments: ListPayments,
+    attempts: QuerySet[Any],
+    earlier_times: Iterable[datetime],
 ) -> list[Repeat]:
-    """Return the recent requests that have paid, or may still pay, some of the rows. The oldest is first."""
+    """Return the recent requests that have paid, or may still pay, some of the rows. The oldest is first.
+
+    `earlier_times` says when rows were first submitted. They may have been paid under other ids since then.
+    """
     numbers = defaultdict[Hashable, list[int]](list)
     for number, payment in rows.items():
         numbers[payment].append(number)
-    recent = Q(vault=vault, created_at__gte=timezone.now() - timedelta(days=REPEAT_DAYS))
+    recent = Q(
+        vault=vault, created_at__gte=min([timezone.now() - timedelta(days=REPEAT_DAYS), *earlier_times])
+    )
     by_transfer = defaultdict[UUID, list[int]](list)
     for transfer_id, payment in list_payments(recent & ~Q(state__in=UNPAID_STATES)):
         if payment in numbers:

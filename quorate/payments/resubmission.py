@@ -5,7 +5,8 @@ submits it again derives the same id, which only one transfer can have.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from datetime import datetime
 from hashlib import sha256
 from typing import NamedTuple
 
@@ -27,6 +28,7 @@ class IdHistory(NamedTuple):
     transfer: BaseTransfer
     used_id: str
     next_id: str
+    first_used_at: datetime
 
 
 def list_family(external_id: str) -> list[str]:
@@ -47,7 +49,9 @@ def trace_ids(vault: Vault, ids: Iterable[str]) -> dict[str, IdHistory]:
         if used := [each for each in family if each in owners]:
             decisive = max(reversed(used), key=lambda each: _rank(owners[each]))
             next_id = [*family, ""][family.index(used[-1]) + 1]
-            histories[external_id] = IdHistory(owners[decisive], decisive, next_id)
+            histories[external_id] = IdHistory(
+                owners[decisive], decisive, next_id, owners[used[0]].created_at
+            )
     return histories
 
 
@@ -56,11 +60,11 @@ def may_pay(transfer: BaseTransfer) -> bool:
     return transfer.is_open or transfer.state == TransferState.CONFIRMED
 
 
-def was_resubmitted(transfer: BaseTransfer) -> bool:
-    """Return whether a retry may pay one of the transfer's ids. After a restore, it can be open again."""
-    later = [id for each in transfer.external_ids for id in _list_later(each)]
-    owners = external_ids.list_owners(transfer.vault, later)
-    return any(each.pk != transfer.pk and each.state not in UNPAID_STATES for each in owners)
+def list_retries(transfers: Sequence[BaseTransfer]) -> list[BaseTransfer]:
+    """Return the later transfers that have paid, or may pay, ids of these transfers of one vault."""
+    later = [id for transfer in transfers for each in transfer.external_ids for id in _list_later(each)]
+    owners = external_ids.list_owners(transfers[0].vault, later) if later else ()
+    return [each for each in owners if each not in transfers and each.state not in UNPAID_STATES]
 
 
 def _list_later(external_id: str) -> list[str]:

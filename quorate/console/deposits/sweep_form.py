@@ -133,12 +133,13 @@ def sweep(request: HttpRequest, vault_id: str) -> HttpResponse:
         with as_form_errors(form):
             plan = plan_sweep(vault, form.build_order(), ctx.actor, find_senders)
             indexes = [each.path[-1] for each in plan.senders]
-            is_reviewed = matches_review(request, form, sorted(indexes))
+            ids = WatchedAddress.objects.filter(vault=vault, index__in=indexes).values_list("pk", flat=True)
+            held = load_holdings(ids, chain_id, asset.contract, max(1, plan.order.min_amount))
+            balances = sorted((row.address.index, row.balance) for row in held)
+            is_reviewed = matches_review(request, form, (sorted(indexes), balances))
             if (action == "send" and is_reviewed) or plan.exists:
                 started = create_sweep(plan, ctx.actor)
                 return HttpResponseRedirect(reverse("desk:sweep_progress", args=[vault.pk, started.pk]))
-            ids = WatchedAddress.objects.filter(vault=vault, index__in=indexes).values_list("pk", flat=True)
-            held = load_holdings(ids, chain_id, asset.contract, max(1, plan.order.min_amount))
             return ctx.render(
                 "sweep_review",
                 status=400 if action == "send" else 200,

@@ -147,7 +147,7 @@ class BitcoinPaymentForm(BitcoinTransferForm):
 
 def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **context: Any) -> HttpResponse:
     """Handle a form that creates transfers. The coins and the fee are chosen anew on every POST."""
-    rate, funds, cautions, amounts_paid, network = 0, [], list[str](), list[int](), form.network
+    rate, funds, cautions, terms, network = 0, [], list[str](), list[object](), form.network
     if form.is_valid() and ctx.request.POST.get("act") != "change":
         with as_form_errors(form):
             if earlier := _find_earlier(form):
@@ -163,7 +163,8 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **
         parts = form.build_order().create_in_parts(rate, ctx.actor)
         funds[0]["total"] = format_btc(sum(each.amount for each in parts))
         cautions.extend(filter(None, (_describe_parts(parts), _describe_cautions(network, parts))))
-        amounts_paid.extend(each.amount for each in parts)
+        # A consolidation pays nobody, so its coins are what it promises.
+        terms.extend(x.amount or sorted(map(repr, x.attempts.earliest("id").inputs)) for x in parts)
         if parts[0].coins_left:
             transaction.on_commit(partial(messages.info, ctx.request, _describe_parts(parts)))
         request: TssRequest = parts[0].attempts.earliest("id").request
@@ -182,7 +183,7 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **
         "funds": funds,
         "caution": lambda: " ".join(cautions),
     }
-    return preview_or_submit(ctx, form, create, terms=amounts_paid, **defaults | found | context)
+    return preview_or_submit(ctx, form, create, terms=terms, **defaults | found | context)
 
 
 def _describe_parts(parts: Sequence[BitcoinTransfer]) -> str:

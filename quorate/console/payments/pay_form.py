@@ -6,12 +6,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
-from urllib.parse import urlencode
 
 from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse
-from django.utils.html import format_html
 
 from chains.amounts import format_decimal
 from chains.evm_networks import NETWORKS, TEST_NETWORKS, evm_chain, evm_chain_id
@@ -160,23 +158,20 @@ class EvmPaymentForm(TransferForm):
         self._assets = {
             f"{asset.symbol} {asset.chain}": (id, asset) for id, asset in _payable_assets(self.book)
         }
-        self.set_choices("asset", self._list_choices({asset.chain for _, asset in self._assets.values()}))
+        self.set_choices("asset", self._list_choices())
 
-    def show_chains_in_use(self, all_url: str) -> None:
-        """List only the chains with a provider, a token or a recipient, if any. The others stay valid."""
-        names = {each.chain for each in self.book.tokens} | {each.chain for each in self.book.payees}
-        chains = set(filter(evm_chain_id, names))
-        if chains := chains.union(map(evm_chain, configured_chains())):
-            field = self.fields["asset"]
-            field.widget.choices = self._list_choices(chains)
-            field.help_text = format_html('{} <a href="{}">Show all networks</a>', field.help_text, all_url)
-
-    def _list_choices(self, chains: set[str]) -> list[tuple[str, Any]]:
-        groups: dict[str, list[tuple[str, str]]] = {"Main networks": [], "Test networks": []}
+    def _list_choices(self) -> list[tuple[str, Any]]:
+        """Return the assets, beginning with the chains that have a provider, a token or a recipient."""
+        in_use = {each.chain for each in self.book.tokens} | {each.chain for each in self.book.payees}
+        in_use.update(map(evm_chain, configured_chains()))
+        groups: dict[str, list[tuple[str, str]]] = {
+            f"{kind} networks{use}": [] for use in (" in use", "") for kind in ("Main", "Test")
+        }
         for key, (id, asset) in self._assets.items():
             group = "Test networks" if asset.chain in TEST_NETWORKS else "Main networks"
-            if asset.chain in chains or key == self.data.get("asset"):
-                groups[group].append((key, f"{asset.symbol} on {chain_label(id)}"))
+            groups[group + " in use" * (asset.chain in in_use)].append(
+                (key, f"{asset.symbol} on {chain_label(id)}")
+            )
         # Nothing is preselected, so that an amount of USDC is not paid in ETH by oversight.
         return [("", "Choose an asset and its network"), *(each for each in groups.items() if each[1])]
 
@@ -280,8 +275,6 @@ def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
             ctx, BitcoinPaymentForm(ctx.post_data, vault, network), f"Pay from {vault.name}"
         )
     form = EvmPaymentForm(ctx.post_data, vault, read_from_index(request))
-    if "all_networks" not in request.GET:
-        form.show_chains_in_use(f"?{urlencode({**request.GET.dict(), 'all_networks': 1})}")
     return preview_or_transfer(ctx, form, title=f"Pay from {vault.name}")
 
 

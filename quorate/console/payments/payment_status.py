@@ -65,7 +65,11 @@ TRANSFER_STATUSES: dict[str, Status] = {
     ),
     TransferState.CONFIRMED: Status("Confirmed", "succeeded", "Paid. The transaction is in a final block."),
     TransferState.REVERTED: Status("Reverted", "failed", "Only the fee was paid."),
-    TransferState.REPLACED: Status("Replaced", "cancelled", "This transfer was not paid."),
+    TransferState.REPLACED: Status(
+        "Replaced",
+        "cancelled",
+        "Another transaction was mined instead. Check whether it made this payment before you pay again.",
+    ),
     TransferState.CANCELLED: Status("Cancelled", "cancelled", "This transfer was not paid."),
 }
 DEPOSIT_STATUSES: dict[str, Status] = {

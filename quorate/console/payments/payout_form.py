@@ -2,13 +2,14 @@
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import replace
+from datetime import datetime
 from hashlib import sha256
 from itertools import count
 from typing import Any, ClassVar, NamedTuple
 from uuid import UUID
 
 from django import forms
-from django.db.models import Q, QuerySet
+from django.db.models import Max, Q, QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.utils.html import format_html
 
@@ -54,6 +55,8 @@ class EarlierRow(NamedTuple):
     number: int
     transfer: BaseTransfer
     new_id: str
+    first_used_at: datetime
+    needs_tick: bool
 
 
 class PayoutFileForm(CsvUploadForm, RequestForm):
@@ -122,7 +125,8 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
             require_not_restored(self.vault.pk)
             self._file_history = histories.get(file_id)
             self._check_same_payments(used)
-            self.earlier_rows = [self._decide_row(number, each) for number, each in used.items()]
+            unsure = self.vault.restores.filter(is_incomplete=True).aggregate(last=Max("entered_at"))["last"]
+            self.earlier_rows = [self._decide_row(number, each, unsure) for number, each in used.items()]
         chosen |= {each.number: each.new_id for each in self.earlier_rows}
         self._payments = [each for each in self._payments if chosen[each[0]]]
         if not self._payments and not self.errors:
@@ -141,7 +145,7 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
                 advice = (
                     "Give a new payment a new id"
                     if own
-                    else "Upload the whole file unchanged, or give a new file a new id"
+                    else "Upload the whole file unchanged, or only its unpaid rows with a new id"
                 )
                 self.add_error(
                     None,
@@ -153,24 +157,32 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
         ids = list_family(file_id) if (file_id := self.cleaned_data["external_id"]) else []
         return self.attempt_model.objects.filter(request__vault=self.vault, request__external_id__in=ids)
 
-    def _decide_row(self, number: int, history: IdHistory) -> EarlierRow:
-        transfer = history.transfer
+    def _decide_row(self, number: int, history: IdHistory, unsure_before: datetime | None) -> EarlierRow:
+        """Choose a row's new id. `unsure_before` is the time of the last restore that was ended by hand."""
+        transfer, doubt = history.transfer, ""
         is_wanted = transfer.state in UNPAID_STATES
         if transfer.state == TransferState.REPLACED:
-            name = f"replaced_{number}_{transfer.pk.hex}"
+            doubt = format_html(
+                'Its transfer was replaced by the transaction <span class="q-mono q-wrap">{}</span>. '
+                "Check in a block explorer that this transaction did not make the payment.",
+                transfer.included_hash,
+            )
+        elif is_wanted and unsure_before and transfer.created_at < unsure_before:
+            doubt = (
+                "The database was restored since, and may have lost a later payment of this row. Check in a "
+                "block explorer that the recipient was not paid."
+            )
+        if doubt:
+            name = f"again_{number}_{transfer.pk.hex}"
             self.fields[name] = forms.BooleanField(
-                label=f"Pay row {number} again",
-                help_text=format_html(
-                    'Its transfer was replaced by the transaction <span class="q-mono q-wrap">{}</span>. '
-                    "Check in a block explorer that this transaction did not make the payment.",
-                    transfer.included_hash,
-                ),
-                required=False,
+                label=f"Pay row {number} again", help_text=doubt, required=False
             )
             is_wanted = self.cleaned_data[name] = self[name].data
         if is_wanted and not history.next_id:
             self.add_error(None, f"Row {number} was submitted again {MAX_RETRIES} times. Give it a new id.")
-        return EarlierRow(number, transfer, history.next_id if is_wanted else "")
+        return EarlierRow(
+            number, transfer, history.next_id if is_wanted else "", history.first_used_at, bool(doubt)
+        )
 
     def _explain_nothing_left(self, transfers: Sequence[BaseTransfer]) -> None:
         if all(map(may_pay, transfers)):
@@ -178,8 +190,8 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
         else:
             self.add_error(
                 None,
-                "Each row was paid, may still be paid, or was replaced by another transaction. Below, tick "
-                "each replaced row that you want to pay again.",
+                "Each row was paid, may still be paid, or needs your confirmation. Below, tick each row that "
+                "you want to pay again.",
             )
 
     def list_ids(self) -> Sequence[str]:
@@ -203,8 +215,12 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
         # A replaced row that is submitted again has its own confirmation.
         confirmed = {each.transfer.pk for each in self.earlier_rows if each.new_id}
         attempts = self.attempt_model.objects.exclude(transfer__in=confirmed)
-        self.repeats = find_repeats(self.vault, payments, self.list_payments, attempts)
+        times = [each.first_used_at for each in self.earlier_rows if each.new_id]
+        self.repeats = find_repeats(self.vault, payments, self.list_payments, attempts, times)
         return not self.repeats or self.data.get("pay_again") == self.confirmation
+
+    def list_terms(self) -> object:
+        return [each.new_id for each in self.earlier_rows]
 
     @property
     def confirmation(self) -> str:

@@ -12,6 +12,7 @@ from quorate.console.views import TemplateAndContext, live_update_response
 from quorate.networks.reader import AnyReader, get_reader, list_readers
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import BaseTransfer
+from quorate.payments.resubmission import list_retries, may_pay
 from tss import freezes
 from tss.models import State
 from tss.reports.explanation import explain_request
@@ -57,6 +58,7 @@ def _transfer_context(viewer: Viewer, transfer: BaseTransfer) -> dict[str, Any]:
     return {
         "transfer": transfer,
         "line": line,
+        "retries": list_retries([transfer]) if transfer.held or not may_pay(transfer) else (),
         "is_live": transfer_details.is_moving(transfer),
         "is_unmined": is_unmined,
         "may_be_paid": is_unmined and any(each.signed for each in attempts),

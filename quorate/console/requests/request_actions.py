@@ -57,6 +57,10 @@ class RequestForm(forms.Form):
         """
         return True
 
+    def list_terms(self) -> object:
+        """Return what the preview shows of the form itself, if that can change before the submission."""
+        return ()
+
 
 def preview_or_submit(
     ctx: MemberContext,
@@ -83,8 +87,9 @@ def preview_or_submit(
             is_confirmed = not isinstance(form, RequestForm) or form.check_submission()
             request = create(form.cleaned_data)
             preview = _preview_context(ctx, request)
+            own_terms = form.list_terms() if isinstance(form, RequestForm) else ()
             shown, fee = _list_terms(preview)
-            is_reviewed = matches_review(ctx.request, form, (shown, terms), fee)
+            is_reviewed = matches_review(ctx.request, form, (shown, terms, own_terms), fee)
             if action == "send" and is_confirmed and is_reviewed:
                 return HttpResponseRedirect(reverse("admin:request", args=[request.id]))
             # All checks have run by now. The rollback ensures that no approver is asked yet.

@@ -18,6 +18,7 @@ from quorate.console.requests.holder_tasks import WaitingHolder
 from quorate.console.requests.replacement_links import load_replacement_links
 from quorate.console.requests.request_progress import load_request_progress, vote_title
 from quorate.console.requests.vote_options import load_vote_options
+from quorate.payments.resubmission import list_retries, may_pay
 from tss.approval_cache import get_approvals
 from tss.ceremonies.failure_reasons import name_nodes
 from tss.documents import load_participant_names
@@ -116,8 +117,10 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     transfers = transfer_details.load_request_transfers(request) if is_sign else None
     status, is_open = payment_status.request_status(request), request.state in OPEN_STATES
     request_progress = load_request_progress(viewer, request, explanation, progress) if summary else None
+    unpaid = [each.transfer for each in transfers.lines if not may_pay(each.transfer)] if transfers else []
     return {
         "status": status,
+        "retries": list_retries(unpaid),
         "transfers": transfers,
         "is_broadcast": transfers
         and any(each.broadcast_at for each in payment_status.list_attempts(request)),

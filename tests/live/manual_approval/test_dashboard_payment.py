@@ -44,8 +44,6 @@ def test_a_vault_is_created_and_a_payment_signed_through_the_dashboard(
         at.page.get_by_role("link", name="Vault Payroll").click()
         at.keep("story-vault-page")
         at.page.get_by_role("link", name="Pay", exact=True).click()
-        at.page.get_by_role("link", name="Show all networks").click()
-        at.page.wait_for_url("**all_networks=1")
         at.page.get_by_label("Recipient").fill(PAYEE_TEXT)
         at.page.get_by_label("Amount").fill("0.5")
         at.page.get_by_label("Asset").select_option(label="ETH on Base (sign only)")

@@ -530,6 +530,16 @@ def confirm(first):
     return first.continue_with(review, next(each for each in list_buttons(review) if each in _CONFIRMATIONS))
 
 
+@pytest.mark.django_db(transaction=True)
+def test_a_further_deposit_to_a_reviewed_address_needs_a_new_review_of_the_sweep(pipeline):
+    ((_, build),) = CASES["sweep"]
+    form = build(pipeline, create_member(pipeline.coordinator, "ada", "admin"))
+    url = reverse("desk:sweep", args=form.args) + form.query
+    _, submission = prepare(recently_logged_in("ada"), url, form.button, form.values)
+    deposit(allocate(pipeline.coordinator.vault, "customer-0"), 10**9)
+    assert "something has changed since your review" in words(submission.send(), 400)
+
+
 def list_buttons(response):
     return [label for form in FormReader(response.text).forms for label in form.buttons]
 

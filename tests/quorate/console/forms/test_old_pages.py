@@ -70,6 +70,14 @@ def test_a_deposit_after_the_review_of_everything_needs_a_new_review(bitcoin):
     assert BitcoinTransfer.objects.get().amount > 319_000_000
 
 
+def test_a_consolidation_of_other_coins_needs_a_new_review(bitcoin):
+    bitcoin.fund("0.5", "0.6", "0.7")
+    url = send_all_url(bitcoin).replace("/send/", "/consolidate/")
+    submission = review(log_in(bitcoin.pipeline.coordinator), url, max_fee_rate="5", max_coins=3)
+    bitcoin.fund("0.02")
+    assert CHANGED in words(submission.send(), 400)
+
+
 @pytest.mark.security
 @pytest.mark.core
 def test_a_recipient_whose_address_has_changed_needs_a_new_review(pipeline):

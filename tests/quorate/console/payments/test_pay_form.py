@@ -55,10 +55,8 @@ def test_a_test_coin_or_unnamed_coin_can_be_paid_but_never_counts_as_eth(keyed, 
     tiers = [{"above": {"ETH": "100"}, "approvals": 3}]
     overwrite_policy(keyed, book={"payees": payees, "tokens": []}, spending=tiers)
     url = reverse("desk:pay", args=[keyed.vault.id])
-    in_use = response_text(olga.get(url))
-    assert (f"{coin} on {name} " in in_use) == (chain_id == 777)
-    assert '<a href="?all_networks=1">' in in_use
-    assert f"{coin} on {name} " in response_text(olga.get(url, {"all_networks": 1}))
+    in_use, others = response_text(olga.get(url)).split('<optgroup label="Main networks">')
+    assert f"{coin} on {name} " in (in_use if chain_id == 777 else others)
     form = PAID | {"to": PAYEE_TEXT, "asset": f"{coin} chain {chain_id}", "amount": "0.5"}
     request = preview_and_submit(olga, "pay", keyed.vault.id, **form)
     _, payment, _ = summary_and_payload(request)

@@ -13,7 +13,7 @@ from django.utils import timezone
 from quorate.console.payments import payout_form
 from quorate.payments.models import RestoreCause, Transfer, VaultRestore
 from quorate.payments.resubmission import MAX_RETRIES, list_family
-from quorate.restore.held import can_be_released
+from quorate.restore.held import can_be_released, release_repeated
 from tests.quorate.bitcoin.conftest import bitcoin, outside_address, pipeline
 from tests.quorate.console.browsing import page, words
 from tests.quorate.console.conftest import recently_logged_in
@@ -125,7 +125,7 @@ def test_each_replaced_row_needs_its_own_confirmation(payouts):
     payouts.transfers.update(state="Replaced", included_hash="0xbeef")
     asking = payouts.review("", OWN_A, OWN_B)
     assert "replaced by the transaction 0xbeef" in words(asking, 400)
-    _, second = re.findall(r'type="checkbox" name="(replaced_\w+)"', asking.text)
+    _, second = re.findall(r'type="checkbox" name="(again_\w+)"', asking.text)
     review = payouts.review("", OWN_A, OWN_B, **{second: "on"})
     assert "may have paid the same. It is left out. To pay it, press Edit. Row 3" in words(review)
     assert named(review) == []
@@ -173,6 +173,8 @@ def test_a_transfer_that_a_restore_has_reopened_is_not_resumed_beside_its_retry(
     payouts.transfers.filter(attempts__request=first).update(state="AwaitingApproval", held=True)
     held = payouts.transfers.get(held=True)
     assert not can_be_released(held)
+    release_repeated([held], SYSTEM, "", None)
+    assert "submitted again with a new id" in payouts.transfers.get(held=True).state_reason
     end(payouts, "Cancelled", attempts__request=second)
     assert can_be_released(held)
 
@@ -216,3 +218,40 @@ def test_the_api_says_what_became_of_the_transfer_that_has_an_id(bitcoin):
     outputs = [{"to": outside_address(1), "amount": "0.1", "external_id": "a"}]
     message = bitcoin.post(to=None, amount=None, outputs=outputs).json["error_message"]
     assert re.search("which was cancelled and not paid.*“ID:retry-1”", message)
+
+
+def test_a_row_that_was_paid_under_another_id_long_ago_needs_a_confirmation(payouts, cancel):
+    cancel(payouts.pay("june", A, B))
+    payouts.transfers.update(created_at=F("created_at") - timedelta(days=21))
+    other = payouts.pay("june-2", A, B)
+    end(payouts, "Confirmed", attempts__request=other)
+    review = payouts.review("june", A, B)
+    assert (named(review), payouts.send(review).status_code) == ([("2, 3", other)], 400)
+
+
+def test_the_old_request_and_transfer_lead_to_their_retry_instead_of_another_payment(payouts, cancel):
+    first = cancel(payouts.pay("june", A))
+    old = payouts.transfers.get()
+    assert "Upload the file again" in words(page(payouts.browser, "request", first))
+    payouts.pay("june", A)
+    retry = payouts.transfers.exclude(pk=old.pk).get()
+    for shown in (page(payouts.browser, "request", first), page(payouts.browser, "transfer", old.pk)):
+        assert f"/transfer/{retry.pk}/" in shown.text
+        assert not re.search("Upload the file again|Create a new request", words(shown))
+
+
+def test_after_a_restore_that_was_ended_by_hand_each_row_needs_a_tick(payouts, cancel):
+    cancel(payouts.pay("june", A))
+    times = dict.fromkeys(("entered_at", "complete_until", "ended_at", "look_at"), timezone.now())
+    VaultRestore.objects.create(vault=payouts.vault, cause=RestoreCause.COMMAND, is_incomplete=True, **times)
+    asked = payouts.review("june", A)
+    assert "may have lost a later payment of this row" in words(asked, 400)
+    tick = {re.search(r'name="(again_\w+)"', asked.text)[1]: "on"}
+    assert payouts.send(payouts.review("june", A, **tick)).status_code == 302
+
+
+def test_an_old_review_does_not_take_the_next_id(payouts, cancel):
+    cancel(payouts.pay("june", A))
+    old = payouts.review("june", A)
+    cancel(payouts.pay("june", A))
+    assert ":retry-2" in words(payouts.send(old), 400)

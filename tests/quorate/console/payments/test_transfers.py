@@ -92,9 +92,7 @@ def test_the_coin_of_a_configured_chain_is_offered_once_it_has_a_name(pipeline, 
     overwrite_policy(pipeline.coordinator, book=BOOK | {"tokens": [coin]})
     shown = response_text(olga.get(reverse("desk:pay", args=[pipeline.coordinator.vault.id])))
     assert '<option value="GoETH chain 5">GoETH on chain 5</option>' in shown
-    assert "POL on Polygon" not in shown
-    every = olga.get(reverse("desk:pay", args=[pipeline.coordinator.vault.id]), {"all_networks": "1"})
-    assert "POL on Polygon (sign only)" in response_text(every)
+    assert "POL on Polygon (sign only)" in shown.split('<optgroup label="Main networks">')[1]
 
 
 def test_a_token_contract_as_recipient_is_refused_or_pointed_out(pipeline, olga):
