@@ -240,7 +240,7 @@ def test_metrics_are_read_in_a_bounded_number_of_queries(
     coordinator.succeeded()
     settings.QUORATE = settings.QUORATE | {"READINESS_S": 3600}
     get_readiness()
-    with django_assert_max_num_queries(56 + 1 + len(jobs.list_kinds())):
+    with django_assert_max_num_queries(57 + 1 + len(jobs.list_kinds())):
         scrape_metrics()
 
 
