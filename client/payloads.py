@@ -1,18 +1,15 @@
 """Builders for the JSON bodies of Sign and Erase requests."""
 
 import json
-import re
 from base64 import b64encode
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
+from .errors import QuorateError
 from .ethereum_transaction import unsigned
 
 # The path of each chain's first address, which is the vault's default address.
 _ETHEREUM, _SOLANA = "m/44/60/0/0/0", "m/44/501/0"
-
-# This matches every byte that occurs in neither Base64 nor hex.
-_NOT_BASE64 = re.compile(rb"[^0-9A-Za-z+/=]")
 
 
 class SignParams(TypedDict, total=False):
@@ -108,9 +105,10 @@ def _encode_psbt(value: Any) -> str:
     """Return a PSBT as text: Base64 for a binary PSBT, otherwise the Base64 or hex that was given."""
     if isinstance(value, str) or bytes(value).startswith(b"psbt\xff"):
         return value if isinstance(value, str) else b64encode(value).decode()
-    # These are the bytes of a text file in an unknown encoding, so everything but Base64 characters is
-    # dropped.
-    return _NOT_BASE64.sub(b"", bytes(value)).decode()
+    try:
+        return "".join(bytes(value).decode("utf-8-sig").split()).strip("\"'")
+    except UnicodeDecodeError:
+        raise QuorateError("The PSBT is not binary or UTF-8 text.", "Save Base64 or hex as UTF-8.") from None
 
 
 def _to_hex(value: Any) -> str:

@@ -1,14 +1,12 @@
 """Tolerant parser for PSBTs as users supply them: binary, Base64 or hex, pasted or saved to a file."""
 
-import re
 from base64 import b64decode, b64encode
 
 from chains.bitcoin.psbt import MAGIC, Psbt
 from chains.decoders.effects import DecodeError
 
-# This matches white space, quotes, byte order marks, and the zero bytes of PowerShell's UTF-16 output.
-_IGNORED_CHARACTERS = re.compile(rb"[^0-9A-Za-z+/=]")
-_BASE64_MAGIC = b"cHNidP"
+_BASE64_MAGIC = "cHNidP"
+_NOT_UTF8 = "the data is not a PSBT in binary, and not UTF-8 text: save Base64 or hex as UTF-8"
 
 
 def parse_psbt_input(data: bytes, max_bytes: int) -> bytes:
@@ -16,7 +14,7 @@ def parse_psbt_input(data: bytes, max_bytes: int) -> bytes:
 
     Raises `DecodeError` if the PSBT is invalid or the result is longer than `max_bytes`.
     """
-    psbt = _decode_text(data)
+    psbt = data if data.startswith(MAGIC) else _decode_text(psbt_as_text(data))
     if not psbt.startswith(MAGIC):
         raise DecodeError("the data is not a PSBT in binary, Base64 or hex")
     minimized = Psbt.parse(psbt).minimized().encode()
@@ -29,20 +27,26 @@ def parse_psbt_input(data: bytes, max_bytes: int) -> bytes:
 
 
 def psbt_as_text(data: bytes) -> str:
-    """Return the content of a PSBT file in any of its formats as text that `parse_psbt_input` accepts."""
-    return (b64encode(data) if data.startswith(MAGIC) else _IGNORED_CHARACTERS.sub(b"", data)).decode()
-
-
-def _decode_text(data: bytes) -> bytes:
-    """Decode Base64 or hex, and return binary PSBTs unchanged. Return b"" for anything else."""
+    """Return a PSBT file of any format as text, without white space and quotes. Raises `DecodeError`."""
     if data.startswith(MAGIC):
-        return data
-    text = _IGNORED_CHARACTERS.sub(b"", data)
+        return b64encode(data).decode()
+    try:
+        text = data.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise DecodeError(_NOT_UTF8) from None
+    # UTF-16 without a byte order mark is valid UTF-8, with a zero byte beside each letter.
+    if "\0" in text:
+        raise DecodeError(_NOT_UTF8)
+    return "".join(text.split()).strip("\"'\u2018\u2019\u201c\u201d")
+
+
+def _decode_text(text: str) -> bytes:
+    """Decode Base64 or hex. Return b"" for anything else."""
     try:
         if text.startswith(_BASE64_MAGIC):
             # Selecting the text with a double click omits the padding at its end.
-            text = text.rstrip(b"=")
-            return b64decode(text + b"=" * (-len(text) % 4), validate=True)
-        return bytes.fromhex(text.decode().removeprefix("0x"))
+            text = text.rstrip("=")
+            return b64decode(text + "=" * (-len(text) % 4), validate=True)
+        return bytes.fromhex(text.removeprefix("0x"))
     except ValueError:
         return b""

@@ -273,7 +273,7 @@ def _apply_plan(plan: SetupPlan, options: SetupOptions) -> None:
     """
     if differences := describe_differences("run.txt"):
         click.echo(f"warning     {differences}", err=True)
-    text = options.environment.read_text() if options.environment.exists() else _HEADER
+    text = environment_file.read_text(options.environment) if options.environment.exists() else _HEADER
     saved = environment_file.parse(text, str(options.environment))
     # The operator's own lines stay as they are, because even other quotes would cause a restart.
     if changed := {name: value for name, value in plan.values.items() if saved.get(name) != value}:

@@ -28,7 +28,7 @@ class EnvironmentFileError(ValueError):
 
 def read(path: Path) -> dict[str, str]:
     """Read and parse the file at `path`. Raises EnvironmentFileError."""
-    return parse(_read_text(path), str(path))
+    return parse(read_text(path), str(path))
 
 
 def parse(text: str, name: str) -> dict[str, str]:
@@ -36,6 +36,8 @@ def parse(text: str, name: str) -> dict[str, str]:
 
     `name` identifies the file in error messages. Raises EnvironmentFileError.
     """
+    if text.startswith("\ufeff"):
+        raise EnvironmentFileError(f"{name} starts with a byte order mark: save it as UTF-8 without one.")
     values: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), start=1):
         if not line.strip() or line.lstrip().startswith("#"):
@@ -75,8 +77,8 @@ def write(path: Path, text: str, *, mode: int = 0o600) -> None:
             return
         path.parent.mkdir(parents=True, exist_ok=True)
         try:
-            with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
-                file.write(text)
+            with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+                file.write(text.encode())
                 os.fchmod(file.fileno(), mode)
                 file.flush()
                 os.fsync(file.fileno())
@@ -87,13 +89,15 @@ def write(path: Path, text: str, *, mode: int = 0o600) -> None:
         raise EnvironmentFileError(f"Cannot write {path}: {error.strerror}.") from None
 
 
-def _read_text(path: Path) -> str:
+def read_text(path: Path) -> str:
+    """Return the file's text. Raises EnvironmentFileError."""
     try:
-        return path.read_text()
+        # A byte order mark stays, and `parse` refuses it: a shell would take it for a part of the first line.
+        return path.read_text("utf-8")
     except OSError as error:
         raise EnvironmentFileError(f"Cannot read {path}: {error.strerror}.") from None
     except UnicodeDecodeError:
-        raise EnvironmentFileError(f"Cannot read {path}: the file is not UTF-8 text.") from None
+        raise EnvironmentFileError(f"Cannot read {path}: save the file as UTF-8.") from None
 
 
 def _unquote(value: str, where: str) -> str:

@@ -49,7 +49,7 @@ def decode_file(data: bytes, directory: Directory, sender: str | None = None) ->
 def _decode(data: bytes, directory: Directory, sender: str | None) -> DecodedFile:
     if len(data) > MAX_BYTES:
         raise DecodeError(f"it is larger than {MAX_BYTES:,} bytes")
-    if _PSBT_START.match(data[:256].replace(b"\0", b"")):
+    if _PSBT_START.match(data[:256]):
         return DecodedFile("Bitcoin PSBT", list_outputs(parse_psbt_input(data, MAX_BYTES)))
     try:
         text = read_text(data).strip()

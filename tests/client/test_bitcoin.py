@@ -50,6 +50,8 @@ def test_the_sign_command_writes_the_signed_psbt_after_approval(
     assert command(*asked)[:2] == (0, f"Signed: {signed}\nReady to broadcast: {sent}\n")
     assert TssRequest.objects.filter(type="Sign").count() == 1
     assert finalize_psbt(PSBT.parse(signed.read_bytes())).serialize().hex() == sent.read_text()
+    code, _, said = command("sign", "-", given=file.read_text().encode("utf-16"))
+    assert (code, "Save Base64 or hex as UTF-8" in said) == (1, True)
     # The same without files.
     code, answer, _ = command("sign", "-", "--note", "Rent", given=file.read_bytes())
     assert (code, answer.strip()) == (0, b64encode(signed.read_bytes()).decode())

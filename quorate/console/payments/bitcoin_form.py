@@ -48,12 +48,17 @@ class PsbtForm(PaymentForm):
     field_order = ("file", "data", "description")
 
     def __init__(self, post_data: Any, files: Any, data: str) -> None:
-        self._has_file = "file" in files
+        self._has_file, self._file_error = "file" in files, ""
         if post_data is not None and self._has_file:
-            post_data = {**post_data.dict(), "data": psbt_as_text(files["file"].read())}
+            try:
+                post_data = {**post_data.dict(), "data": psbt_as_text(files["file"].read())}
+            except DecodeError as error:
+                self._file_error = f"The file cannot be decoded: {error}."
         super().__init__(post_data, initial={"data": data})
 
     def clean_data(self) -> bytes:
+        if self._file_error:
+            raise forms.ValidationError(self._file_error)
         if not self.cleaned_data["data"] and not self._has_file:
             raise forms.ValidationError("Choose a PSBT file, or paste the PSBT as text.")
         try:

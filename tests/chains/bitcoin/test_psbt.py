@@ -233,11 +233,11 @@ def test_foreign_inputs_are_skipped_and_leave_the_psbt_without_a_final_transacti
         lambda psbt: b64encode(psbt).rstrip(b"="),
         lambda psbt: b'\xef\xbb\xbf"' + b64encode(psbt) + b'"\r\n',
         lambda psbt: base64.encodebytes(psbt),
-        lambda psbt: b64encode(psbt).decode().encode("utf-16"),
+        lambda psbt: f"\u201c{b64encode(psbt).decode()}\u201d\u00a0".encode(),
         lambda psbt: psbt.hex().encode(),
         lambda psbt: f" 0x{psbt.hex().upper()}\n".encode(),
     ],
-    ids=["binary", "base64", "cut", "quoted", "wrapped", "powershell", "hex", "shouted"],
+    ids=["binary", "base64", "cut", "quoted", "wrapped", "from a chat", "hex", "shouted"],
 )
 def test_a_psbt_parses_the_same_in_every_supported_file_encoding(saved: Callable[[bytes], bytes]) -> None:
     for psbt in (payment_psbt(), payment_psbt("p2tr")):
@@ -251,6 +251,16 @@ def test_a_psbt_parses_the_same_in_every_supported_file_encoding(saved: Callable
 def test_input_that_is_not_a_psbt_is_refused(text: bytes) -> None:
     with pytest.raises(DecodeError, match="is not a PSBT"):
         parse_psbt_input(text, MAX_PSBT_BYTES)
+
+
+@pytest.mark.parametrize(
+    ("encoding", "stray", "cause"),
+    [("utf-16", "", "as UTF-8"), ("utf-16-le", "", "as UTF-8"), ("utf-8", "\u2026", "Base64 or hex$")],
+)
+def test_no_part_of_a_psbt_file_is_dropped(encoding, stray, cause):
+    text = payment_psbt().to_base64()
+    with pytest.raises(DecodeError, match=cause):
+        parse_psbt_input(f"{text[:40]}{stray}{text[40:]}".encode(encoding), MAX_PSBT_BYTES)
 
 
 @pytest.mark.core

@@ -36,6 +36,13 @@ def test_the_parser_and_a_shell_read_back_the_values_that_were_written(tmp_path)
     assert [file.name for file in path.parent.iterdir()] == ["site.env"]
 
 
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+def test_a_file_in_another_encoding_is_refused_with_the_remedy(tmp_path, encoding):
+    (path := tmp_path / "site.env").write_text('NAME="Größe"\n', encoding)
+    with pytest.raises(EnvironmentFileError, match="as UTF-8"):
+        read(path)
+
+
 @pytest.mark.core
 def test_setting_variables_preserves_all_other_lines():
     text = "# Ours.\nA=1\n\nB='old'\n# B=no\n"

@@ -12,7 +12,13 @@ from embit.psbt import PSBT
 
 from tests.chains.bitcoin.psbt_samples import ROOT
 from tests.chains.psbt_builders import PAYEE, Coin, payment
-from tests.quorate.console.browsing import hidden_fields, preview_and_submit, response_text, submit_form
+from tests.quorate.console.browsing import (
+    hidden_fields,
+    preview_and_submit,
+    response_text,
+    submit_form,
+    words,
+)
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.console.payments.paying import build_psbt, mark_psbt_signed
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
@@ -62,6 +68,12 @@ def test_a_text_file_with_a_wallets_default_path_is_accepted(keyed, olga):
             preview_and_submit(olga, "bitcoins", keyed.vault.id, **fields).intent
         ).decoded_payloads
         assert spend.keys[0].path == (84, 0, 0, 0, 3)
+
+
+def test_a_text_file_that_is_not_utf8_is_refused_even_beside_pasted_text(keyed, olga):
+    text = build_psbt(keyed, "p2wpkh").to_base64()
+    file = SimpleUploadedFile("payment.txt", text.encode("utf-16"))
+    assert "as UTF-8" in words(submit_form(olga, "bitcoins", keyed.vault.id, file=file, data=text), 400)
 
 
 def test_coins_that_need_two_kinds_of_signature_are_paid_in_two_requests(
