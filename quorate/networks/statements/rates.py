@@ -25,6 +25,17 @@ _HEADINGS = {
 }
 _LAYOUT = CsvLayout(_HEADINGS, required=tuple(_HEADINGS))
 _MAX_PROBLEMS = 20
+# A spreadsheet saves dates in the form of its user's country, even if it has read them as 2026-01-31.
+_LOCAL_DATES = (
+    "%d.%m.%Y",
+    "%d/%m/%Y",
+    "%m/%d/%Y",
+    "%d-%m-%Y",
+    "%m-%d-%Y",
+    "%d %b %Y",
+    "%d-%b-%Y",
+    "%b %d, %Y",
+)
 
 
 def parse_day(text: str, field: str) -> date:
@@ -33,6 +44,19 @@ def parse_day(text: str, field: str) -> date:
         with suppress(ValueError):
             return date(*map(int, match.groups()))
     raise WireError(field, "must be a day from the year 2000 on, written like 2026-01-31")
+
+
+def _convert_local_dates(texts: Collection[str]) -> dict[str, str]:
+    """Return the ISO form of each date, if one local form fits them all. Raises `CsvFileError`."""
+    readings = []
+    for form in _LOCAL_DATES:
+        with suppress(ValueError):
+            readings.append({text: date.strptime(text, form).isoformat() for text in texts})
+    if any(each != readings[0] for each in readings):
+        raise CsvFileError(
+            "The dates could begin with the day or with the month. Write them like 2026-01-31."
+        )
+    return readings[0] if readings else {}
 
 
 def parse_currency(text: str) -> str:
@@ -111,13 +135,15 @@ def parse_rates(text: str, decimal_mark: str = "", skipped: Collection[str] = ()
     if not 0 < len(table.rows) <= MAX_RATES:
         raise CsvFileError(f"The file must have 1 to {MAX_RATES:,} rows below its header.")
     mark, rates, problems = decimal_mark or table.detect_decimal_mark(), RateList(), []
+    days = _convert_local_dates({row.cells.get("date", "") for row in table.rows} - {""})
     for row in table.rows:
         if row.problem:
             problems.append(row.problem)
             continue
         cells = dict.fromkeys(_HEADINGS, "") | dict(row.cells)
         try:
-            rates.add(cells, parse_csv_amount(cells["amount"], RATE_DECIMALS, mark))
+            units = parse_csv_amount(cells["amount"], RATE_DECIMALS, mark)
+            rates.add(cells | {"date": days.get(cells["date"], cells["date"])}, units)
         except WireError as error:
             problems.append(
                 f"Row {row.number}: the {error.field} {quote_cell(cells[error.field])} {error.message}."

@@ -132,9 +132,25 @@ def test_a_file_of_rates_is_read_as_a_spreadsheet_saves_it():
 
 
 @pytest.mark.parametrize(
+    "days",
+    [
+        ("01.03.2026", "13.03.2026"),
+        ("1/3/2026", "13/3/2026"),
+        ("3/1/2026", "3/13/2026"),
+        ("1 Mar 2026", "13 mar 2026"),
+    ],
+)
+def test_dates_in_a_local_form_are_read_if_the_file_shows_their_order(days):
+    rates = parse_rates(HEADER + "".join(f"{day},ETH,EUR,2\n" for day in days)).rates
+    assert [day for day, *_ in rates] == [date(2026, 3, 1), date(2026, 3, 13)]
+
+
+@pytest.mark.parametrize(
     ("row", "problem"),
     [
-        ("01/03/2026,ETH,EUR,2", "written like 2026-01-31"),
+        ("01/03/2026,ETH,EUR,2", "the day or with the month"),
+        ("13/03/2026,ETH,EUR,2\n03/14/2026,ETH,EUR,2", "Row 2.*written like 2026-01-31"),
+        ("31.12.1999,ETH,EUR,2", "from the year 2000"),
         ("2026-03-01,ETH,EUR,2.100", "ambiguous"),
         ("2026-03-01,ETH,EUR,2,100.50", "put it in quotes"),
         ("2026-03-01,ETH.,EUR,2", "must be a symbol"),
