@@ -77,6 +77,7 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
     )
 
     attempt_model: ClassVar[type[Attempt | BitcoinAttempt]]
+    advice_without_ids = "Upload the whole file unchanged, or give a new file a new id"
     vault: Vault
     # Each row is its number, its payment and its external id.
     _payments: Sequence[tuple[int, Hashable, str]] = ()
@@ -142,11 +143,7 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
             if number not in used or ((transfer := used[number].transfer).pk, payment) in known:
                 continue
             if may_pay(transfer) or (is_partly_paid and not own):
-                advice = (
-                    "Give a new payment a new id"
-                    if own
-                    else "Upload the whole file unchanged, or only its unpaid rows with a new id"
-                )
+                advice = "Give a new payment a new id" if own else self.advice_without_ids
                 self.add_error(
                     None,
                     f"Row {number}: the id “{used[number].used_id}” already belongs to transfer "
@@ -167,10 +164,11 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
                 "Check in a block explorer that this transaction did not make the payment.",
                 transfer.included_hash,
             )
-        elif is_wanted and unsure_before and transfer.created_at < unsure_before:
-            doubt = (
-                "The database was restored since, and may have lost a later payment of this row. Check in a "
-                "block explorer that the recipient was not paid."
+        if not may_pay(transfer) and unsure_before and transfer.created_at < unsure_before:
+            doubt = format_html(
+                "The database was restored, and may have lost a later payment of this row. Check in a "
+                "block explorer that the recipient was not paid. {}",
+                doubt,
             )
         if doubt:
             name = f"again_{number}_{transfer.pk.hex}"
@@ -231,6 +229,8 @@ class PayoutFileForm(CsvUploadForm, RequestForm):
 
 class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
     attempt_model = BitcoinAttempt
+    # These rows share the file's id, which stays used once a part of them may be paid.
+    advice_without_ids = "Upload only the rows that it does not pay, with a new id for the file"
     field_order = ("file", "rows", "skipped_columns", "decimal_mark", "external_id", "description")
 
     def __init__(self, post_data: Any, files: Any, vault: Vault, network: str) -> None:

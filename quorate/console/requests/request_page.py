@@ -117,10 +117,12 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     transfers = transfer_details.load_request_transfers(request) if is_sign else None
     status, is_open = payment_status.request_status(request), request.state in OPEN_STATES
     request_progress = load_request_progress(viewer, request, explanation, progress) if summary else None
-    unpaid = [each.transfer for each in transfers.lines if not may_pay(each.transfer)] if transfers else []
+    own = [each.transfer for each in transfers.lines] if transfers else []
     return {
         "status": status,
-        "retries": list_retries(unpaid),
+        "retries": list_retries([each for each in own if each.held or not may_pay(each)]),
+        # A failed request keeps its own advice, which is how to make it succeed.
+        "may_still_pay": request.state != State.FAILED and any(map(may_pay, own)),
         "transfers": transfers,
         "is_broadcast": transfers
         and any(each.broadcast_at for each in payment_status.list_attempts(request)),

@@ -173,10 +173,14 @@ def test_a_transfer_that_a_restore_has_reopened_is_not_resumed_beside_its_retry(
     payouts.transfers.filter(attempts__request=first).update(state="AwaitingApproval", held=True)
     held = payouts.transfers.get(held=True)
     assert not can_be_released(held)
+    shown = words(page(payouts.browser, "request", first))
+    assert ("was submitted again" in shown, "Create a new request" in shown) == (True, False)
     release_repeated([held], SYSTEM, "", None)
     assert "submitted again with a new id" in payouts.transfers.get(held=True).state_reason
     end(payouts, "Cancelled", attempts__request=second)
     assert can_be_released(held)
+    shown = words(page(payouts.browser, "request", first))
+    assert ("Do not pay it in another way" in shown, "Create a new request" in shown) == (True, False)
 
 
 def test_two_colleagues_who_submit_a_file_again_at_once_pay_it_once(payouts, cancel, monkeypatch):
@@ -240,8 +244,10 @@ def test_the_old_request_and_transfer_lead_to_their_retry_instead_of_another_pay
         assert not re.search("Upload the file again|Create a new request", words(shown))
 
 
-def test_after_a_restore_that_was_ended_by_hand_each_row_needs_a_tick(payouts, cancel):
+@pytest.mark.parametrize("state", ["Cancelled", "Replaced"])
+def test_after_a_restore_that_was_ended_by_hand_each_row_needs_a_tick(payouts, cancel, state):
     cancel(payouts.pay("june", A))
+    payouts.transfers.update(state=state)
     times = dict.fromkeys(("entered_at", "complete_until", "ended_at", "look_at"), timezone.now())
     VaultRestore.objects.create(vault=payouts.vault, cause=RestoreCause.COMMAND, is_incomplete=True, **times)
     asked = payouts.review("june", A)
