@@ -279,7 +279,7 @@ def complete_replacement(team):
 def erase_old_shares(team):
     save_kits([team.ann])
     open_vault(team).see("Backups are awaited from", "backups-awaited")
-    team.ann.laptop.see("If it was stolen, stop keeping the old share")
+    team.ann.laptop.see("If it was stolen, stop keeping your old share")
     laptop = open_old_shares(team.ann)
     laptop.see("saved a backup; you have paused erasures. Not saved yet by: Bob, Carol", "old-share-kept")
     laptop.field("Enough holders have told me").last.check()
