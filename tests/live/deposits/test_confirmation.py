@@ -220,7 +220,7 @@ def test_a_balance_that_times_out_is_read_again_instead_of_counting_as_pruned(ex
 
     exchange.distortions["eth_getBalance"] = time_out
     exchange.send(value=ETHER)
-    assert "ReadTimeout" in exchange.scan(3)
+    assert "the request timed out" in exchange.scan(3)
     exchange.distortions = {}
     exchange.scan()
     assert exchange.events() == [("confirmed",)]
