@@ -13,6 +13,7 @@ from tests.services.browser import chromium, tab
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import TssRequest
+from tss.services import cancel_request
 from vaults.models import Node
 
 pytestmark = [pytest.mark.story, pytest.mark.django_db]
@@ -106,6 +107,7 @@ def test_a_lost_holder_is_replaced_and_the_progress_is_live(server, browser):
         page.get_by_role("button", name="Submit request").click()
         expect(page.get_by_text("Main group stops signing").first).to_be_visible()
         at.keep("flow-new-group-request")
+        commit(lambda: cancel_request(actor=SYSTEM, request=TssRequest.objects.latest("created_at")))
         at.open(reverse("admin:vault_holders", args=[coordinator.vault.id]))
         page.get_by_role("link", name="Group details").last.click()
         page.get_by_role("link", name="Delete this group").click()
