@@ -6,15 +6,25 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser, expect
 
+from tests.campaigns.kill_matrix import SETTINGS
 from tests.chains.evm_builders import PAYEE_TEXT
 from tests.live.browser_users import open_account, origin
-from tests.live.stack import Stack
+from tests.live.stack import Stack, running_stack
 from tests.services.browser import PHONE, Tab, chromium, tab
 
 pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
 
 NAMES = ["alice", "bob", "carol"]
 _PATIENCE_MS = 60_000
+
+
+@pytest.fixture
+def stack(tmp_path):
+    """Other tests replace nodes of the shared stack, which the console then offers for no new vault."""
+    with running_stack(tmp_path, **SETTINGS) as started:
+        for name in NAMES:
+            started.nodes[name].write_policy("ask")
+        yield started
 
 
 @pytest.fixture(scope="module")

@@ -217,11 +217,11 @@ def running_installation(folder, chain, scan_mode, has_service_signer):
         patch.setattr(task_queue, "enqueue", lambda *_: None)
         patch.setattr("quorate.payments.attempts.RETRY_DELAY", timedelta(0))
         for pause in (
-            "evm.tracking.worker._SHORT",
-            "evm.tracking.worker._MEDIUM",
-            "evm.sweeps.worker._PAUSE",
+            "transfers.tracking.worker._SHORT",
+            "transfers.tracking.worker._MEDIUM",
+            "sweeps.worker._PAUSE",
         ):
-            patch.setattr(f"quorate.payments.{pause}", timedelta(seconds=_TIMEOUT_S))
+            patch.setattr(f"quorate.evm.{pause}", timedelta(seconds=_TIMEOUT_S))
         try:
             with closing(CoordinatorWithRealNodes(folder)) as coordinator:
                 yield Installation(coordinator, chain, url, patch, has_service_signer)
