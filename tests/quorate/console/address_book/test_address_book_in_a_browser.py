@@ -54,7 +54,7 @@ def test_the_address_book_is_edited_and_sent_to_the_vote(transactional_db, monke
         click("button", "Save to draft")
         click("button", "Remove Landlord on Base")
         click("link", "Import CSV")
-        content = f"Name;Network;Address\r\nMüller GmbH;bitcoin;{SEGWIT}\r\n".encode("cp1252")
+        content = f"Name;Network;Address\r\nMüller GmbH;bitcoin;{SEGWIT}\r\n".encode("utf-8-sig")
         page.get_by_label("CSV file").set_input_files(
             {"name": "a.csv", "mimeType": "text/csv", "buffer": content}
         )
