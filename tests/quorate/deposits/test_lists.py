@@ -5,8 +5,8 @@ from django.contrib.auth.models import User
 from django.urls import reverse
 
 from quorate.console.payments import nonce_queues, payment_history
+from quorate.deposits import selectors
 from quorate.evm import accounts, balance_cache
-from quorate.evm.scanning import selectors
 from quorate.evm.transfers.services import create_sign_request
 from tests.quorate.console.conftest import browser_of
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text

@@ -213,10 +213,10 @@ def test_every_file_names_its_organisation_and_vault(books, pipeline, vault, ada
     assert {(row[1], *row[-2:]) for row in rows[1:]} == {("Treasury", "Acme", id)}
     name, rows = download("desk:log_export", owner)
     assert name == f'filename="audit-acme-{today}.csv"'
-    assert rows[0][-3:] == ["sentence", "organisation", "vault"]
+    assert rows[0][-4:] == ["sentence", "organisation", "vault", "time zone"]
     of_vault = download("desk:log_export", owner, f"vault={id}")[1]
     assert 1 < len(of_vault) < len(rows)
-    assert [row for row in rows if row[-2:] == ["Acme", "Treasury"]] == of_vault[1:]
+    assert [row for row in rows if row[-3:-1] == ["Acme", "Treasury"]] == of_vault[1:]
     assert "audit-acme-treasury-" in download("desk:log_export", owner, f"vault={id}&as=json")[0]
 
     for text, part in {
