@@ -40,8 +40,8 @@ SENT = set()
 
 
 def find_lists(value, name=""):
-    """Yield the name and the schema of each list that has a maximum."""
-    if isinstance(value, dict) and "maxItems" in value:
+    """Yield the name and the schema of each list that has a maximum, unless it must be empty."""
+    if isinstance(value, dict) and value.get("maxItems"):
         yield name, value
     for key, inner in value.items() if isinstance(value, dict) else enumerate(value):
         if isinstance(inner, dict | list) and key == "properties":
