@@ -87,7 +87,8 @@ def enqueue_on_commit(task: str, *args: int | str) -> None:
         if unsent.pop((task, args), None):
             enqueue(task, *args)
 
-    transaction.on_commit(unsent.setdefault((task, args), send), robust=True)
+    shared = unsent.setdefault((task, args), send)
+    transaction.on_commit(lambda: shared(), robust=True)
 
 
 def _enqueue_below(limit: int, task: str, queue: str | None = None) -> None:

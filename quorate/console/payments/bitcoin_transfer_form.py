@@ -1,7 +1,6 @@
 """The Pay form on a connected Bitcoin network, and what the payout and replacement forms share with it."""
 
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from types import MappingProxyType
 from typing import Any
 
@@ -166,7 +165,8 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str, **
         # A consolidation pays nobody, so its coins are what it promises.
         terms.extend(x.amount or sorted(map(repr, x.attempts.earliest("id").inputs)) for x in parts)
         if parts[0].coins_left:
-            transaction.on_commit(partial(messages.info, ctx.request, _describe_parts(parts)))
+            notice = _describe_parts(parts)
+            transaction.on_commit(lambda: messages.info(ctx.request, notice), robust=True)
         request: TssRequest = parts[0].attempts.earliest("id").request
         return request
 
