@@ -1,4 +1,4 @@
-"""Filters and sort orders for the native request lists. Each is backed by an index."""
+"""Filters and sort orders for the native request lists."""
 
 import uuid
 from datetime import datetime

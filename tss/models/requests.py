@@ -52,8 +52,8 @@ SHARED_DOCUMENTS = ("manifest", "source_manifest", "policy", "new_policy")
 VARYING_IN_INTENT = ("description", "expires", "nonce", "not_before", "request_id", "sign")
 
 
-# A foreign key has `db_index=False` if another index starts with its column, because every Sign request has
-# to update all indexes.
+# A foreign key has `db_index=False` if another index starts with its column, or if no query selects by it
+# alone. A Sign request's row is written five times, and each time to every index whose condition it meets.
 class TssRequest(models.Model):
     """A request with its intent and state. Every change increments `version`, for compare-and-swap."""
 
@@ -67,7 +67,12 @@ class TssRequest(models.Model):
         Group, on_delete=models.PROTECT, related_name="tss_requests", db_index=False
     )
     source_group = models.ForeignKey(
-        Group, null=True, blank=True, on_delete=models.PROTECT, related_name="sourced_requests"
+        Group,
+        null=True,
+        blank=True,
+        on_delete=models.PROTECT,
+        related_name="sourced_requests",
+        db_index=False,
     )
     # These are the source holders as the caller named them (R21). The list is empty if the coordinator chose
     # them.
@@ -87,10 +92,12 @@ class TssRequest(models.Model):
     protocol_minimum = models.PositiveSmallIntegerField()
     description = models.CharField(max_length=1000, blank=True)
     requester_member = models.ForeignKey(
-        "vaults.Member", null=True, on_delete=models.PROTECT, related_name="+"
+        "vaults.Member", null=True, on_delete=models.PROTECT, related_name="+", db_index=False
     )
     # This is the Sign request whose payments this Sign speeds up or cancels.
-    replaces = models.ForeignKey("self", null=True, on_delete=models.PROTECT, related_name="replaced_by")
+    replaces = models.ForeignKey(
+        "self", null=True, on_delete=models.PROTECT, related_name="replaced_by", db_index=False
+    )
     # These are the API client's id for the payment, and its signed request as canonical JSON for the nodes
     # (R35).
     external_id = models.CharField(max_length=255, blank=True, default="", db_default="")
@@ -136,21 +143,18 @@ class TssRequest(models.Model):
             models.Index(fields=["organisation", "state", "-created_at", "-id"], name="request_by_state"),
             models.Index(fields=["organisation", "type", "-created_at", "-id"], name="request_by_type"),
             models.Index(fields=["external_id"], condition=~Q(external_id=""), name="request_by_external_id"),
+            models.Index(
+                fields=["replaces"], condition=Q(replaces__isnull=False), name="request_by_replaced"
+            ),
             # Cobo's API shows these four states as one status.
             models.Index(
                 fields=["organisation", "-created_at", "-id"],
                 condition=Q(state__in=("Rejected", "Expired", "Cancelled", "Unsatisfiable")),
                 name="ended_request_by_organisation",
             ),
+            # A filtered list reads one of these two if many requests match, and sorts them if few do.
             models.Index(fields=["organisation", "-updated_at", "-id"], name="request_by_update"),
             models.Index(fields=["organisation", "-expires_at", "-id"], name="request_by_expiry"),
-            models.Index(
-                fields=["organisation", "state", "-updated_at", "-id"], name="request_by_state_update"
-            ),
-            models.Index(
-                fields=["organisation", "state", "-expires_at", "-id"], name="request_by_state_expiry"
-            ),
-            models.Index(fields=["vault", "-updated_at", "-id"], name="request_by_vault_update"),
             models.Index(fields=["vault", "state", "-created_at", "-id"], name="request_by_vault_state"),
             # Nodes receive the few requests that await approval, oldest first.
             models.Index(

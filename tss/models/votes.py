@@ -80,7 +80,7 @@ class Approval(models.Model):
     request = models.ForeignKey(
         TssRequest, on_delete=models.CASCADE, related_name="approvals", db_index=False
     )
-    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="approvals")
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="approvals", db_index=False)
     kind = models.CharField(max_length=7, choices=SignedBy.choices, default=SignedBy.NODE)
     decision = models.CharField(max_length=8, choices=Decision.choices)
     reason = models.CharField(max_length=500, blank=True)
