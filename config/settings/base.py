@@ -36,6 +36,7 @@ INSTALLED_APPS = [
     "quorate.cobo",
     "quorate.rpc",
     "quorate.restore",
+    "quorate.setup",
 ]
 
 # Every entry must be async-capable, so that long polls hold no thread.

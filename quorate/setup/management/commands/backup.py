@@ -6,7 +6,8 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from foundation.runtime.commands import QuorateCommand
-from quorate.restore import backups, databases, trial
+from quorate.restore import backups, databases
+from quorate.setup.backup_trial import try_backup
 from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
 
 
@@ -49,7 +50,7 @@ class Command(QuorateCommand):
         print_json(self.stdout, file=file and str(file))
 
     def _test(self, file: Path) -> None:
-        result = trial.try_backup(backups.choose_file(file))
+        result = try_backup(backups.choose_file(file))
         print_json(self.stdout, **result)
         if result["secret_key"] == "other":  # noqa: S105
             raise CommandError("The backup loads, but it was made under another SECRET_KEY.")
