@@ -7,7 +7,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from quorate.cobo.models import Wallet
-from quorate.evm import addresses
+from quorate.payments.allocation import require_address_key
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault
@@ -23,7 +23,7 @@ def create_wallet(*, actor: Actor, vault: Vault, name: str, lost_id: str = "") -
     """Create a wallet without addresses, or one that a restore has lost. Raises ServiceError 2006 or 2029."""
     if vault.type != SUBTYPE:
         raise invalid("vault_id", f"names a {vault.type} vault, whose wallets are not supported")
-    addresses.require_evm_key(vault)
+    require_address_key(vault)
     values, is_new = {"vault": vault, "name": validate_name(name, field="name", max_length=100)}, False
     while not is_new:
         key = derive_wallet_id(str(vault.pk), lost_id[:8] or secrets.token_hex(4))

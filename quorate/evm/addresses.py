@@ -15,6 +15,7 @@ from quorate.payments.allocation import (
     check_can_be_spent,
     choose_first_identity,
     judge_counter,
+    require_address_key,
 )
 from quorate.payments.models import AddressCounter, WatchedAddress
 from quorate.restore import detection, guard, state
@@ -163,12 +164,7 @@ def watch_next_addresses() -> UUID | None:
     return vault.pk
 
 
-def require_evm_key(vault: Vault) -> None:
-    if not any(key.curve == Curve.SECP256K1 for key in vault.root_keys.all()):
-        raise wrong_state("The vault has no secp256k1 key, so it has no EVM addresses.")
-
-
 def lock_counter(vault: Vault) -> AddressCounter:
-    require_evm_key(vault)
+    require_address_key(vault)
     create_counters([vault.pk])
     return AddressCounter.objects.select_for_update().get(vault=vault)

@@ -12,7 +12,7 @@ from quorate.payments.models import BaseCounter, RestoreCause, VaultRestore
 from quorate.restore import guard
 from tss.nodes import key_risk
 from vaults.errors import wrong_state
-from vaults.models import Vault
+from vaults.models import Curve, Vault
 from vaults.selectors import groups_in_use, signing_groups
 
 MAX_LABEL = 100
@@ -26,6 +26,11 @@ class AllocationState:
 
     lowest_free: int
     problem: str = ""
+
+
+def require_address_key(vault: Vault) -> None:
+    if not any(key.curve == Curve.SECP256K1 for key in vault.root_keys.all()):
+        raise wrong_state("The vault has no secp256k1 key, so it has no EVM addresses.")
 
 
 def check_can_be_spent(vault: Vault) -> None:

@@ -11,8 +11,8 @@ from django.utils import timezone
 
 from chains.bitcoin.psbt_input import parse_psbt_input, psbt_as_text
 from chains.decoders.effects import DecodeError
-from quorate.bitcoin.provider import configured_networks
 from quorate.console.forms.base import form_view
+from quorate.console.forms.networks import list_networks
 from quorate.console.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.console.requests.sign_forms import PaymentForm, create_sign_request
 from quorate.console.vaults.vault_forms import refuse_signing_form, require_vault_member
@@ -113,7 +113,7 @@ def pay_bitcoin(request: HttpRequest, vault_id: str) -> HttpResponse:
         "descriptors from the vault's Receive tab. After the holders approve, the request's page shows the "
         "signed transaction.",
         caution="The Pay form needs no wallet software, and also broadcasts and tracks the payment."
-        if configured_networks() and ctx.post_data is None
+        if list_networks() and ctx.post_data is None
         else "",
         back=reverse("admin:vault", args=[vault.id]),
     )

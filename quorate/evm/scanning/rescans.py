@@ -12,9 +12,10 @@ from django.db.models.functions import Least
 
 from foundation.runtime import db_clock
 from quorate.deposits.models import ChainCursor, VaultScan
-from quorate.evm import accounts, addresses
+from quorate.evm import accounts
 from quorate.evm.provider import Block, RpcProvider
 from quorate.evm.scanning.selectors import followed_chains
+from quorate.payments.allocation import require_address_key
 from quorate.payments.models import VaultRestore, WatchedAddress
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
@@ -79,7 +80,7 @@ def _check_range(
 ) -> tuple[VaultScan, int, int]:
     """Return the vault's scan, the rescan's last block and the newest known block."""
     require_followed(chain_id)
-    addresses.require_evm_key(vault)
+    require_address_key(vault)
     cursor = ChainCursor.objects.filter(chain_id=chain_id).first()
     scan = scans.filter(vault=vault, chain_id=chain_id).first()
     if cursor is None or cursor.final_number is None or scan is None:
@@ -153,7 +154,7 @@ def find_coverage(scan: VaultScan, read_time: Callable[[int], datetime]) -> dict
 @transaction.atomic
 def watch_address(*, actor: Actor, vault: Vault, index: int) -> None:
     """Watch an address that was given out without allocation, and read its balances soon."""
-    addresses.require_evm_key(vault)
+    require_address_key(vault)
     row = accounts.as_watched(vault, accounts.sender_at(vault, index))
     WatchedAddress.objects.bulk_create([row], ignore_conflicts=True)
     actor.record_audit_event(

@@ -63,7 +63,7 @@ def scan(rows, monkeypatch):
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {CHAIN: "https://ten.example"})
     monkeypatch.setattr(scanner, "read_transactions", lambda _, number: BlockContents(header(number), 0, []))
     monkeypatch.setattr(scanner, "STEP_BLOCKS", 4)
-    monkeypatch.setattr(rescans.addresses, "require_evm_key", Mock())
+    monkeypatch.setattr(rescans, "require_address_key", Mock())
     chain = LeasedChain(Lease.claim(ChainCursor.objects.filter(chain_id=CHAIN), seconds=3600))
     chain.provider = Mock(RpcProvider, chain_id=CHAIN, block=daily_header)
     monkeypatch.setattr(RpcProvider, "block", lambda _, number: daily_header(number))
