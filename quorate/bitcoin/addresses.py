@@ -179,8 +179,8 @@ def state_first_free_index(*, actor: Actor, vault: Vault, network: str, index: i
         )
 
 
-def resume_allocation(actor: Actor, **_: Any) -> None:
-    """Receive `allocation_resumed`. Raises ServiceError 2006 if an account has lost addresses."""
+def resume_allocation(actor: Actor) -> None:
+    """Resume the accounts that a move has stopped. Raises ServiceError 2006 if one has lost addresses."""
     started = BitcoinAccount.objects.filter(
         network__in=configured_networks(), vault__root_keys__curve=Curve.SECP256K1
     )

@@ -5,8 +5,6 @@ from collections.abc import Iterator
 from datetime import datetime
 from functools import partial
 from itertools import islice
-from typing import Any
-from uuid import UUID
 
 from django.db import transaction
 from django.db.models import OuterRef, Prefetch, Subquery
@@ -131,11 +129,6 @@ class BitcoinSource(CachedSource):
             elif output.amount and not coin:
                 yield entry(Kind.PAYMENT, -output.amount, sender, to)
         yield entry(Kind.FEE, -row.fee, sender)
-
-
-def drop_totals(account_id: UUID, since: datetime, **_: Any) -> None:
-    """Receive `ledger_changed`."""
-    BitcoinDayTotals.objects.filter(account=account_id, through__gte=since).delete()
 
 
 def extend_totals(lease: Lease[NetworkCursor]) -> None:

@@ -5,7 +5,6 @@ from typing import Any
 from uuid import UUID
 
 from django.db.models import QuerySet
-from django.dispatch import Signal
 
 from mpc.session import MAX_PAIRED
 from quorate.payments.models import BaseCounter, RestoreCause, VaultRestore
@@ -16,8 +15,6 @@ from vaults.models import Curve, Vault
 from vaults.selectors import groups_in_use, signing_groups
 
 MAX_LABEL = 100
-# This is sent with the argument `actor` when the operator states that a failover has lost no commit.
-allocation_resumed = Signal()
 
 
 @dataclass(frozen=True)

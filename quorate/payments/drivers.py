@@ -55,6 +55,9 @@ class Driver[T: BaseTransfer, A: BaseAttempt]:
 
     # This is the path of the kind's `CoboAdapter`. Without one, Cobo's API leaves the kind out.
     cobo_adapter: str = ""
+    # This runs when the operator states that a failover has lost no commit. The command `address_allocation`
+    # resumes the EVM counters itself, because it reports them.
+    resume_allocation: Callable[[Actor], None] = field(default=lambda actor: None)
     # This returns the condition that a transfer has one of these external ids, in whichever place.
     match_ids: Callable[[Sequence[str]], Q] = field(default=lambda ids: Q(external_id__in=ids))
 

@@ -2,12 +2,12 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from datetime import datetime
 from functools import cache
 from typing import Any
 from uuid import UUID, uuid5
 
 from django.db.models import Min, Q
-from django.dispatch import Signal
 
 from chains.bitcoin.key_finder import detect_script_type
 from chains.bitcoin.transfers import CHANGE, FIRST_CUSTOMER_INDEX
@@ -17,6 +17,7 @@ from quorate.bitcoin.coins import is_final, look_up
 from quorate.bitcoin.models import (
     BitcoinAccount,
     BitcoinAddress,
+    BitcoinDayTotals,
     BitcoinDeposit,
     Coin,
     MinedTransaction,
@@ -30,8 +31,6 @@ from quorate.deposits.models import DepositState
 from tss.models import RequestType, State
 from vaults.models import Vault
 
-# This is sent with the arguments `account_id` and `since` when transactions of that time or later change.
-ledger_changed = Signal()
 COINBASE_MATURITY = 100
 
 
@@ -108,7 +107,7 @@ class BlockRecorder:
         number = self._block.number
         BitcoinAddress.objects.filter(pk__in=used, used_in_block__lt=number).update(used_in_block=number)
         for pk in {each.account_id for each in self._transactions}:
-            ledger_changed.send(BitcoinAccount, account_id=pk, since=self._block.header.time)
+            _drop_totals(pk, since=self._block.header.time)
         self._save_deposits()
 
     def _add_transaction(
@@ -222,12 +221,17 @@ class BlockRecorder:
         )
 
 
+def _drop_totals(account_id: UUID, since: datetime) -> None:
+    """Delete the statement's cached sums that include transactions of this time or later."""
+    BitcoinDayTotals.objects.filter(account=account_id, through__gte=since).delete()
+
+
 def undo_later_blocks(cursor: NetworkCursor) -> None:
     """Remove what the blocks after the cursor have paid, and give back the coins that they have spent."""
     is_later = Q(block_number__gt=cursor.tip_number)
     rows = MinedTransaction.objects.filter(is_later, account__network=cursor.network)
     for pk, since in rows.values_list("account").annotate(Min("mined_at")):
-        ledger_changed.send(BitcoinAccount, account_id=pk, since=since)
+        _drop_totals(pk, since)
     rows.delete()
     _set_states(
         _start_changes(),
@@ -242,7 +246,7 @@ def drop_unverified_coins(account: BitcoinAccount) -> None:
     unverified = account.coins.filter(awaits_rescan=True, spent_by=None)
     parents = account.transactions.filter(pk__in=unverified.values("parent"))
     if since := parents.aggregate(since=Min("mined_at"))["since"]:
-        ledger_changed.send(BitcoinAccount, account_id=account.pk, since=since)
+        _drop_totals(account.pk, since)
     # Without its change, a statement would list a payment that was never made.
     parents.filter(block_number__lt=account.first_block or 0).update(fee=None)
     unverified.delete()

@@ -1,7 +1,7 @@
 """The driver through which the shared parts of the pipeline reach Bitcoin transfers."""
 
 from chains.bitcoin.transaction import BitcoinTransaction
-from quorate.bitcoin import accounts
+from quorate.bitcoin import accounts, addresses
 from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer
 from quorate.bitcoin.naming import NETWORK_NAMES
 from quorate.bitcoin.representation import serialize_transfer
@@ -27,6 +27,7 @@ DRIVER = Driver[BitcoinTransfer, BitcoinAttempt](
     not_included=dict.fromkeys(("outcome", "included_hash", "block_hash"), "")
     | dict.fromkeys(("block_number", "mined_at", "fee_paid")),
     stop_allocation=restore.stop_allocation,
+    resume_allocation=addresses.resume_allocation,
     explain_unknown=restore.explain_unknown_spends,
     rebuild=restore.rebuild_request,
     is_given_up=restore.is_given_up,

@@ -8,7 +8,7 @@ from django.db import transaction
 from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
 from quorate.evm import addresses
-from quorate.payments.allocation import allocation_resumed
+from quorate.payments.drivers import list_drivers
 from quorate.payments.models import AddressCounter, RestoreCause
 from quorate.restore import ending, guard, state
 from vaults.management.command_helpers import (
@@ -69,6 +69,7 @@ class Command(QuorateCommand):
             ending.dismiss_move(shell_actor())
             for each in counters:
                 addresses.state_first_free_index(actor=shell_actor(), vault=each.vault, index=each.next_index)
-            allocation_resumed.send(None, actor=shell_actor())
+            for driver in list_drivers():
+                driver.resume_allocation(shell_actor())
         stopped = AddressCounter.objects.filter(database_identity="").values_list("vault", flat=True)
         print_json(self.stdout, resumed=len(counters), needs_first_free_index=sorted(map(str, stopped)))
