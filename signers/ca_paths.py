@@ -1,4 +1,6 @@
-"""Where systems keep their trusted certificates. This imports nothing, so it can be read before OpenSSL."""
+"""The places of trusted certificates, and the network variables. This can be imported before OpenSSL."""
+
+import os
 
 CA_FOLDER = "/etc/ssl/certs"
 # These are the files of Debian and Arch, Fedora, openSUSE, and macOS.
@@ -8,3 +10,10 @@ CA_FILES = (
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 )
+# These environment variables decide whether the node can reach a server. OpenSSL reads the last two.
+NETWORK_VARIABLES = ("https_proxy", "HTTPS_PROXY", "no_proxy", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR")
+
+
+def is_overridden(name: str) -> bool:
+    """Return whether one of the `NETWORK_VARIABLES` is set, other than to a default of the bundle."""
+    return os.environ.get(name, "") not in ("", os.devnull, CA_FOLDER, *CA_FILES)

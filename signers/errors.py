@@ -37,6 +37,9 @@ class NodeError(Exception):
     `code` is stable, and `message` tells the operator what to do.
     """
 
+    # A command that fails with this error exits with this status.
+    exit_status = 1
+
     def __init__(self, code: str, message: str) -> None:
         # Messages may quote untrusted text, such as a peer's reason or a response from the coordinator.
         self.code, self.message = sanitize(code, 64), sanitize(message)

@@ -4,9 +4,9 @@ import logging
 import os
 from pathlib import Path
 
+from signers.ca_paths import NETWORK_VARIABLES, is_overridden
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_private_file
-from signers.outbound_http import NETWORK_VARIABLES, is_overridden
 from signers.store.engine.encryption import write_private_text
 
 _FILE = "network.env"

@@ -17,12 +17,9 @@ from urllib.parse import unquote_to_bytes, urlsplit
 import urllib3
 from urllib3.util import Url, parse_url
 
-from signers.ca_paths import CA_FILES, CA_FOLDER
+from signers.ca_paths import is_overridden
 from signers.errors import NodeError
 from signers.platforms import desktop
-
-# These environment variables decide whether the node can reach a server. OpenSSL reads the last two.
-NETWORK_VARIABLES = ("https_proxy", "HTTPS_PROXY", "no_proxy", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR")
 
 
 @dataclass(frozen=True)
@@ -53,11 +50,6 @@ def find_proxy(url: str) -> Proxy | None:
         ):
             return _parse_proxy(system)
     return None
-
-
-def is_overridden(name: str) -> bool:
-    """Return whether one of the `NETWORK_VARIABLES` is set, other than to a default of the bundle."""
-    return os.environ.get(name, "") not in ("", os.devnull, CA_FOLDER, *CA_FILES)
 
 
 def new_system_context() -> ssl.SSLContext | None:

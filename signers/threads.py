@@ -1,6 +1,5 @@
 """Helpers that run blocking functions in daemon threads, so that they never delay a node's shutdown."""
 
-import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from threading import Thread
@@ -30,4 +29,7 @@ def run_concurrently[T](functions: Sequence[Callable[[], T]]) -> list[Future[T]]
 
 async def run_in_thread[T](function: Callable[[], T]) -> T:
     """Run `function` in a new daemon thread, and await its result."""
+    # Most commands need no event loop, and importing it takes a tenth of their time.
+    import asyncio
+
     return await asyncio.wrap_future(start_thread(function))

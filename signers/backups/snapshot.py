@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import fields, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from mpc.certificate import Certificate
 from signers.backups import tables
@@ -29,7 +30,9 @@ from signers.store.engine.rows import columns
 from signers.store.store import clock
 from signers.store.tables.held_keys import open_share
 from signers.store.tables.shares import FINAL
-from signers.workflow.node import SignerNode
+
+if TYPE_CHECKING:
+    from signers.workflow.node import SignerNode
 from wire.codec.canonical_json import Json
 from wire.wallets.wallet_order import DOMAIN as WALLET
 

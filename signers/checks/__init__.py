@@ -5,8 +5,3 @@ docs/specification/protocol.md lists the refusal codes. The node trusts nothing 
 takes keys from its pins and from certificates, verifies certificates back to its trust anchor, computes the
 digest from the intent's text, verifies the signature of every approval, and uses its own clock.
 """
-
-from signers.checks.checked_request import CheckedRequest
-from signers.checks.request_checks import RequestChecks
-
-__all__ = ["CheckedRequest", "RequestChecks"]

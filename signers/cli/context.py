@@ -8,20 +8,21 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING
 
 import click
 
 import product
-from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.input_files import exists
 from signers.platforms import desktop, processes
 from signers.store.engine import encryption, external_key_command
 from signers.store.engine.encryption import KEY_FILE, UnlockSecret
-from signers.store.engine.opening import DATABASE_FILE
+from signers.store.engine.opening import DATABASE_FILE, open_database
 from signers.store.store import NodeStore
-from signers.workflow.node import SignerNode, open_store
+
+if TYPE_CHECKING:
+    from signers.workflow.node import SignerNode
 
 # A list is useful without a new vault, so it waits less.
 _FIRST_KEY_WAIT_S, _LIST_WAIT_S = 300, 15
@@ -131,7 +132,7 @@ class CliContext:
                 desktop.exclude_from_backups(self.state, *map(self.sibling_path, (".backups", ".app")))
             except OSError as error:
                 logging.getLogger("quorate.app").warning("event=not_excluded_from_backups detail=%s", error)
-        store = open_store(self.state, self.database)
+        store = NodeStore(open_database(self.state, self.database))
         try:
             yield store
         finally:
@@ -140,6 +141,9 @@ class CliContext:
     @contextmanager
     def unlock_node(self) -> Iterator[SignerNode]:
         """Open the store and yield the unlocked node."""
+        # This imports nearly all of the node, which a command that only reads does not need.
+        from signers.workflow.node import SignerNode
+
         with self.open_node_store() as store:
             store.card()
             yield SignerNode.unlock(store, self.load_secret(store), self.state)
@@ -158,7 +162,8 @@ class ErrorReportingGroup(click.Group):
         try:
             return super().invoke(ctx)
         except NodeError as error:
-            _exit_with_error(error)
+            click.echo(f"error: {error.code}: {error.message}", err=True)
+            sys.exit(error.exit_status)
 
 
 def await_first_key(store: NodeStore, vault_id: str = "") -> None:
@@ -187,8 +192,3 @@ def ask_password(prompt: str, *, new: bool = False) -> UnlockSecret:
             "bad_password", "the terminal's input is not UTF-8: set the terminal's encoding to UTF-8"
         ) from None
     return encryption.parse_password(text, new=new)
-
-
-def _exit_with_error(error: NodeError) -> NoReturn:
-    click.echo(f"error: {error.code}: {error.message}", err=True)
-    sys.exit(3 if isinstance(error, TransportError) else 1)

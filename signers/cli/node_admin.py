@@ -1,13 +1,10 @@
-"""Commands that manage the node itself: init, info, enrol, log, policy, clock and change-password."""
+"""Commands that manage the node itself: init, enrol, policy, clock and change-password."""
 
-import json
 from collections.abc import Iterator, Mapping
-from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
-from signers import __version__
 from signers.checks.rules.local_policy import POLICY_FILE, LocalPolicy, LocalRule
 from signers.checks.rules.rule_advice import (
     describe_daily_use,
@@ -20,10 +17,10 @@ from signers.checks.rules.rule_advice import (
 )
 from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext, pass_context
+from signers.cli.node_status import print_identity
 from signers.errors import NodeError, format_utc, sanitize
 from signers.platforms import desktop
 from signers.store.engine.encryption import PASSWORD
-from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore, clock
 from signers.workflow.history.policy_description import describe_names
 from signers.workflow.machine_binding import allow_move
@@ -50,28 +47,7 @@ def init(context: CliContext, kind: str) -> None:
         if store.initialised:
             raise NodeError("already_initialised", "this folder already contains a node")
         create_node(store, context.new_node_secret(), kind)
-        _print_identity(store)
-
-
-@click.command()
-@click.option(
-    "--json", "as_json", is_flag=True, help="Print the node's public card as JSON, to give to other holders."
-)
-@click.option("--qr", is_flag=True, help="Also print the node ID as a QR code.")
-@pass_context
-def info(context: CliContext, as_json: bool, qr: bool) -> None:
-    """Show this node's ID and fingerprint.
-
-    Needs no password.
-    """
-    with context.open_node_store() as store:
-        if as_json:
-            click.echo(json.dumps(store.card().to_json(), sort_keys=True))
-            return
-        _print_identity(store)
-        if qr:
-            card = store.card()
-            click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).qr())
+        print_identity(store)
 
 
 @click.command()
@@ -83,19 +59,6 @@ def enrol(context: CliContext, url: str, code: str) -> None:
     with context.unlock_node() as node:
         name = node.enrol(url, code)
         click.echo(sanitize(f"Enrolled with {url} as {name}."))
-
-
-@click.command()
-@pass_context
-def log(context: CliContext) -> None:
-    """Print this node's log of refusals, aborts and warnings.
-
-    Needs no password.
-    """
-    with context.open_node_store() as store:
-        for entry in store.log_entries():
-            moment = datetime.fromtimestamp(entry.time / 1000, UTC).isoformat(timespec="seconds")
-            click.echo(f"{moment}  {entry.code}  {entry.message}")
 
 
 @click.command()
@@ -277,10 +240,3 @@ def change_password(
         store.save_keyring(store.keyring().reseal(old, new))
         store.log("password_changed", "the node's data key was encrypted with a new password or key")
     click.echo("Changed the password or key that unlocks this node.")
-
-
-def _print_identity(store: NodeStore) -> None:
-    card = store.card()
-    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format())
-    click.echo(f"{'kind':<13}{card.kind}, software {__version__}")
-    click.echo(f"{'coordinator':<13}{store.setting('coordinator') or '(not enrolled)'}")

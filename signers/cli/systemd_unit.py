@@ -10,10 +10,10 @@ import click
 
 import product
 from signers.backups.password import generate_password
+from signers.ca_paths import NETWORK_VARIABLES
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_file
-from signers.outbound_http import NETWORK_VARIABLES
 from signers.platforms.systemd_units import GENERATED_HEADER, NodeUnits, parse_state_folder
 from signers.store.engine import encryption
 from signers.store.engine.opening import DATABASE_FILE, ensure_private_folder

@@ -15,7 +15,6 @@ from signers.input_files import read_json
 from signers.store.identity import Fingerprint, check_node_id, format_fingerprint
 from signers.store.tables.anchors import AnchorRecord
 from signers.store.tables.pins import RUN_BY, Pin
-from signers.workflow import repairs
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import grouped_code
@@ -153,6 +152,8 @@ def unpin(context: CliContext, node_id: str) -> None:
     Requests that include it are refused, even if other holders introduce it.
     """
     node_id = node_id.strip()
+    from signers.workflow import repairs
+
     with context.unlock_node() as node:
         repairs.unpin(node.store, node_id)
     click.echo(f"Unpinned {node_id}.")

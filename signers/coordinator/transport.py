@@ -79,6 +79,8 @@ class TransportError(NodeError):
     request may have reached the server.
     """
 
+    exit_status = 3
+
     def __init__(
         self, code: str, message: str, status: int = 0, reason: str = "", *, sent: bool = True
     ) -> None:

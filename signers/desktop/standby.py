@@ -9,8 +9,8 @@ import subprocess
 import time
 from collections.abc import Sequence
 
+from signers.ca_paths import NETWORK_VARIABLES
 from signers.errors import NodeError
-from signers.outbound_http import NETWORK_VARIABLES
 from signers.platforms.program import own_command
 
 # The pause limits a loop of crashes. It also lets a logout or a service manager end the standby first.

@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 from io import StringIO
 
-import segno
 from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
@@ -91,6 +90,8 @@ class Fingerprint:
 
     def qr(self) -> str:
         """Return a QR code of the node id, drawn with terminal characters."""
+        import segno
+
         out = StringIO()
         segno.make(self.node_id, error="m").terminal(out=out, compact=True)
         return out.getvalue()

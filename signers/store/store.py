@@ -8,6 +8,8 @@ sent (R23).
 import time
 from dataclasses import dataclass
 from functools import lru_cache
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING
 
 import product
 from signers.errors import NodeError, format_utc, sanitize
@@ -15,41 +17,42 @@ from signers.store.engine import schema
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import KdfCost, Keyring
 from signers.store.engine.rows import insert, select, upsert
-from signers.store.tables import bans
-from signers.store.tables.anchors import AnchorStore
-from signers.store.tables.approved_payments import ApprovedPayments
-from signers.store.tables.attachments import AttachmentStore
-from signers.store.tables.audit_watch import AuditStatements
-from signers.store.tables.cards import SeenCards
-from signers.store.tables.declined_decisions import DeclinedDecisions
-from signers.store.tables.evidence import EvidenceStore
-from signers.store.tables.facts import Facts
-from signers.store.tables.freezes import Freezes
-from signers.store.tables.history import RequestHistory
-from signers.store.tables.introductions import IntroductionStore
-from signers.store.tables.notice_queue import NoticeQueue
-from signers.store.tables.notification_log import NotificationLog
-from signers.store.tables.passkey_votes import PasskeyVoteStore
-from signers.store.tables.pending_changes import PendingChanges
-from signers.store.tables.pins import PinStore
-from signers.store.tables.policy_status import PolicyStatuses
-from signers.store.tables.request_ids import RequestIdBindings
-from signers.store.tables.requests import RequestStore
-from signers.store.tables.sessions import SessionStore
-from signers.store.tables.set_statements import SetStatementStore
-from signers.store.tables.shares import ShareStore
-from signers.store.tables.signed_nonces import SignedNonces
-from signers.store.tables.signed_requests import SignedRequestStore
-from signers.store.tables.spending import SpendingLog
-from signers.store.tables.undelivered import UndeliveredItems
-from signers.store.tables.vault_kinds import VaultKinds
-from signers.store.tables.vault_names import VaultNames
-from signers.store.tables.waiting_keys import WaitingKeyStore
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.holders.holder_card import HolderCard
-from wire.policy.vault_policy import MAX_GRACE_MS
-from wire.votes.approval import APPROVE, NodeApproval
-from wire.votes.passkey_approval import PasskeyApproval
+
+if TYPE_CHECKING:
+    from signers.store.tables.anchors import AnchorStore
+    from signers.store.tables.approved_payments import ApprovedPayments
+    from signers.store.tables.attachments import AttachmentStore
+    from signers.store.tables.audit_watch import AuditStatements
+    from signers.store.tables.bans import Bans
+    from signers.store.tables.cards import SeenCards
+    from signers.store.tables.declined_decisions import DeclinedDecisions
+    from signers.store.tables.evidence import EvidenceStore
+    from signers.store.tables.facts import Facts
+    from signers.store.tables.freezes import Freezes
+    from signers.store.tables.history import RequestHistory
+    from signers.store.tables.introductions import IntroductionStore
+    from signers.store.tables.notice_queue import NoticeQueue
+    from signers.store.tables.notification_log import NotificationLog
+    from signers.store.tables.passkey_votes import PasskeyVoteStore
+    from signers.store.tables.pending_changes import PendingChanges
+    from signers.store.tables.pins import PinStore
+    from signers.store.tables.policy_status import PolicyStatuses
+    from signers.store.tables.request_ids import RequestIdBindings
+    from signers.store.tables.requests import RequestStore
+    from signers.store.tables.sessions import SessionStore
+    from signers.store.tables.set_statements import SetStatementStore
+    from signers.store.tables.shares import ShareStore
+    from signers.store.tables.signed_nonces import SignedNonces
+    from signers.store.tables.signed_requests import SignedRequestStore
+    from signers.store.tables.spending import SpendingLog
+    from signers.store.tables.undelivered import UndeliveredItems
+    from signers.store.tables.vault_kinds import VaultKinds
+    from signers.store.tables.vault_names import VaultNames
+    from signers.store.tables.waiting_keys import WaitingKeyStore
+    from wire.votes.approval import NodeApproval
+    from wire.votes.passkey_approval import PasskeyApproval
 
 # This setting holds the latest time that this node has seen (R15).
 HIGH_WATER = "time_high_water"
@@ -78,49 +81,73 @@ class LogEntry:
     message: str
 
 
+class _LazyTable[T]:
+    """A table whose module is imported at its first use. Most tables import the decoders, which is slow."""
+
+    def __init__(self, path: str) -> None:
+        self._path = f"signers.store.tables.{path}"
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    def __get__(self, store: NodeStore, owner: type) -> T:
+        # Threads that arrive together get the same table, and later reads find it in the store itself.
+        table: T = vars(store).setdefault(self._name, resolve_name(self._path)(store.database))
+        return table
+
+
 class NodeStore:
     """All tables of one node. Creating a store migrates its database (`signers/store/engine/schema.py`)."""
+
+    pins: _LazyTable[PinStore] = _LazyTable("pins:PinStore")
+    anchors: _LazyTable[AnchorStore] = _LazyTable("anchors:AnchorStore")
+    requests: _LazyTable[RequestStore] = _LazyTable("requests:RequestStore")
+    passkeys: _LazyTable[PasskeyVoteStore] = _LazyTable("passkey_votes:PasskeyVoteStore")
+    cards: _LazyTable[SeenCards] = _LazyTable("cards:SeenCards")
+    sessions: _LazyTable[SessionStore] = _LazyTable("sessions:SessionStore")
+    shares: _LazyTable[ShareStore] = _LazyTable("shares:ShareStore")
+    bans: _LazyTable[Bans] = _LazyTable("bans:Bans")
+    statements: _LazyTable[SetStatementStore] = _LazyTable("set_statements:SetStatementStore")
+    evidence: _LazyTable[EvidenceStore] = _LazyTable("evidence:EvidenceStore")
+    history: _LazyTable[RequestHistory] = _LazyTable("history:RequestHistory")
+    private_keys: _LazyTable[WaitingKeyStore] = _LazyTable("waiting_keys:WaitingKeyStore")
+    audit_statements: _LazyTable[AuditStatements] = _LazyTable("audit_watch:AuditStatements")
+    notifications: _LazyTable[NotificationLog] = _LazyTable("notification_log:NotificationLog")
+    signed_nonces: _LazyTable[SignedNonces] = _LazyTable("signed_nonces:SignedNonces")
+    freezes: _LazyTable[Freezes] = _LazyTable("freezes:Freezes")
+    payments: _LazyTable[SpendingLog] = _LazyTable("spending:SpendingLog")
+    signed_requests: _LazyTable[SignedRequestStore] = _LazyTable("signed_requests:SignedRequestStore")
+    introductions: _LazyTable[IntroductionStore] = _LazyTable("introductions:IntroductionStore")
+    request_ids: _LazyTable[RequestIdBindings] = _LazyTable("request_ids:RequestIdBindings")
+    pending_changes: _LazyTable[PendingChanges] = _LazyTable("pending_changes:PendingChanges")
+    approved_payments: _LazyTable[ApprovedPayments] = _LazyTable("approved_payments:ApprovedPayments")
+    policy_status: _LazyTable[PolicyStatuses] = _LazyTable("policy_status:PolicyStatuses")
+    notices: _LazyTable[NoticeQueue] = _LazyTable("notice_queue:NoticeQueue")
+    attachments: _LazyTable[AttachmentStore] = _LazyTable("attachments:AttachmentStore")
+    facts: _LazyTable[Facts] = _LazyTable("facts:Facts")
+    vault_kinds: _LazyTable[VaultKinds] = _LazyTable("vault_kinds:VaultKinds")
+    vault_names: _LazyTable[VaultNames] = _LazyTable("vault_names:VaultNames")
+    declined: _LazyTable[DeclinedDecisions] = _LazyTable("declined_decisions:DeclinedDecisions")
+    unsent: _LazyTable[UndeliveredItems] = _LazyTable("undelivered:UndeliveredItems")
 
     def __init__(self, database: NodeDatabase) -> None:
         self.database = database
         schema.migrate(database)
-        self.pins = PinStore(database)
-        self.anchors = AnchorStore(database)
-        self.requests = RequestStore(database)
-        self.passkeys = PasskeyVoteStore(database)
-        self.cards = SeenCards(database)
-        self.sessions = SessionStore(database)
-        self.shares = ShareStore(database)
-        self.bans = bans.Bans(database)
-        self.statements = SetStatementStore(database)
-        self.evidence = EvidenceStore(database)
-        self.history = RequestHistory(database)
-        self.private_keys = WaitingKeyStore(database)
-        self.audit_statements = AuditStatements(database)
-        self.notifications = NotificationLog(database)
-        self.signed_nonces = SignedNonces(database)
-        self.freezes = Freezes(database)
-        self.payments = SpendingLog(database)
-        self.signed_requests = SignedRequestStore(database)
-        self.introductions = IntroductionStore(database)
-        self.request_ids = RequestIdBindings(database)
-        self.pending_changes = PendingChanges(database)
-        self.approved_payments = ApprovedPayments(database)
-        self.policy_status = PolicyStatuses(database)
-        self.notices = NoticeQueue(database)
-        self.attachments = AttachmentStore(database)
-        self.facts = Facts(database)
-        self.vault_kinds = VaultKinds(database)
-        self.vault_names = VaultNames(database)
-        self.declined = DeclinedDecisions(database)
-        self.unsent = UndeliveredItems(database)
         self._high_water = self._stored_high_water = int(self.setting(HIGH_WATER) or 0)
+
+    def load_tables(self) -> None:
+        """Import all tables now, so that a running node never mixes its code with that of an upgrade."""
+        for name, value in vars(NodeStore).items():
+            if isinstance(value, _LazyTable):
+                getattr(self, name)
 
     def close(self) -> None:
         self.database.close()
 
     def vetoes(self, digest: str) -> tuple[NodeApproval | PasskeyApproval, ...]:
         """Return the stored rejections and withdrawals of a request, by nodes and by passkeys (R13)."""
+        from wire.votes.approval import APPROVE
+
         by_node = (each for each in self.requests.decisions(digest) if each.decision != APPROVE)
         return (*by_node, *(each for each in self.passkeys.accepted(digest) if each.decision != APPROVE))
 
@@ -188,6 +215,8 @@ class NodeStore:
         """Reset the high-water mark to the system clock, because the operator confirms that the clock is
         right (R15).
         """
+        from wire.policy.vault_policy import MAX_GRACE_MS
+
         now, mark = clock(), self._load_high_water()
         with self.database.transaction():
             self.set_setting(HIGH_WATER, str(now))

@@ -9,9 +9,9 @@ from hashlib import sha256
 from signers.checks.share_sets import retired_shares
 from signers.errors import NodeError
 from signers.platforms import desktop
+from signers.store.engine.rows import NEVER
 from signers.store.store import RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.notice_queue import EVENT, HolderNotice
-from signers.store.tables.requests import NEVER
 from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
 
 # The setting is empty on a node that is not bound, such as a server's.

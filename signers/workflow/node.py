@@ -6,8 +6,10 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from signers.checks import CheckedRequest, RequestChecks, decision_facts
+from signers.checks import decision_facts
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance import acceptances
+from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
 from signers.checks.rules.rule_advice import list_file_warnings
 from signers.coordinator.backoff import BackOff
@@ -95,6 +97,7 @@ class SignerNode:
         state_dir: Path,
         transport: CoordinatorTransport | None = None,
     ) -> None:
+        store.load_tables()
         self.store = store
         self.data_key = data_key
         self.identity = NodeIdentity.open(data_key, *store.sealed_identity())

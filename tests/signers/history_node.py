@@ -3,7 +3,7 @@
 from dataclasses import replace
 from pathlib import Path
 
-from signers.checks import RequestChecks
+from signers.checks.request_checks import RequestChecks
 from signers.coordinator.responses import HistoryDocuments
 from signers.store.engine.encryption import Keyring
 from signers.store.identity import NodeIdentity

@@ -8,8 +8,9 @@ import trustme
 import truststore
 
 from signers import network_overrides
+from signers.ca_paths import NETWORK_VARIABLES
 from signers.coordinator.transport import HttpTransport, TransportError
-from signers.outbound_http import NETWORK_VARIABLES, find_proxy, new_system_context
+from signers.outbound_http import find_proxy, new_system_context
 from signers.platforms import desktop, files
 from signers.store.engine.encryption import write_new_private_file
 from tests.signers.http_server import reply, server

@@ -17,8 +17,9 @@ from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
 from signers import key_import_export
-from signers.checks import CheckedRequest, RequestChecks
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.history.proved_history import MISSING_ENTRIES
+from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
 from signers.errors import RefusalError

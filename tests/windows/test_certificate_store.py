@@ -20,7 +20,8 @@ assert crypt32.CertCloseStore(store, 0)
 """
 _CONNECT = """
 import os, sys
-from signers.outbound_http import NETWORK_VARIABLES, open_pool
+from signers.outbound_http import open_pool
+from signers.ca_paths import NETWORK_VARIABLES
 for name in NETWORK_VARIABLES:
     os.environ.pop(name, None)
 open_pool(sys.argv[1]).request("POST", sys.argv[1], body=b"{}")

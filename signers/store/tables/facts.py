@@ -6,8 +6,7 @@ changed, and is in every backup.
 
 from dataclasses import dataclass
 
-from signers.store.engine.rows import Table, insert, select
-from signers.store.tables.requests import NEVER
+from signers.store.engine.rows import NEVER, Table, insert, select
 
 
 @dataclass(frozen=True)

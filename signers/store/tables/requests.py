@@ -21,8 +21,6 @@ COMPACTED = "compacted"
 # stored attempt or deletes its row, so even releases that know nothing of compaction start no further attempt
 # (R20).
 COMPACTED_ATTEMPT = 99
-# This value of `retain_from` keeps a request from ever being compacted.
-NEVER = 2**62
 OPEN = "open"
 # This SQL condition selects the rows whose digest belongs to an open request. With a join, SQLite would scan
 # all rows of the other table.

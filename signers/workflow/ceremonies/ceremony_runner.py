@@ -22,7 +22,7 @@ from mpc.errors import MPCError, ProtocolAbort
 from mpc.keyshare import KeyShare
 from mpc.protocol import Step
 from mpc.session import SessionContext
-from signers.checks import CheckedRequest
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance.vote_counting import list_approvals
 from signers.checks.payments.payment_memory import record_activation
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder

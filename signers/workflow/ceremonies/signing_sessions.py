@@ -23,7 +23,7 @@ from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
 from mpc.protocol import BROADCAST
 from mpc.signing import EARLY, SCHEMES, RoundDelivery, SigningContext, SigningMachine, SigningStep
-from signers.checks import CheckedRequest
+from signers.checks.checked_request import CheckedRequest
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import RefusalError, SessionAbort, sanitize
 from signers.session_channel import Equivocation, SessionChannel, participant_keys

@@ -12,7 +12,7 @@ from concurrent.futures import Future
 from urllib.parse import quote
 
 from signers import threads
-from signers.checks import CheckedRequest
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.coordinator.responses import TypedCode
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize

@@ -4,7 +4,8 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from signers.checks import CheckedRequest, decision_facts
+from signers.checks import decision_facts
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance import acceptances, objections, seen_policies
 from signers.checks.governance.vote_counting import parse_decisions_leniently
 from signers.checks.holders.roster import UNPINNED

@@ -8,7 +8,7 @@ from mpc import pop
 from mpc.curves import curve_named
 from mpc.encoding import tagged_hash
 from mpc.reconstruct import reconstruct
-from signers.checks import CheckedRequest
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.coordinator.responses import ShownErasure
 from signers.errors import RefusalError

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from signers.checks import RequestChecks, decision_facts, intent_checks
+from signers.checks import decision_facts, intent_checks
 from signers.checks.governance import approvals
 from signers.checks.governance import pending_restrictions as restrictions
 from signers.checks.governance.freeze_checks import check_not_frozen, describe_freeze, verify_and_store_freeze
@@ -22,6 +22,7 @@ from signers.checks.payments.requesters import (
     check_signed_request,
     vetoed_id_subject,
 )
+from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import DENY_ALL
 from signers.checks.rules.rule_input import RuleInput
 from signers.coordinator.responses import RequestDocuments

@@ -11,9 +11,10 @@ import pytest
 import trustme
 
 from signers import outbound_http
+from signers.ca_paths import NETWORK_VARIABLES
 from signers.coordinator.transport import JsonClient, TransportError
 from signers.errors import NodeError
-from signers.outbound_http import NETWORK_VARIABLES, find_proxy
+from signers.outbound_http import find_proxy
 from signers.threads import start_thread
 from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.workflow.notifications.notification_transport import make_sender

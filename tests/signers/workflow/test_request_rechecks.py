@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks import CheckedRequest
+from signers.checks.checked_request import CheckedRequest
 from signers.errors import RefusalError
 from signers.store.engine.cache import RevisionCache
 from signers.store.engine.opening import open_database
