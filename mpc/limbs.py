@@ -58,11 +58,6 @@ def inner_residues(vector: Limbs, rows: Limbs) -> Limbs:
     return reduced
 
 
-def inner_products(vector: Limbs, rows: Limbs) -> list[int]:
-    """Return the sums of `inner_residues` as unreduced integers. Use only public values."""
-    return integers(_long_products(vector, rows))
-
-
 def _long_products(vector: Limbs, rows: Limbs) -> Limbs:
     """Return the sum of vector[j] * rows[j] in 31 uncarried limbs, for each scalar position in `rows`."""
     # For each scalar position, this gives the 16 by 16 products of all pairs of limbs.
@@ -73,23 +68,6 @@ def _long_products(vector: Limbs, rows: Limbs) -> Limbs:
     shifted = padded.reshape(len(limbs), -1)[:, : LIMBS * (2 * LIMBS - 1)]
     sums: Limbs = shifted.reshape(len(limbs), LIMBS, -1).sum(axis=1)
     return sums
-
-
-def integers(rows: Limbs) -> list[int]:
-    """Return the unreduced integer value of each row. Use only public values."""
-    totals = []
-    for row in rows.astype(np.int64).tolist():
-        total = 0
-        for limb in row:
-            total = (total << 16) + limb
-        totals.append(total)
-    return totals
-
-
-def residues(data: bytes, size: int) -> Limbs:
-    """Convert integers of `size` bytes to congruent rows of 16 uncarried limbs, each below 2^40."""
-    rows: Limbs = decode(data, size) @ _reduction_matrix(size // 2)
-    return rows
 
 
 def encode(rows: Limbs) -> bytes:

@@ -187,11 +187,6 @@ def usable_nodes(*, organisation: Organisation) -> QuerySet[Node]:
     ).exclude(pk__in=retired_nodes())
 
 
-def groups_with_nodes(vault: Vault) -> QuerySet[Group]:
-    """Return all groups of the vault, with their holders and nodes."""
-    return Group.objects.filter(vault=vault).prefetch_related("holders__node")
-
-
 def peers(*, node: Node) -> QuerySet[Node]:
     """Return the other nodes that may be in a group with `node`, newest first."""
     others = Node.objects.exclude(pk=node.pk).order_by("-enrolled_at", "tss_node_id")

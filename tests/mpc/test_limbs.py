@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mpc.curves import SECP256K1
-from mpc.limbs import combine, decode, differences, encode, inner_products, inner_residues, residues
+from mpc.limbs import combine, decode, differences, encode, inner_residues
 
 ORDER = SECP256K1.order
 EDGES = (0, 1, ORDER - 1, ORDER, ORDER + 1, 2**256 - 1, 2**128 - 1, 2**256 - 2**32)
@@ -39,8 +39,7 @@ def test_combinations_agree_with_the_integers(pairs: list[tuple[int, int]], firs
     rows = decode(encoded(*(each for pair in pairs for each in pair)), 64).astype(float)
     assert encode(combine(rows, (first, second))) == reduced(*(a * first + b * second for a, b in pairs))
     vector = decode(encoded(*(a for a, _ in pairs))).astype(float)
-    assert inner_products(vector, rows) == [sum(a * a for a, _ in pairs), sum(a * b for a, b in pairs)]
-    sums = inner_products(vector, rows)
+    sums = [sum(a * a for a, _ in pairs), sum(a * b for a, b in pairs)]
     assert encode(inner_residues(vector, rows)) == reduced(*sums)
     assert encode(-inner_residues(vector, rows)) == reduced(*(-each for each in sums))
 
@@ -51,7 +50,7 @@ def test_the_largest_sums_are_exact() -> None:
     top = 2**256 - 1
     rows = 2.0 * decode(encoded(*[top] * 2 * 456), 64)
     assert encode(combine(rows, (ORDER - 1, ORDER - 1))) == reduced(-4 * top) * 456
-    assert inner_products(decode(encoded(*[top] * 456)), rows) == [2 * 456 * top**2] * 2
+    assert encode(inner_residues(decode(encoded(*[top] * 456)), rows)) == reduced(2 * 456 * top**2) * 2
 
 
 @pytest.mark.parametrize("count", [456, 2**11])
@@ -59,9 +58,3 @@ def test_the_largest_inner_residues_are_exact(count: int) -> None:
     top = 2**256 - 1
     vector = decode(encoded(top) * count)
     assert encode(inner_residues(vector, 2.0 * vector)) == reduced(2 * count * top**2)
-
-
-@pytest.mark.core
-@pytest.mark.parametrize("number", [0, ORDER, ORDER << 64, 2**320 - 1])
-def test_longer_integers_are_reduced(number: int) -> None:
-    assert encode(residues(encoded(number, size=40), 40)) == reduced(number)

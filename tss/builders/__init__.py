@@ -61,4 +61,3 @@ BUILDERS: dict[RequestType, Callable[[RequestParams], Draft]] = {
 }
 
 __all__ = ["BUILDERS", "Draft", "RequestParams"]
-__all__ += ["Wish"]

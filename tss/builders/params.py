@@ -10,7 +10,7 @@ from tss.notes import NO_DETAILS
 from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import invalid, missing, not_found
-from vaults.models import Group, GroupStatus, GroupType, Vault
+from vaults.models import Group, Vault
 from vaults.selectors import parse_id
 from vaults.services import HolderChoice
 from wire.codec.canonical_json import Json
@@ -118,12 +118,6 @@ class RequestParams:
     def source(self) -> Group:
         """Load the source group, whose holders deal and vote. Raises ServiceError 2003, 2006 or 2028."""
         return self._load_group(self.source_group_id, self.names.source, "source")
-
-    def active_main(self) -> Group | None:
-        """Return the vault's active Main group, or None if the vault has no key yet."""
-        return Group.objects.filter(
-            vault=self.vault, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at__isnull=True
-        ).first()
 
     def _load_group(self, group_id: str, field: str, side: str, *, retired_too: bool = False) -> Group:
         if not group_id:

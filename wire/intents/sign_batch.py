@@ -114,11 +114,6 @@ class SignBatch(Record):
         return SCHEMES[self.protocol].rule
 
     @property
-    def is_large(self) -> bool:
-        """Return whether the payloads are larger than releases before 0.6.0 accept."""
-        return sum(len(each.data) for each in self.payloads) > MAX_MESSAGE_BYTES
-
-    @property
     def blind_signing_reasons(self) -> tuple[str, ...]:
         """Return one description for each kind of message in the batch that needs blind signing (R18)."""
         plain_payloads = [payload.data for payload in self.payloads if payload.kind not in DIGEST_KINDS]

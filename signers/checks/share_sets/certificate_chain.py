@@ -69,10 +69,6 @@ class CertificateVerifier:
         self._anchor = anchor
         self._offered = {certificate.hash(): certificate for certificate in offered}
 
-    def add_untrusted(self, certificate: Certificate) -> None:
-        """Add an untrusted certificate that may be used as a link in a chain."""
-        self._offered[certificate.hash()] = certificate
-
     def verify(self, certificate_hash: bytes, code: str) -> Certificate:
         """Return the certificate with this hash, verified back to the trust anchor.
 
