@@ -63,18 +63,18 @@ class StillWaiting(QuorateError):
     `request` is a `Request` or an `AsyncRequest`.
     """
 
-    def __init__(self, request: Any, told: Explanation) -> None:
+    def __init__(self, request: Any, explanation: Explanation) -> None:
         self.request = request
-        summary = " ".join([told.summary, *request.notes])
+        summary = " ".join([explanation.summary, *request.notes])
         super().__init__(f"{summary} Approvers can review it at {request.url}", "It is safe to wait again.")
 
 
 class Ended(QuorateError):
     """The request ended without success. `request` is a `Request` or an `AsyncRequest`."""
 
-    def __init__(self, request: Any, told: Explanation) -> None:
+    def __init__(self, request: Any, explanation: Explanation) -> None:
         self.request = request
-        super().__init__(told.summary, told.next)
+        super().__init__(explanation.summary, explanation.next)
 
 
 class Rejected(Ended):

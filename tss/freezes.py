@@ -45,14 +45,14 @@ def select_freezing_nodes(vaults: QuerySet[Vault]) -> QuerySet[Node]:
 
     In a proved vault, a node that is being replaced may not, because its removal can need a new group.
     """
-    seats = Holder.objects.filter(group__vault__in=vaults, group__retired_at=None)
+    holders = Holder.objects.filter(group__vault__in=vaults, group__retired_at=None)
     replaced = Holder.objects.filter(
         node=OuterRef("node"),
         group__vault=OuterRef("group__vault"),
         group__retired_at=None,
         status=HolderStatus.CHANGED,
     ).exclude(group__vault__history_tip="")
-    return Node.objects.filter(pk__in=seats.exclude(Exists(replaced)).values("node"))
+    return Node.objects.filter(pk__in=holders.exclude(Exists(replaced)).values("node"))
 
 
 def is_stopped_by_freeze(type: str, vault_id: uuid.UUID) -> bool:

@@ -171,8 +171,8 @@ def retired_nodes() -> QuerySet[Node]:
 
     A stalled ceremony or a restore can still make such a node a holder, and it is then an ordinary node.
     """
-    seats = Holder.objects.filter(node=OuterRef("pk"), group__retired_at=None)
-    return Node.objects.filter(~Exists(seats), retired_at__isnull=False)
+    holders = Holder.objects.filter(node=OuterRef("pk"), group__retired_at=None)
+    return Node.objects.filter(~Exists(holders), retired_at__isnull=False)
 
 
 def wallet_signers() -> QuerySet[Node]:

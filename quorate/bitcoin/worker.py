@@ -39,8 +39,6 @@ def _follow(lease: Lease[NetworkCursor]) -> timedelta:
 
 
 JOB = Job("bitcoin", Queue.CHAINS, _select_cursors, _follow, prepare=_create_cursors)
-# The benchmarks, which compare releases, run one pass under this name.
-follow_network = JOB.run_next
 
 
 def _run_steps(lease: Lease[NetworkCursor]) -> bool:

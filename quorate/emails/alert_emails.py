@@ -70,18 +70,18 @@ def compose(email: Letter) -> tuple[str, str]:
 
 
 def list_due_for_freezes() -> Iterator[FreezeLetter]:
-    """Yield an unsaved e-mail for each administrator, operator and holder who was not told of a freeze."""
+    """Yield an unsaved e-mail for each administrator, operator and holder who has no notice of a freeze."""
     for freeze in Freeze.objects.filter(lifted_at=None).select_related("vault"):
         policy = hashlib.sha256(freeze.vault.policy.encode()).hexdigest()
-        seats = Holder.objects.filter(group__vault=freeze.vault, group__retired_at=None)
-        told = FreezeLetter.objects.filter(vault=freeze.vault, node=freeze.node_id, policy=policy)
+        holders = Holder.objects.filter(group__vault=freeze.vault, group__retired_at=None)
+        notified = FreezeLetter.objects.filter(vault=freeze.vault, node=freeze.node_id, policy=policy)
         members = Member.objects.filter(
-            Q(role__in=(Role.ADMIN, Role.OPERATOR)) | Q(pk__in=seats.values("node__owner")),
+            Q(role__in=(Role.ADMIN, Role.OPERATOR)) | Q(pk__in=holders.values("node__owner")),
             organisation=freeze.vault.organisation_id,
             user__is_active=True,
             user__email__gt="",
         )
-        for member in members.exclude(pk__in=told.values("member")):
+        for member in members.exclude(pk__in=notified.values("member")):
             yield FreezeLetter(vault=freeze.vault, node_id=freeze.node_id, policy=policy, member=member)
 
 
@@ -103,15 +103,15 @@ def compose_for_freeze(email: FreezeLetter) -> tuple[str, str] | None:
 
 
 def select_due_for_deletions() -> QuerySet[Any]:
-    """Select each deleted group with each administrator and Main holder, as `member`, who was not told."""
+    """Select each deleted group with each administrator and Main holder, as `member`, who has no notice."""
     members = "vault__organisation__members"
-    main_seats = Holder.objects.filter(
+    main_holders = Holder.objects.filter(
         group__vault=OuterRef("vault"),
         group__type=GroupType.MAIN,
         group__status=GroupStatus.VALID,
         node__owner=OuterRef("member"),
     )
-    told = DeletionLetter.objects.filter(
+    notified = DeletionLetter.objects.filter(
         group=OuterRef("pk"), deleted_at=OuterRef("retired_at"), member=OuterRef("member")
     )
     rows = deleted_groups().annotate(
@@ -121,7 +121,9 @@ def select_due_for_deletions() -> QuerySet[Any]:
         email=F(f"{members}__user__email"),
     )
     # A worker of 0.7.0 does not know the job that sends these e-mails.
-    is_due = upgrades.match_if_finished("0.8.0") & ~Exists(told) & (Q(role=Role.ADMIN) | Exists(main_seats))
+    is_due = (
+        upgrades.match_if_finished("0.8.0") & ~Exists(notified) & (Q(role=Role.ADMIN) | Exists(main_holders))
+    )
     return rows.filter(is_due, is_active=True, email__gt="")
 
 

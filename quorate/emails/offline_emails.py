@@ -33,16 +33,18 @@ _PLAIN_NAME = re.compile(r"[\w' -]{1,40}")
 def list_due() -> set[tuple[str, UUID]]:
     """Return the request id and the member id of the e-mails to queue, at most one for each member.
 
-    A member gets none while a request of which they were told recently is still waiting.
+    A member gets none while a request of which they were recently notified is still waiting.
     """
     concerned = set(_list_concerned())
     if not concerned:
         return set()
     emails = Letter.objects.filter(kind=LetterKind.OFFLINE)
-    told = emails.filter(request__in={request for request, _ in concerned}).values_list("request", "member")
+    notified = emails.filter(request__in={request for request, _ in concerned}).values_list(
+        "request", "member"
+    )
     recent = emails.filter(request__state=State.APPROVED, created_at__gt=timezone.now() - _QUIET_TIME)
     spared = set(recent.values_list("member", flat=True))
-    oldest = {member: request for request, member in sorted(concerned - set(told), reverse=True)}
+    oldest = {member: request for request, member in sorted(concerned - set(notified), reverse=True)}
     return {(request, member) for member, request in oldest.items() if member not in spared}
 
 

@@ -58,8 +58,8 @@ class Draft:
     """A validated request from which the intent and the database rows are built.
 
     `manifest` is the roster that the target group would have, and `held` is the share set that it has now.
-    `seats` describes the target holders by node id. `told` maps node ids to the names of old holders who are
-    notified but have no vote (R17). `batch` holds the messages of a Sign request. `lifts` holds the freezes
+    `holder_info` describes the target holders by node id. `notified` maps node ids to the names of old
+    holders who have no vote (R17). `batch` holds the messages of a Sign request. `lifts` holds the freezes
     that a PolicyChange names, or is None if it lifts all older freezes. `approvals` is the size of the
     Main group if all its holders must approve an Erase. `repairs` has the voters on a switch who lack their
     share. `min_software` is set if the request needs a newer feature than all nodes have.
@@ -67,13 +67,13 @@ class Draft:
 
     target: Group
     manifest: Manifest
-    seats: Mapping[str, HolderInfo]
+    holder_info: Mapping[str, HolderInfo]
     held: ActiveShareSet | None = None
     source: SourceHolders | None = None
     expected: tuple[ExpectedKey, ...] = ()
     replaces: tuple[NodeReplacement, ...] = ()
     retires: tuple[RetiredSets, ...] = ()
-    told: Mapping[str, str] = field(default_factory=dict)
+    notified: Mapping[str, str] = field(default_factory=dict)
     new_policy: str = ""
     new_policy_hash: bytes = b""
     original_main: str = ""

@@ -44,13 +44,13 @@ def build_erase(context: CreationContext) -> Draft:
     return Draft(
         target=group,
         manifest=erased_set.manifest,
-        seats={},
+        holder_info={},
         held=erased_set,
         source=source,
         approvals=approvals,
         expected=get_expected_keys(erased_set),
         retires=(erased_set.retired(),),
-        told={holder.node_id: holder.name for holder in erased_set.holders},
+        notified={holder.node_id: holder.name for holder in erased_set.holders},
         remaining_recovery=_find_remaining_recovery(group) if erased_set.manifest.role == "recovery" else b"",
     )
 

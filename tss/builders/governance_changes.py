@@ -44,12 +44,14 @@ def build_role_change(context: CreationContext) -> Draft:
     return Draft(
         target=group,
         manifest=active_set.manifest,
-        seats=get_holder_info(active_set.holders),
+        holder_info=get_holder_info(active_set.holders),
         held=active_set,
         source=source,
         expected=get_expected_keys(active_set),
         original_main=context.params.original_main,
-        told={x.node_id: x.name for x in context.list_holders(context.main)} if context.main else {},  # R17
+        notified={x.node_id: x.name for x in context.list_holders(context.main)}
+        if context.main
+        else {},  # R17
     )
 
 
@@ -95,7 +97,7 @@ def build_policy_change(context: CreationContext) -> Draft:
     draft = Draft(
         target=main,
         manifest=active_set.manifest,
-        seats={},
+        holder_info={},
         held=active_set,
         expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),

@@ -84,11 +84,11 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
 def _collect_voters(intent: Intent, context: CreationContext, draft: Draft) -> RequestVoters:
     """Return the votes that the intent needs, with the nodes and names of the voters and notified holders."""
     all_votes = required_votes(intent, draft.manifest, context.policy)
-    names = dict(draft.told)
+    names = dict(draft.notified)
     if draft.source is not None:
         names |= {holder.node_id: holder.name for holder in draft.source.eligible}
-    names |= {node_id: holder_info.name for node_id, holder_info in draft.seats.items()}
-    nodes = context.get_nodes((*all_voters(all_votes), *draft.told))
+    names |= {node_id: info.name for node_id, info in draft.holder_info.items()}
+    nodes = context.get_nodes((*all_voters(all_votes), *draft.notified))
     return RequestVoters(all_votes, nodes, names)
 
 

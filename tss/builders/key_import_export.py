@@ -18,7 +18,10 @@ def build_import(context: CreationContext) -> Draft:
         raise invalid("import.node_id", "must be a holder of the group that receives the key")
     _refuse_service_node(context.params.brought.importer.node_id, "import.node_id", context)
     return Draft(
-        target=draft.target, manifest=draft.manifest, seats=draft.seats, expected=context.params.brought.keys
+        target=draft.target,
+        manifest=draft.manifest,
+        holder_info=draft.holder_info,
+        expected=context.params.brought.keys,
     )
 
 
@@ -44,7 +47,7 @@ def build_export(context: CreationContext) -> Draft:
     return Draft(
         target=main,
         manifest=active_set.manifest,
-        seats=get_holder_info(active_set.holders),
+        holder_info=get_holder_info(active_set.holders),
         held=active_set,
         source=select_all_voters(active_set, context),
         expected=get_expected_keys(active_set),

@@ -47,7 +47,7 @@ def build_key_gen(context: CreationContext) -> Draft:
     manifest = build_first_roster(group, context)
     check_service_signer(manifest, context)
     check_enough_approvers(manifest, context)
-    return Draft(target=group, manifest=manifest, seats=get_holder_info(context.list_holders(group)))
+    return Draft(target=group, manifest=manifest, holder_info=get_holder_info(context.list_holders(group)))
 
 
 def build_key_gen_from_key_group(context: CreationContext) -> Draft:
@@ -70,7 +70,7 @@ def build_key_gen_from_key_group(context: CreationContext) -> Draft:
     return Draft(
         target=group,
         manifest=manifest,
-        seats=get_holder_info(context.list_holders(group)),
+        holder_info=get_holder_info(context.list_holders(group)),
         source=choose_source_holders(active_set, context),
         expected=get_expected_keys(active_set),
     )
@@ -107,14 +107,14 @@ def build_recovery(context: CreationContext) -> Draft:
     return Draft(
         target=group,
         manifest=manifest,
-        seats=target_holders,
+        holder_info=target_holders,
         held=current_set,
         source=choose_source_holders(active_set, context),
         expected=get_expected_keys(active_set),
         replaces=replaces,
         retires=(context.require_active_set(main, field).retired(),) if main else (),
         # R17: all holders of the Main group are notified, including the lost holder.
-        told={holder.node_id: holder.name for holder in context.list_holders(main)} if main else {},
+        notified={holder.node_id: holder.name for holder in context.list_holders(main)} if main else {},
     )
 
 
@@ -144,7 +144,7 @@ def build_refresh(context: CreationContext) -> Draft:
     return Draft(
         target=active_set.group,
         manifest=manifest,
-        seats=get_holder_info(active_set.holders),
+        holder_info=get_holder_info(active_set.holders),
         held=active_set,
         source=rank_all_holders(active_set),
         expected=get_expected_keys(active_set),
@@ -181,13 +181,13 @@ def build_reshare(context: CreationContext) -> Draft:
     return Draft(
         target=active_set.group,
         manifest=manifest,
-        seats=target_holders,
+        holder_info=target_holders,
         held=active_set,
         source=choose_source_holders(active_set, context),
         expected=get_expected_keys(active_set),
         replaces=replaces,
         retires=(active_set.retired(),),
-        told={holder.node_id: holder.name for holder in active_set.holders},  # R17
+        notified={holder.node_id: holder.name for holder in active_set.holders},  # R17
     )
 
 

@@ -76,8 +76,10 @@ def _find_excluded(
 ) -> set[str]:
     """Return the voters whose approvals do not count. Raises ServiceError 2029 if too few others remain."""
     source = draft.source
-    seats = [holder for held in (draft.held, source and source.active_set) if held for holder in held.holders]
-    excluded = list_excluded(request, seats).intersection(all_voters(votes))
+    holders = [
+        holder for held in (draft.held, source and source.active_set) if held for holder in held.holders
+    ]
+    excluded = list_excluded(request, holders).intersection(all_voters(votes))
     if any(len(set(vote.node_ids) - excluded) < vote.needed for vote in votes if excluded):
         raise wrong_state(
             f"The request needs the approval of node {min(excluded)}, which is replaced in this vault. "
@@ -116,9 +118,9 @@ def _build_voter_rows(
             target=node_id in sides[TARGET],
             counts_as_source=node_id in sides[SOURCE]
             and (counts_own_vote or not owns(actor.member, nodes[node_id])),
-            signer=node_id in draft.seats and draft.seats[node_id].signer,
+            signer=node_id in draft.holder_info and draft.holder_info[node_id].signer,
         )
-        for node_id in dict.fromkeys((*all_voters(request_voters.votes), *draft.told))
+        for node_id in dict.fromkeys((*all_voters(request_voters.votes), *draft.notified))
     ]
 
 

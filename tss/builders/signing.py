@@ -44,7 +44,7 @@ def build_sign(context: CreationContext) -> Draft:
     return Draft(
         target=group,
         manifest=active_set.manifest,
-        seats=get_holder_info(active_set.holders),
+        holder_info=get_holder_info(active_set.holders),
         held=active_set,
         source=choose_source_holders(
             active_set, context, decode_batch(batch, find_root_key(expected, batch))

@@ -46,7 +46,7 @@ def complete_switch(context: CreationContext, draft: Draft) -> Draft:
     )
     if not by_main:
         draft = replace(
-            draft, told={each.node_id: each.name for each in context.list_holders(draft.target)}
+            draft, notified={each.node_id: each.name for each in context.list_holders(draft.target)}
         )  # R17
     else:
         # As in a Reshare, holders who have lost their share can give the approvals beyond the threshold.

@@ -81,26 +81,26 @@ def explain_request(request: TssRequest) -> Explanation:
     """Return a summary of the request's state, the reasons why it waits, and advice on what to do next."""
     try:
         parse_intent(request.intent)
-        told, damaged = _BY_STATE.get(State(request.state), _explain_ended)(request), False
+        report, damaged = _BY_STATE.get(State(request.state), _explain_ended)(request), False
     except (CanonicalError, WireError) as error:
-        told = _StateReport(f"The request's stored documents are corrupt: {error}.", [], NEW_REQUEST)
+        report = _StateReport(f"The request's stored documents are corrupt: {error}.", [], NEW_REQUEST)
         damaged = True
-    for reason in told.waiting_for:
+    for reason in report.waiting_for:
         reason["message"] = name_nodes(reason["message"], request)
-    next_step = " ".join(filter(None, [*(step["message"] for step in told.advice), told.next]))
+    next_step = " ".join(filter(None, [*(step["message"] for step in report.advice), report.next]))
     return {
         "tss_request_id": request.id,
         "type": request.type,
         "state": request.state,
         "state_reason": request.state_reason,
-        "summary": name_nodes(told.summary, request),
-        "waiting_for": told.waiting_for,
+        "summary": name_nodes(report.summary, request),
+        "waiting_for": report.waiting_for,
         "next": name_nodes(next_step, request),
-        "advice": list(told.advice),
+        "advice": list(report.advice),
         "flags": list_review_flags(request),
         "attempt": request.attempt,
         "expires_timestamp": milliseconds(request.expires_at),
-        "retry": told.retry,
+        "retry": report.retry,
         "erasure": [] if damaged else list_erasure_progress(request),
         "also_holds": [] if damaged else list_other_memberships(request),
         "evidence": Evidence.objects.filter(ceremony__request=request).count(),

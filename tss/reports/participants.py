@@ -37,7 +37,7 @@ def _build_proposal(request: TssRequest) -> Proposal:
     vote = get_required_votes(request)[0]
     roster = parse_manifest(request.source_manifest if vote.side == SOURCE else request.manifest)
     # The request may have left out a holder who was offline, but whom another requester could ask.
-    seats = request.source_group.holders.all() if request.source_group and vote.side == SOURCE else ()
-    valid = set(roster.node_ids) - {each.node_id for each in seats if not each.can_approve}
+    holders = request.source_group.holders.all() if request.source_group and vote.side == SOURCE else ()
+    valid = set(roster.node_ids) - {each.node_id for each in holders if not each.can_approve}
     nodes = list(Node.objects.filter(pk__in=valid))
     return Proposal(request.type, parse_policy(request.policy), vote.needed, roster.participants, nodes)

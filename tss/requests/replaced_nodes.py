@@ -30,8 +30,8 @@ REFRESH_NEEDED = "refresh_needed"
 
 def update_exclusions(vault_id: uuid.UUID) -> set[str]:
     """Store whose approvals count in the locked vault, and return the ids of the changed requests."""
-    seats = Holder.objects.filter(group__in=groups_in_use().filter(vault=vault_id))
-    holders = list(seats.select_related("group").defer("group__manifest"))
+    in_use = Holder.objects.filter(group__in=groups_in_use().filter(vault=vault_id))
+    holders = list(in_use.select_related("group").defer("group__manifest"))
     _update_holders(vault_id, holders)
     has_replaced = not all(holder.can_approve for holder in holders)
     may_run = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True, expires_at__gt=timezone.now())

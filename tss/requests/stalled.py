@@ -68,11 +68,11 @@ class Stall:
             group__in=groups_in_use().filter(vault__organisation=vault.organisation_id)
         )
         # A joining node cannot be replaced in this vault. It is replaced in another vault, or else retired.
-        seats = holders.filter(node=node_id, group__vault=vault) or holders.filter(node=node_id)
+        own = holders.filter(node=node_id, group__vault=vault) or holders.filter(node=node_id)
         was_replacement = any(each.new == node_id for each in self.intent.replaces)
         is_replacement = holders.filter(group=self.ceremony.request.target_group_id, replacement=node_id)
         return (
-            any(seat.status == HolderStatus.CHANGED for seat in seats)
+            any(each.status == HolderStatus.CHANGED for each in own)
             or (was_replacement and not is_replacement.exists())
             or bool(find_revoked(vault.pk, {node_id}))
             or not usable_nodes(organisation=vault.organisation).filter(pk=node_id).exists()

@@ -10,7 +10,7 @@ from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus, GroupType, Holder, Vault
 from vaults.revocations import changes, kinds
-from vaults.services.group_changes import name_seat
+from vaults.services.group_changes import name_holder
 
 logger = logging.getLogger(__name__)
 
@@ -29,7 +29,7 @@ def apply_to_uploaded(vault: Vault) -> None:
         if value := changes.find_value("group", group.pk):
             _delete(str(group.pk), value)
         for holder in group.holders.filter(replacement=None):
-            if node_id := changes.find_value("holder", subject := name_seat(holder)):
+            if node_id := changes.find_value("holder", subject := name_holder(holder)):
                 _name_replacement(subject, node_id)
 
 

@@ -103,7 +103,7 @@ def replace_holder(
         # The row may be gone, because a change of shares recreates the group's holder rows.
         if not Holder.objects.filter(pk=holder.pk).update(replacement=replacement, status=holder.status):
             raise wrong_state(_CONFLICT_MESSAGE)
-        changes.note("holder", name_seat(holder), new_tss_node_id)
+        changes.note("holder", name_holder(holder), new_tss_node_id)
         if rows is not None:
             rows()
         detail = {"tss_node_id": holder.node_id, "new_tss_node_id": new_tss_node_id}
@@ -111,7 +111,7 @@ def replace_holder(
     return holder
 
 
-def name_seat(holder: Holder) -> str:
+def name_holder(holder: Holder) -> str:
     """Return a holder's subject in the record of withdrawn access, which has no room for a whole node id."""
     return f"{holder.group_id.hex}@{holder.node_id[:40]}"
 

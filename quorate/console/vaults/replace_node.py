@@ -56,7 +56,7 @@ class Route:
 
 
 @dataclass(frozen=True)
-class Seat:
+class Position:
     """The lost node's place in one group."""
 
     state: KeyChangeContext
@@ -112,7 +112,7 @@ class Seat:
 
     @property
     def dead_end(self) -> Obstacle:
-        """Return what to do if the seat has no route."""
+        """Return what to do if the position has no route."""
         state, group = self.state, self.group
         text = (
             f"The node cannot be replaced in this group. New shares need "
@@ -138,7 +138,7 @@ class Seat:
         )
 
     def list_exclusions(self) -> dict[str, str]:
-        """Return why nodes cannot take this seat, by their ids or by the kind `NodeKind.SERVICE`."""
+        """Return why nodes cannot take this position, by their ids or by the kind `NodeKind.SERVICE`."""
         others = [holder for holder in self.group.holders.all() if holder != self.holder]
         nodes = [each for holder in others for each in (holder.node, holder.replacement) if each is not None]
         where = f"the {label_for(self.group.type)} of {self.state.vault.name}"
@@ -170,16 +170,16 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     if node is None:
         raise Http404("node")
     ctx = require_member(request, node.organisation_id, "mpc_key_group.update")
-    seats = _load_seats(ctx, node)
-    vacant = [seat for seat in seats if seat.holder.replacement is None]
-    chosen = [seat for seat in seats if seat.holder.replacement is not None]
-    undoable = [seat for seat in chosen if seat.open_request is None]
-    reasons = {key: text for seat in reversed(vacant) for key, text in seat.list_exclusions().items()}
+    positions = _load_positions(ctx, node)
+    vacant = [position for position in positions if position.holder.replacement is None]
+    chosen = [position for position in positions if position.holder.replacement is not None]
+    undoable = [position for position in chosen if position.open_request is None]
+    reasons = {key: text for position in reversed(vacant) for key, text in position.list_exclusions().items()}
     offer = offer_nodes(ctx, lambda x: reasons.get(x.pk) or reasons.get(x.kind) or explain_old_software(x))
     is_undo = request.POST.get("act") == "undo"
     form = forms.Form(ctx.post_data) if is_undo else ReplacementNodeForm(ctx.post_data, offer)
     if not is_undo:
-        require_review(request, form, [seat.group.pk for seat in vacant])
+        require_review(request, form, [position.group.pk for position in vacant])
     if form.is_valid():
         # Naming the holder's own node cancels the choice.
         changed, new_id = (undoable, node.pk) if is_undo else (vacant, form.cleaned_data["new_tss_node_id"])
@@ -191,7 +191,7 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
         status=400 if form.errors else 200,
         title=f"Replace {node.name}",
         node=node,
-        seats=seats,
+        positions=positions,
         steps=_list_steps(chosen, vacant),
         errors=form.non_field_errors(),
         form=ReplacementNodeForm(None, offer) if is_undo else form,
@@ -207,11 +207,11 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     )
 
 
-def _load_seats(ctx: MemberContext, node: Node) -> list[Seat]:
+def _load_positions(ctx: MemberContext, node: Node) -> list[Position]:
     held = groups_in_use().filter(holders__node=node).values("vault")
     vaults = Vault.objects.filter(organisation=ctx.organisation, pk__in=held).select_related("organisation")
     return [
-        Seat(state, group, holder)
+        Position(state, group, holder)
         for state in load_key_change_contexts(ctx, vaults.order_by("name"))
         for group in state.groups
         for holder in group.holders.all()
@@ -219,20 +219,20 @@ def _load_seats(ctx: MemberContext, node: Node) -> list[Seat]:
     ]
 
 
-def _set_replacement(ctx: MemberContext, seats: list[Seat], new_id: str) -> None:
-    """Set the replacement of all seats or of none. Raises ServiceError."""
-    if not seats:
+def _set_replacement(ctx: MemberContext, positions: list[Position], new_id: str) -> None:
+    """Set the replacement of all positions or of none. Raises ServiceError."""
+    if not positions:
         raise wrong_state("Nothing was changed, because this page was out of date. Check it again.")
     with transaction.atomic():
-        for seat in seats:
-            # A copy is changed, so that the page shows the stored state if a later seat fails.
+        for position in positions:
+            # A copy is changed, so that the page shows the stored state if a later position fails.
             guarded_group_changes.replace_holder(
-                actor=ctx.actor, holder=copy(seat.holder), new_tss_node_id=new_id
+                actor=ctx.actor, holder=copy(position.holder), new_tss_node_id=new_id
             )
 
 
-def _list_steps(chosen: list[Seat], vacant: list[Seat]) -> list[Step]:
-    is_requested = all(seat.open_request for seat in chosen)
+def _list_steps(chosen: list[Position], vacant: list[Position]) -> list[Step]:
+    is_requested = all(position.open_request for position in chosen)
     current = 0 if vacant or not chosen else 2 if is_requested else 1
     labels = ("Choose a replacement", "Request new shares", "Holders approve", "Back up the new shares")
     return number_steps(labels, current)

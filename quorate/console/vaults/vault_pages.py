@@ -191,14 +191,14 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
     vault = get_vault_or_404(viewer, vault_id)
     groups = selectors.vault_groups(vault)
     in_use = _in_use(groups)
-    seats = {holder.node_id: holder for group in in_use for holder in group.holders.all()}
-    gone = frozenset(request.GET.getlist("gone")).intersection(seats)
+    by_node = {holder.node_id: holder for group in in_use for holder in group.holders.all()}
+    gone = frozenset(request.GET.getlist("gone")).intersection(by_node)
     now = loss_tolerance.simulate_loss(in_use, ()).groups
     recovery_groups = [each for each in now if each.group.type == GroupType.RECOVERY]
     rosters = (Roster.of(each, list(each.holders.all())) for each in in_use)
     team = Requesters([vault]).build_team(vault, rosters).without(gone)
     admins = [each for each in team.members if each.role == Role.ADMIN]
-    is_holder = len(admins) == 1 and any(owns(admins[0], each.node) for each in seats.values())
+    is_holder = len(admins) == 1 and any(owns(admins[0], each.node) for each in by_node.values())
     return "console/vault_recovery.html", {
         **_tab_context(viewer, vault, "recovery"),
         "addresses": deposit_addresses.context(vault, request.GET) if _asks_for_addresses(request) else None,
@@ -207,7 +207,7 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
         "main": next((each for each in now if each.group.type == GroupType.MAIN), None),
         "recovery_groups": [each for each in recovery_groups if each.able],
         "has_recovery_group": bool(recovery_groups),
-        "holders": [(holder, node_id in gone) for node_id, holder in seats.items()],
+        "holders": [(holder, node_id in gone) for node_id, holder in by_node.items()],
         "gone": gone,
         "team": team,
         "sole_administrator": admins[0] if is_holder else None,

@@ -72,19 +72,19 @@ class _Pass:
         has_more = self._try(self._run_steps)
         has_more |= upkeep.run_step(chain)
         failures, now = chain.cursor.failures + 1 if self._errors else 0, db_clock.now()
-        look_at = now if has_more else now + min(_PAUSE * max(1, failures), _MAX_PAUSE)
+        due_at = now if has_more else now + min(_PAUSE * max(1, failures), _MAX_PAUSE)
         if (
             not (has_more or failures)
             and chain.is_selective
             and not (may_trace(chain.provider) and retries.has_urgent_retries(chain.chain_id))
         ):
-            look_at = max(look_at, began + timedelta(seconds=app_settings.DEPOSIT_SCAN_INTERVAL_S))
+            due_at = max(due_at, began + timedelta(seconds=app_settings.DEPOSIT_SCAN_INTERVAL_S))
         chain.update_cursor(
             failures=failures,
             error=self._errors[0].message if self._errors else "",
             **usage.add_requests(chain.cursor, chain.pacer.take_counts(), now),
         )
-        return look_at
+        return due_at
 
     def _try(self, step: Callable[[], bool | None]) -> bool:
         try:
