@@ -23,6 +23,7 @@ from vaults.management.command_helpers import (
     shell_actor,
 )
 from vaults.models import Node
+from wire.user_input import UserInputError, read_text
 from wire.wallets.user_token import ALGORITHMS
 
 
@@ -125,11 +126,11 @@ def _add_issuer(options: dict[str, Any]) -> dict[str, Any]:
 
 def _read_pem(path: Path) -> str:
     try:
-        return path.read_text(encoding="utf-8")
+        return read_text(path.read_bytes())
     except OSError as error:
         raise CommandError(f"Cannot read {path}: {error.strerror}.") from None
-    except UnicodeDecodeError:
-        raise CommandError(f"{path} is not a PEM file, because it contains binary data.") from None
+    except UserInputError as error:
+        raise CommandError(f"{path} is not a PEM file: it {error}.") from None
 
 
 def _remove_issuer(options: dict[str, Any]) -> dict[str, Any]:
