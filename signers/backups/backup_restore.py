@@ -33,9 +33,9 @@ from signers.store.engine.encryption import (
     UnlockSecret,
     write_new_private_file,
 )
-from signers.store.engine.rows import NEVER
 from signers.store.identity import NodeIdentity
 from signers.store.store import HIGH_WATER, RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
+from signers.store.tables import NEVER
 from signers.store.tables.shares import ABANDONED, FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode, open_store
 from signers.workflow.sync.outbox import CARD_DELIVERED

@@ -16,8 +16,8 @@ from typing import NamedTuple
 from signers.checks.payments import payment_memory
 from signers.checks.payments.requesters import vetoed_id_subject
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.engine.rows import NEVER
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
+from signers.store.tables import NEVER
 from signers.store.tables.facts import Fact
 from signers.store.tables.requests import PEER, RULE
 from signers.store.tables.signed_requests import SignedRequestRecord

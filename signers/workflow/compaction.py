@@ -18,8 +18,8 @@ import time
 from signers.checks.payments.gap_fillers import classify_signed
 from signers.checks.rules.local_policy import DENY_ALL, LocalPolicy
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.engine.rows import NEVER
 from signers.store.store import NodeStore
+from signers.store.tables import NEVER
 from signers.store.tables.requests import RequestRecord
 from signers.store.tables.spending import DAY_MS
 from wire.intents.intent import Intent

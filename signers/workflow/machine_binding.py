@@ -9,8 +9,8 @@ from hashlib import sha256
 from signers.checks.share_sets import retired_shares
 from signers.errors import NodeError
 from signers.platforms import desktop
-from signers.store.engine.rows import NEVER
 from signers.store.store import RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
+from signers.store.tables import NEVER
 from signers.store.tables.notice_queue import EVENT, HolderNotice
 from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
 

@@ -13,8 +13,8 @@ from signers.checks.payments.repetition_rules import EqualRequest, PaymentAssess
 from signers.checks.payments.requesters import vetoed_id_subject
 from signers.checks.payments.sweeps import sweep_subject
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.engine.rows import NEVER
 from signers.store.store import RECORDS_LOST_AT, NodeStore, clock
+from signers.store.tables import NEVER
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.facts import Fact
 from signers.store.tables.shares import ShareRecord

@@ -17,7 +17,7 @@ from signers.checks.payments.gap_fillers import NonceHistory, has_only_empty_tra
 from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.payments.sweeps import list_steps
 from signers.errors import format_utc, name_state, sanitize
-from signers.store.engine.rows import NEVER
+from signers.store.tables import NEVER
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
 from signers.store.tables.requests import OPEN

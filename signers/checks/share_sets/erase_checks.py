@@ -12,8 +12,8 @@ from mpc.certificate import Certificate
 from signers.checks.decision_facts import load_approved_changes
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
 from signers.errors import RefusalError, format_utc
-from signers.store.engine.rows import NEVER
 from signers.store.store import NodeStore
+from signers.store.tables import NEVER
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.shares import ACTIVATED
 from wire.history.erase_safety import MainKnowledge

@@ -7,8 +7,6 @@ from typing import Any
 
 from signers.store.engine.database import NodeDatabase, Row
 
-# This time never comes. As `retain_from`, it keeps a request from ever being compacted.
-NEVER = 2**62
 _columns: dict[type[Any], str] = {}
 
 

@@ -6,7 +6,8 @@ changed, and is in every backup.
 
 from dataclasses import dataclass
 
-from signers.store.engine.rows import NEVER, Table, insert, select
+from signers.store.engine.rows import Table, insert, select
+from signers.store.tables import NEVER
 
 
 @dataclass(frozen=True)

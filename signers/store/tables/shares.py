@@ -8,7 +8,8 @@ from mpc.session import SessionContext
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import AssociatedData
-from signers.store.engine.rows import NEVER, Table, insert, select, upsert
+from signers.store.engine.rows import Table, insert, select, upsert
+from signers.store.tables import NEVER
 from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldShareSet
 
 __all__ = ["ABANDONED", "ACTIVATED", "ERASED", "FINAL", "PREPARED", "Quarantine", "ShareRecord", "ShareStore"]

@@ -7,7 +7,7 @@ import pytest
 from signers.checks import decision_facts
 from signers.checks.share_sets import erase_checks
 from signers.errors import RefusalError
-from signers.store.engine.rows import NEVER
+from signers.store.tables import NEVER
 from signers.store.tables.requests import OPERATOR
 from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import key_proof

@@ -8,9 +8,9 @@ import pytest
 
 from signers.backups.saved_copy import SavedCopy
 from signers.checks.holders.holdings import describe_removal
-from signers.store.engine.rows import NEVER
 from signers.store.identity import NodeIdentity
 from signers.store.store import RESTORED_UNTIL
+from signers.store.tables import NEVER
 from signers.store.tables.shares import Quarantine
 from signers.web.form_routes import FORMS
 from tests.chains.evm_builders import BOOK
