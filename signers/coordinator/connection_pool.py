@@ -1,26 +1,25 @@
-"""A small pool of HTTP/1.1 keep-alive connections for POST requests to one origin.
-
-urllib3 opens the connections, including TLS and proxy tunnels, and Python's http.client sends the requests.
-urllib3's own request path took five times the processor time, a sixth of what a signature costs a node.
+"""POST requests to one origin through urllib3's pool, with total deadlines and a rule for repeats.
 
 A server may close an idle connection while the next request is on its way, and the client cannot tell that
 from a server that failed after it had acted. So only a request that is safe to repeat uses an idle
 connection, and it is sent again on a new connection if the idle one breaks before the response begins.
 """
 
+import logging
 import ssl
-from collections import deque
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from functools import lru_cache
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager
+from contextvars import ContextVar
 from http import client
 from socket import socket
 from threading import Event, Lock
+from typing import Any
 from weakref import WeakSet
 
 import urllib3
 from urllib3.connection import HTTPConnection, HTTPSConnection, ProxyConfig
-from urllib3.util import parse_url, wait_for_read
+from urllib3.exceptions import ProtocolError, ReadTimeoutError, SSLError
+from urllib3.util import parse_url
 
 from signers.coordinator.deadlines import Deadline, break_socket
 from signers.outbound_http import Proxy, find_proxy, new_system_context
@@ -32,15 +31,26 @@ _TUNNEL_S = 30.0
 _CHUNK = 1 << 16
 # Once this is set, no thread of the process sends another request.
 QUITTING = Event()
+_BEFORE_REQUEST: ContextVar[Callable[[HTTPConnection], None]] = ContextVar("before_request")
+# urllib3's warnings quote the URL, which is a secret for notifications.
+logging.getLogger("urllib3").setLevel(logging.ERROR)
+
+
+class _Connection(HTTPConnection):
+    """A connection whose socket is opened and watched by the caller, which urllib3's pool has no hook for."""
+
+    def request(self, *arguments: Any, **options: Any) -> None:  # type: ignore[override]
+        _BEFORE_REQUEST.get()(self)
+        super().request(*arguments, **options)
 
 
 class HttpConnectionPool:
     """The keep-alive connections to one origin. At most `limit` idle connections are kept."""
 
     def __init__(self, url: str, limit: int = 1) -> None:
-        self._url = parse_url(url)
+        self._url, self._limit = parse_url(url), limit
         find_proxy(url)  # This reports an invalid HTTPS_PROXY before the first request.
-        self._idle: deque[client.HTTPConnection] = deque(maxlen=limit)
+        self._pool = self._new_pool()
         self._sockets: WeakSet[socket] = WeakSet()
         self._sockets_lock = Lock()
 
@@ -67,107 +77,53 @@ class HttpConnectionPool:
         may receive the request twice. Raises urllib3's errors if no connection could be opened, and OSError
         if the connection broke.
         """
-        idle = self._take_idle() if repeatable else None
-        sockets = self._sockets
-        try:
-            return self._exchange(idle or self._new_connection(), path, content, headers, timeout_s, total_s)
-        except (ConnectionError, ssl.SSLEOFError) as broken:
-            # After `disconnect`, the time in the request's signature may be hours old.
-            if idle is None or sockets is not self._sockets:
-                raise
-            try:
-                fresh = self._new_connection()
-            except urllib3.exceptions.HTTPError:
-                # The first request may have arrived, so the caller must not get an error which means that
-                # nothing was sent.
-                raise broken from None
-        return self._exchange(fresh, path, content, headers, timeout_s, total_s)
+        sockets, deadlines, is_reused = self._sockets, list[Deadline](), False
 
-    def _exchange(
-        self,
-        connection: client.HTTPConnection,
-        path: str,
-        content: bytes,
-        headers: Mapping[str, str],
-        timeout_s: float,
-        total_s: float,
-    ) -> tuple[int, Iterator[bytes]]:
-        """Send one request on `connection`, and close the connection if that fails."""
-        connection.sock.settimeout(timeout_s)
-        deadline = Deadline(connection.sock, total_s)
-        deadline.count(content)
-        try:
+        def prepare(connection: HTTPConnection) -> None:
+            nonlocal is_reused
+            if not (is_reused := repeatable and connection.sock is not None):
+                self._reconnect(connection)
+            deadlines.append(Deadline(connection.sock, total_s))
+            deadlines[0].count(content)
             if QUITTING.is_set():
                 raise OSError("the node is quitting")
-            try:
-                response = _send_request(connection, path, content, headers)
-            finally:
-                deadline.check()
-        except client.HTTPException as error:
-            connection.close()
-            raise ConnectionError(f"the response is not valid HTTP: {error!r}") from None
+
+        try:
+            with _BEFORE_REQUEST.set(prepare), _as_os_errors(deadlines):
+                response = self._pool.urlopen(
+                    "POST", path, content, headers, timeout=timeout_s, redirect=False, preload_content=False
+                )
         except TimeoutError:
             # Whatever has silenced this connection has probably silenced the idle connections too.
-            connection.close()
-            while idle := self._take_idle():
-                idle.close()
+            self._pool = self._new_pool()
             raise
-        except BaseException:
-            connection.close()
-            raise
-        return response.status, self._read_body(connection, response, deadline)
-
-    def _read_body(
-        self, connection: client.HTTPConnection, response: client.HTTPResponse, deadline: Deadline
-    ) -> Iterator[bytes]:
-        """Yield the chunks of the response body, and return the connection to the pool if the body was
-        complete.
-        """
-        complete = False
-        try:
-            while data := response.read1(_CHUNK):
-                deadline.count(data)
-                yield data
-            deadline.check()
-            if response.length:
-                raise ConnectionError("the response was truncated")
-            complete = True
-        except client.HTTPException as error:
-            deadline.check()
-            raise ConnectionError(f"the response was truncated: {error!r}") from None
-        except OSError:
-            # On Windows, reading a broken socket fails instead of returning nothing.
-            deadline.check()
-            raise
-        finally:
-            deadline.end()
-            response.close()
-            if complete and connection.sock is not None:  # Without a socket, the server has closed it.
-                self._idle.append(connection)
-            else:
-                connection.close()
-
-    def _take_idle(self) -> client.HTTPConnection | None:
-        """Take an idle connection that is still open from the pool, or return None if there is none."""
-        while True:
+        except (ConnectionError, ssl.SSLEOFError) as broken:
+            # After `disconnect`, the time in the request's signature may be hours old.
+            if not is_reused or sockets is not self._sockets:
+                raise
             try:
-                connection = self._idle.pop()
-            except IndexError:
-                return None
-            # An idle connection is readable only if the server has closed it.
-            if not wait_for_read(connection.sock, timeout=0):
-                return connection
-            connection.close()
+                return self.post(path, content, headers, timeout_s, total_s, repeatable=False)
+            except urllib3.exceptions.HTTPError:
+                # The first request may have arrived, so the error must not say that nothing was sent.
+                raise broken from None
+        return response.status, _read_body(response, deadlines[0])
 
-    def _new_connection(self) -> client.HTTPConnection:
-        connection = client.HTTPConnection((self._url.host or "").strip("[]"), self._url.port)
+    def _new_pool(self) -> urllib3.HTTPConnectionPool:
+        pool = urllib3.HTTPConnectionPool(
+            self._url.host or "", self._url.port, maxsize=self._limit, retries=False
+        )
+        pool.ConnectionCls = _Connection
+        return pool
+
+    def _reconnect(self, connection: HTTPConnection) -> None:
+        connection.close()
         if self._url.scheme == "https":
-            connection.default_port = client.HTTPS_PORT
+            # The Host header leaves out the default port.
+            connection.default_port = client.HTTPS_PORT  # type: ignore[misc]
+            connection.port = self._url.port or client.HTTPS_PORT
         connection.sock = self._connect()
-        connection.auto_open = 0
         with self._sockets_lock:
             self._sockets.add(connection.sock)
-        return connection
 
     def _connect(self) -> socket:
         """Open a socket to the origin, with verified TLS for https. Raises urllib3's errors."""
@@ -184,7 +140,7 @@ class HttpConnectionPool:
         try:
             connection.connect()
         except ssl.SSLError as error:
-            raise urllib3.exceptions.SSLError(error) from None
+            raise SSLError(error) from None
         sock: socket = connection.sock
         return sock
 
@@ -208,30 +164,37 @@ class HttpConnectionPool:
                 break_socket(opened)
             connection.close()
             if isinstance(error, ssl.SSLError):
-                raise urllib3.exceptions.SSLError(error) from None
+                raise SSLError(error) from None
             raise urllib3.exceptions.ProxyError("the proxy opened no tunnel", error) from None
         sock: socket = connection.sock
         return sock
 
 
-def _send_request(
-    connection: client.HTTPConnection, path: str, content: bytes, headers: Mapping[str, str]
-) -> client.HTTPResponse:
-    """Write a POST request to the connection, and return the response once its headers have arrived."""
-    # This also sends `Accept-Encoding: identity`, so that a small response cannot decompress to a huge one.
-    connection.putrequest("POST", _request_target(path))
-    for name, value in headers.items():
-        connection.putheader(name, value)
-    connection.putheader("Content-Length", str(len(content)))
-    # A server that refuses a request may respond and close the connection before it has read the body.
-    with suppress(BrokenPipeError, ConnectionResetError):
-        connection.endheaders(content)
-    return connection.getresponse()
+def _read_body(response: urllib3.BaseHTTPResponse, deadline: Deadline) -> Iterator[bytes]:
+    """Yield the chunks of the body. urllib3 keeps the connection only if the body was complete."""
+    try:
+        with closing(response), _as_os_errors([deadline]):
+            # A small response must not decompress to a huge one.
+            while data := response.read1(_CHUNK, decode_content=False):
+                deadline.count(data)
+                yield data
+    finally:
+        deadline.end()
 
 
-@lru_cache(maxsize=64)
-def _request_target(path: str) -> str:
-    """Return the percent-encoded request target. The dummy host keeps a path that begins with `//` from being
-    read as a host.
-    """
-    return parse_url(f"http://localhost{path}").request_uri
+@contextmanager
+def _as_os_errors(deadlines: list[Deadline]) -> Iterator[None]:
+    """Raise OSError for a connection that broke. `deadlines` is empty until the connection is open."""
+    try:
+        yield
+    except ReadTimeoutError:
+        raise TimeoutError from None
+    except (ProtocolError, SSLError, urllib3.exceptions.InvalidHeader) as error:
+        if isinstance(error, SSLError) and not deadlines:
+            raise
+        if isinstance(cause := error.args[-1], OSError):
+            raise cause from None
+        raise ConnectionError(f"the response was truncated, or is not valid HTTP: {cause!r}") from None
+    finally:
+        for each in deadlines:
+            each.check()
