@@ -15,26 +15,23 @@ class MPCError(Exception):
     code = "mpc_error"
 
 
-class InvalidParameters(MPCError):
+class _FieldError(MPCError):
+    def __init__(self, field: str, detail: str) -> None:
+        super().__init__(f"{field}: {detail}")
+        self.field = field
+        self.detail = detail
+
+
+class InvalidParameters(_FieldError):
     """The caller passed an invalid argument, which `field` names."""
 
     code = "invalid_parameters"
 
-    def __init__(self, field: str, detail: str) -> None:
-        super().__init__(f"{field}: {detail}")
-        self.field = field
-        self.detail = detail
 
-
-class EncodingError(MPCError):
+class EncodingError(_FieldError):
     """The bytes are not the canonical encoding of a record. `field` names the invalid part."""
 
     code = "bad_encoding"
-
-    def __init__(self, field: str, detail: str) -> None:
-        super().__init__(f"{field}: {detail}")
-        self.field = field
-        self.detail = detail
 
 
 class InvalidPoint(EncodingError):
@@ -67,15 +64,10 @@ class RefreshNeeded(MPCError):
     code = "refresh_needed"
 
 
-class InvalidCertificate(MPCError):
+class InvalidCertificate(_FieldError):
     """A certificate, statement or key share is inconsistent or lacks a valid signature."""
 
     code = "invalid_certificate"
-
-    def __init__(self, field: str, detail: str) -> None:
-        super().__init__(f"{field}: {detail}")
-        self.field = field
-        self.detail = detail
 
 
 class WrongState(MPCError):

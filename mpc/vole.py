@@ -25,7 +25,7 @@ from functools import cache
 
 from mpc.base_ot import OtSenderSeeds
 from mpc.bits import unpack
-from mpc.curves import SCALAR_SIZE, SECP256K1
+from mpc.curves import SCALAR_SIZE
 from mpc.encoding import HASH_SIZE, encode_fields
 from mpc.errors import BannedParticipant
 from mpc.limbs import LIMBS, Limbs, combine, decode, differences, encode, inner_residues
@@ -33,7 +33,6 @@ from mpc.ot_extension import PAD_SIZE, Columns, Correlation, pads, request, send
 from mpc.transfer import OtContext
 from mpc.universal_hash import HASH_SIZE as MASK_SIZE
 
-ORDER = SECP256K1.order
 # The number of oblivious transfers for one b.
 TRANSFERS = 456
 CHOICES_SIZE, CORRECTIONS_SIZE = TRANSFERS // 8, TRANSFERS * PAD_SIZE

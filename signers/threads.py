@@ -25,11 +25,3 @@ def run_concurrently[T](functions: Sequence[Callable[[], T]]) -> list[Future[T]]
     for future in futures:
         future.exception()
     return futures
-
-
-async def run_in_thread[T](function: Callable[[], T]) -> T:
-    """Run `function` in a new daemon thread, and await its result."""
-    # Most commands need no event loop, and importing it takes a tenth of their time.
-    import asyncio
-
-    return await asyncio.wrap_future(start_thread(function))

@@ -4,31 +4,20 @@ The limit leaves room for a person who reads, votes and keeps a few live pages o
 TOTP codes are counted separately, in `quorate.accounts.services.lockout`.
 """
 
-from collections.abc import Awaitable, Callable
-
-from asgiref.sync import markcoroutinefunction, sync_to_async
+from asgiref.sync import sync_to_async
 from django.http import HttpRequest, JsonResponse
 from django.http.response import HttpResponseBase
 from django.shortcuts import render
 
 from foundation.app_settings import app_settings
 from foundation.runtime import rate_limiter
+from foundation.runtime.async_middleware import AsyncMiddleware
 
 PAGE_PREFIXES = ("/account/", "/admin/")
 
 
-class PageRateLimitMiddleware:
-    """Middleware that responds with 429 and Retry-After, before the view runs, if the rate limit is exceeded.
-
-    It is asynchronous, because all of the coordinator's middleware must be.
-    """
-
-    async_capable = True
-    sync_capable = False
-
-    def __init__(self, get_response: Callable[[HttpRequest], Awaitable[HttpResponseBase]]) -> None:
-        self._next = get_response
-        markcoroutinefunction(self)
+class PageRateLimitMiddleware(AsyncMiddleware):
+    """Middleware that responds with 429 and Retry-After, before the view runs, above the rate limit."""
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         if request.path.startswith(PAGE_PREFIXES) and (

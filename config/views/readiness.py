@@ -138,12 +138,6 @@ async def warm_up() -> None:
         _database.clear()
 
 
-def clear_cache() -> None:
-    """Clear the cached result. Tests need this because they share a process."""
-    _database.clear()
-    _redis.clear()
-
-
 def _summarise(database: _Run, redis: _Run) -> Readiness:
     for server, run in (("the database", database), ("Redis", redis)):
         if not run.finished.done():

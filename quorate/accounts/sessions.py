@@ -1,17 +1,17 @@
 """Login sessions, and the middleware that ends a session when its role or credential changes."""
 
 import time
-from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from typing import Any
 
-from asgiref.sync import iscoroutinefunction, markcoroutinefunction, sync_to_async
+from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.contrib import auth
 from django.contrib.auth.models import User
 from django.http import HttpRequest, HttpResponseBase
 
+from foundation.runtime.async_middleware import AsyncMiddleware
 from quorate.accounts.models import OneTimeCodes
 from vaults.models import Member
 
@@ -76,20 +76,12 @@ def rebind_totp(request: HttpRequest, totp_id: int) -> None:
         request.session[_TOTP] = totp_id
 
 
-class SessionRevocationMiddleware:
+class SessionRevocationMiddleware(AsyncMiddleware):
     """Middleware that logs a user out if their memberships or roles have changed since the login.
 
-    It also logs the user out if the passkey, authenticator app or SSO session behind the login is gone. It is
-    async, like all of the coordinator's middleware, and does no work for a request without a session cookie.
+    It also logs the user out if the passkey, authenticator app or SSO session behind the login is gone. It
+    does no work for a request without a session cookie.
     """
-
-    async_capable = True
-    sync_capable = False
-
-    def __init__(self, get_response: Callable[[HttpRequest], Awaitable[HttpResponseBase]]) -> None:
-        self._next = get_response
-        if iscoroutinefunction(get_response):
-            markcoroutinefunction(self)
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
         if settings.SESSION_COOKIE_NAME in request.COOKIES:

@@ -1,5 +1,6 @@
 """The ASGI application: it reads a request, authenticates it, and runs its handler in a separate thread."""
 
+import asyncio
 import json
 import logging
 from collections import Counter
@@ -15,7 +16,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from signers.errors import NodeError
-from signers.threads import run_in_thread
+from signers.threads import start_thread
 from signers.vertex_api import (
     general_endpoints,
     key_endpoints,
@@ -111,16 +112,15 @@ class VertexApp:
             )
         self._running += 1
         try:
-            return await run_in_thread(
-                lambda: self._run_guarded(
-                    endpoint.path,
-                    lambda: self._dispatch(
-                        endpoint, _raw_params(endpoint, request, body), api_key, wait=wait
-                    ),
-                )
+            return await self._run_in_thread(
+                endpoint,
+                lambda: self._dispatch(endpoint, _raw_params(endpoint, request, body), api_key, wait=wait),
             )
         finally:
             self._running -= 1
+
+    async def _run_in_thread(self, endpoint: VertexEndpoint, function: Callable[[], Any]) -> ResponseBody:
+        return await asyncio.wrap_future(start_thread(lambda: self._run_guarded(endpoint.path, function)))
 
     async def _read_body(self, endpoint: VertexEndpoint, request: Request, api_key: str) -> bytes:
         """Return the body. A large body is read only after authentication. Raises VertexError."""
@@ -128,9 +128,7 @@ class VertexApp:
         async for chunk in request.stream():
             body += chunk
             if len(body) > limit == _MAX_ANONYMOUS_BODY_BYTES and endpoint.access is not AccessLevel.PUBLIC:
-                await run_in_thread(
-                    lambda: self._run_guarded(endpoint.path, lambda: self._authenticate(endpoint, api_key))
-                )
+                await self._run_in_thread(endpoint, lambda: self._authenticate(endpoint, api_key))
                 limit = MAX_BODY_BYTES
             if len(body) > limit:
                 raise bad_params("body", f"is larger than {limit} bytes")

@@ -33,6 +33,11 @@ def uncached_readiness(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> I
             del connections["default"]
 
     monkeypatch.setattr(readiness._database, "_check", check_database)
-    readiness.clear_cache()
+    _clear_readiness()
     yield
-    readiness.clear_cache()
+    _clear_readiness()
+
+
+def _clear_readiness() -> None:
+    readiness._database.clear()
+    readiness._redis.clear()

@@ -6,7 +6,6 @@ retry with a new signature still counts as the same request. The header is not s
 signature check and never replaces it: a captured request with a different header is still a replay.
 """
 
-import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -33,9 +32,6 @@ from vaults.api.errors import SerializedResponse, as_service_error, describe_req
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, SignedRequest
 from wire.signing.signed_request import EXPECTED_GROUP
-
-logger = logging.getLogger("quorate.api")
-
 
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 _MAX_IDEMPOTENCY_KEY = 255
