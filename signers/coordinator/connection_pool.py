@@ -39,7 +39,7 @@ logging.getLogger("urllib3").setLevel(logging.ERROR)
 class _Connection(HTTPConnection):
     """A connection whose socket is opened and watched by the caller, which urllib3's pool has no hook for."""
 
-    def request(self, *arguments: Any, **options: Any) -> None:  # type: ignore[override]
+    def request(self, *arguments: Any, **options: Any) -> None:
         _BEFORE_REQUEST.get()(self)
         super().request(*arguments, **options)
 
