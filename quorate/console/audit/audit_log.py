@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from foundation.audit import display_names, selectors, services
 from foundation.audit.hash_chain import BrokenChainError
-from foundation.audit.models import AuditRow
+from foundation.audit.models import AuditCheckpoint, AuditRow
 from quorate.console.audit.audit_events import describe_events
 from quorate.console.audit.audit_filters import AuditExportForm, AuditFilterForm, find_vaults
 from quorate.console.exports.csv_writer import (
@@ -67,7 +67,7 @@ def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
         filters=filters,
         query=urlencode(chosen),
         export_query=urlencode(chosen | zone_of_period(query)),
-        checkpoint=selectors.newest_checkpoint(),
+        checkpoint=AuditCheckpoint.objects.order_by("-sequence").first(),
         verdict=_verify() if forms.Form(ctx.post_data).is_valid() else "",
     )
 

@@ -12,6 +12,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils.html import strip_tags
 
+from foundation.audit import services as audit
 from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import append_pending, current_rows
 from quorate.console.audit.audit_events import describe_events
@@ -50,6 +51,13 @@ def test_every_action_that_can_be_recorded_has_a_sentence():
     actions = recorded_actions()
     assert actions - set(SENTENCES) == set()
     assert len(actions) > 85, "The scan no longer recognises the functions that record events."
+
+
+@pytest.mark.core
+def test_the_page_says_when_the_log_was_last_signed(coordinator, ada):
+    append_pending()
+    assert audit.checkpoint()
+    assert "last signed the log on <time" in open_log(ada, coordinator).text
 
 
 def test_events_have_names_links_and_exact_times(coordinator, ada):
