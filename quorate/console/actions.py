@@ -81,13 +81,19 @@ def request_actions(
 def _link_payout_form(request: TssRequest, transfers: list[BaseTransfer]) -> str:
     """Return the form's URL if the request came from a payout file, and has left some rows unpaid."""
     unpaid = [each for each in transfers if not may_pay(each) and not getattr(each, "sweep_id", None)]
-    ids = [id for each in unpaid for id in each.external_ids if not id.startswith("console-")]
+    ids = [id for each in unpaid for id in _list_row_ids(each) if not id.startswith("console-")]
     if not ids or request.replaces_id or not request.requester_member_id:
         return ""
     if all(may_pay(each.transfer) for each in trace_ids(request.vault, ids).values()):
         return ""
     query = urlencode({"network": getattr(unpaid[0].account, "network", "")})
     return f"{reverse('desk:payout', args=[request.vault_id])}?{query}"
+
+
+def _list_row_ids(transfer: BaseTransfer) -> list[str]:
+    """Return the ids that cover the rows. A Bitcoin file's own id covers only the rows that have none."""
+    own_ids = getattr(transfer, "output_ids", ())
+    return [each or transfer.external_id for each in own_ids] or transfer.external_ids
 
 
 def transfer_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink, ...]:

@@ -244,6 +244,14 @@ def test_the_old_request_and_transfer_lead_to_their_retry_instead_of_another_pay
         assert not re.search("Upload the file again|Create a new request", words(shown))
 
 
+def test_the_upload_is_offered_until_every_row_is_submitted_again_in_any_file(payouts, cancel):
+    first = cancel(payouts.pay("june", OWN_A, OWN_B))
+    for row in (OWN_A, OWN_B):
+        assert "Upload the file again" in words(page(payouts.browser, "request", first))
+        payouts.pay("", row)
+    assert "Upload the file again" not in words(page(payouts.browser, "request", first))
+
+
 @pytest.mark.parametrize("state", ["Cancelled", "Replaced"])
 def test_after_a_restore_that_was_ended_by_hand_each_row_needs_a_tick(payouts, cancel, state):
     cancel(payouts.pay("june", A))
