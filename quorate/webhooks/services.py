@@ -197,12 +197,11 @@ def resend_since(
     since: datetime,
     until: datetime | None = None,
     delivered: bool = False,
-    only_subscribed: bool = False,
 ) -> int:
     """Resend the events that an endpoint missed in a time range, and return their number.
 
     This includes events from while the endpoint was inactive. If `delivered` is true, successful deliveries
-    are resent as well. `only_subscribed` leaves out the events from before their subscription. Raises
+    and the events from before their subscription are sent as well. Raises
     ServiceError 2006 if the range is empty or has too many events, or 2029 if the endpoint is inactive.
     """
     _check_active(endpoint)
@@ -216,7 +215,7 @@ def resend_since(
     if not delivered:
         existing = existing.exclude(status=DeliveryStatus.SUCCESS)
     missed = events.filter(type__in=subscriptions.expand(endpoint.subscribed_events))
-    if only_subscribed:
+    if not delivered:
         missed = missed.filter(selectors.was_subscribed(endpoint))
     # A test event may have been meant for another endpoint.
     missed = missed.exclude(deliveries__endpoint=endpoint).exclude(data__has_key="test")

@@ -50,10 +50,10 @@ def test_a_transaction_sends_equal_tasks_once_and_a_rollback_suppresses_none(tas
 def test_resending_a_thousand_missed_events_needs_one_task_and_few_statements(pipeline, tasks):
     owner, since = pipeline.coordinator.organisation, timezone.now() - timedelta(seconds=1)
     event = {"organisation_id": owner.pk, "type": "mpc_vaults.deleted", "data": {"data_type": "MPCVault"}}
-    OutboxEvent.objects.bulk_create(OutboxEvent(**event) for _ in range(1000))
     endpoint = webhooks.create_endpoint(
         actor=SYSTEM, organisation=owner, url="https://hooks.example/", subscribed_events=[event["type"]]
     )
+    OutboxEvent.objects.bulk_create(OutboxEvent(**event) for _ in range(1000))
     tasks.clear()
     with CaptureQueriesContext(connection) as queries:
         assert webhooks.resend_since(actor=SYSTEM, endpoint=endpoint, since=since) == 1000

@@ -158,9 +158,7 @@ def _perform_action(ctx: MemberContext, endpoint: WebhookEndpoint, form: forms.F
     """Do what the pressed button says, and return the confirmation. Raises ServiceError."""
     action = form.data.get("act", "")
     if action == "resend":
-        count = services.resend_since(
-            actor=ctx.actor, endpoint=endpoint, only_subscribed=True, **form.cleaned_data
-        )
+        count = services.resend_since(actor=ctx.actor, endpoint=endpoint, **form.cleaned_data)
         sent = f"{count} event{pluralize(count)} will be sent again. Reload this page to see the result."
         return sent if count else "The endpoint has missed no event in this period."
     if action == "test":

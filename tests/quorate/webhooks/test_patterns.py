@@ -68,7 +68,8 @@ def test_the_filter_test_events_and_resending_follow_patterns(tenant):
         assert len(tenant.client.get("/webhooks/endpoints", f"event_type={type}").json["data"]) == count
     trigger = {"event_type": KEY_REQUEST_TYPES[0], "endpoint_id": str(everything.pk)}
     assert tenant.client.post("/webhooks/events/trigger", trigger).json == {"triggered": True}
-    services.resend_since(actor=ACTOR, endpoint=endpoint, since=timezone.now() - timedelta(hours=1))
+    since = timezone.now() - timedelta(hours=1)
+    services.resend_since(actor=ACTOR, endpoint=endpoint, since=since, delivered=True)
     assert (queued(endpoint), queued(everything)) == (KEY_REQUEST_TYPES[2:3], KEY_REQUEST_TYPES[:1])
     trigger = {"event_type": VAULT_CREATED, "endpoint_id": str(endpoint.pk)}
     assert tenant.client.post("/webhooks/events/trigger", trigger).error == (400, 2029, "")

@@ -252,7 +252,7 @@ def test_an_operator_repairs_a_failing_endpoint_and_resends_its_events(tenant, m
 def test_resending_leaves_out_the_events_from_before_their_subscription(tenant):
     endpoint, admin = add_endpoint(tenant, events=["quorate.node.*"]), member(tenant, "admin")
     update = partial(services.update_endpoint, actor=ACTOR, endpoint=endpoint)
-    emit(tenant)
+    earlier = emit(tenant)
     update(subscribed_events=["mpc_vaults.*"])
     update(status="STATUS_INACTIVE")
     missed = emit(tenant)
@@ -261,6 +261,11 @@ def test_resending_leaves_out_the_events_from_before_their_subscription(tenant):
         submit_form(admin, "webhook", endpoint.pk, act="resend", since="2026-01-01 00:00").status_code == 302
     )
     assert [each.event for each in Delivery.objects.all()] == [missed]
+    path, since = f"/webhooks/endpoints/{endpoint.pk}/resend", 1_767_225_600_000
+    assert tenant.client.post(path, {"since": since}).json == {"resent": 1}
+    assert not earlier.deliveries.exists()
+    tenant.client.post(path, {"since": since, "delivered": True})
+    assert earlier.deliveries.exists()
 
 
 def test_an_old_page_rotates_the_secret_no_second_time(tenant):
