@@ -32,6 +32,7 @@ def authenticate_with_password(*, username: str, password: str, code: str, addre
     username = normalize("NFKC", username.strip())
     if "\x00" in username:  # No username contains NUL, and the database would reject it.
         raise AccountError(403, _WRONG_CREDENTIALS_MESSAGE)
+    username = _resolve_email(username)
     lockout.count_attempt(username=username, address=address)
     user = authenticate(username=username, password=password)
     totp_device = totp.consume_code(user=user, code=code) if isinstance(user, User) else None
@@ -42,6 +43,14 @@ def authenticate_with_password(*, username: str, password: str, code: str, addre
     lockout.record_success(username=username, address=address)
     record_account_event(totp_device.user, "login.password", address=address)
     return totp_device
+
+
+def _resolve_email(typed: str) -> str:
+    """Return the username of the only enabled account with this e-mail address, or else what was typed."""
+    if "@" not in typed or User.objects.filter(username=typed).exists():
+        return typed
+    users = User.objects.filter(email__iexact=typed, is_active=True)[:2]
+    return users[0].username if len(users) == 1 else typed
 
 
 def request_options() -> dict[str, Any]:

@@ -13,12 +13,16 @@ def post(person, path, **form):
 
 
 def log_in_with_password(
-    person: BrowserUser, code: str, password: str = PASSWORD, browser: Client | None = None
+    person: BrowserUser,
+    code: str,
+    password: str = PASSWORD,
+    browser: Client | None = None,
+    username: str = "alice",
 ) -> int:
     browser = browser or Client(enforce_csrf_checks=True)
     browser.get("/account/login")
     token = browser.cookies["csrftoken"].value
-    form = {"username": "alice", "password": password, "code": code, "csrfmiddlewaretoken": token}
+    form = {"username": username, "password": password, "code": code, "csrfmiddlewaretoken": token}
     return browser.post("/account/login", form).status_code
 
 

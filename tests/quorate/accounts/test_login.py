@@ -5,6 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from django.contrib.auth.models import User
 from django.test import Client
 from django.utils import timezone
 
@@ -134,6 +135,22 @@ def test_a_password_login_needs_an_unused_totp_code(alice: BrowserUser) -> None:
     assert log_in_with_password(alice, code) == 302
     assert log_in_with_password(alice, code) == 403
     assert PASSWORD not in "".join(current_rows().values_list("detail", flat=True))
+
+
+def test_an_e_mail_address_stands_for_the_only_account_that_has_it(alice: BrowserUser) -> None:
+    code = set_up_totp(alice).now()
+    User.objects.filter(username="alice").update(email="alice@example.com")
+    other = User.objects.create(username="other", email="ALICE@example.com")
+    assert log_in_with_password(alice, code, username="alice@example.com") == 403
+    User.objects.filter(pk=other.pk).update(is_active=False)
+    assert log_in_with_password(alice, code, username="Alice@Example.com") == 302
+
+
+def test_an_e_mail_address_gives_no_further_guesses(alice: BrowserUser) -> None:
+    User.objects.filter(username="alice").update(email="alice@example.com")
+    for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
+        assert log_in_with_password(alice, "wrong") == 403
+    assert log_in_with_password(alice, "wrong", username="alice@example.com") == 429
 
 
 def test_a_totp_code_with_spaces_is_accepted(alice: BrowserUser) -> None:
