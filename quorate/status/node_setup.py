@@ -44,6 +44,7 @@ class NodeProgress:
     """The setup state of one node.
 
     `peers` are the names of the nodes that its holder should pin, and `unpinned` are those still missing.
+    `candidates` are the unpinned nodes with which it shares no group or set-up yet.
     `unpinned` and `notifications` are None if the node does not report them. `has_passkey` is true if a
     passkey of the owner's account is on the card. `backed_up` is None until the node has a key share.
     """
@@ -51,6 +52,7 @@ class NodeProgress:
     node: Node
     peers: tuple[str, ...]
     unpinned: tuple[str, ...] | None
+    candidates: tuple[str, ...]
     has_passkey: bool
     notifications: bool | None
     backed_up: bool | None
@@ -75,12 +77,13 @@ def load_progress(nodes: QuerySet[Node], planned: Iterable[tuple[uuid.UUID, str]
     progress = []
     for node in rows:
         report, peers = current_report(node), directory.peers_of(node)
-        unpinned = tuple(name for peer, name in peers.items() if report and not report.trusts(peer))
+        unpinned = {peer: name for peer, name in peers.items() if report and not report.trusts(peer)}
         progress.append(
             NodeProgress(
                 node,
                 peers=tuple(peers.values()),
-                unpinned=unpinned if report else None,
+                unpinned=tuple(unpinned.values()) if report else None,
+                candidates=tuple(unpinned[x] for x in unpinned if not directory.share_group(node.pk, x)),
                 has_passkey=any((owners[node.pk], each) in passkeys for each in card_passkey_ids(node)),
                 notifications=report.notifications if report else None,
                 backed_up=backed_up.get(node.pk),
@@ -137,6 +140,9 @@ class _PeerDirectory:
             if node_id not in self._had_share or self._current_groups[node_id]:
                 self._current_groups[node_id].add(vault_id)
 
+    def share_group(self, node_id: str, other: str) -> bool:
+        return bool(self._current_groups[node_id] & self._current_groups[other])
+
     def peers_of(self, node: Node) -> dict[str, str]:
         """Return the names of the nodes that `node` should pin, by id.
 
@@ -151,7 +157,7 @@ class _PeerDirectory:
             may_join = other not in self._had_share or (is_new and bool(groups))
             may_join &= not (is_new and own_groups)
             if other != node.pk and (
-                groups & own_groups or (may_join and organisation_id == node.organisation_id)
+                self.share_group(node.pk, other) or (may_join and organisation_id == node.organisation_id)
             ):
                 peers[other] = name
         return peers

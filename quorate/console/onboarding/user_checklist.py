@@ -59,11 +59,18 @@ def _pin_step(progress: NodeProgress) -> OnboardingStep:
         return OnboardingStep(_PINNED, StepState.UNKNOWN, _NOT_REPORTED, acts)
     if not progress.unpinned:
         return OnboardingStep(_PINNED, StepState.DONE)
-    detail = (
-        "Pair with these holders in one call, so that your node shares a key only with their real "
-        f"nodes: {', '.join(progress.unpinned)}."
-    )
-    return OnboardingStep(_PINNED, StepState.OPEN, detail, acts)
+    advice = []
+    if holders := [each for each in progress.unpinned if each not in progress.candidates]:
+        advice.append(
+            "Pair with these holders in one call, so that your node shares a key only with their real "
+            f"nodes: {', '.join(holders)}."
+        )
+    if progress.candidates:
+        advice.append(
+            f"Your node is in no group with these nodes: {', '.join(progress.candidates)}. Pair only with "
+            "the people with whom you are going to hold a key."
+        )
+    return OnboardingStep(_PINNED, StepState.OPEN, " ".join(advice), acts)
 
 
 def _passkey_step(progress: NodeProgress) -> OnboardingStep:

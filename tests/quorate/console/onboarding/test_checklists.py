@@ -57,7 +57,8 @@ def test_the_checklist_updates_as_a_real_node_reports_its_setup(tmp_path):
         assert list(checklist(ann).values()) == ["Done", "Unknown", "To do", "Unknown", "Later"]
         assert reported_states() == ["To do", "To do"]
         page = read_page(ann, "inbox")
-        assert "real nodes: Bob." in page
+        assert "in no group with these nodes: Bob." in page
+        assert "Pair with these holders" not in page
         for url in (
             f"{NODE_PAGE}/pairing",
             f"{NODE_PAGE}/holders",
@@ -105,7 +106,7 @@ def test_nobody_is_asked_to_pair_with_a_replaced_node_or_a_wallet_signer(keyed, 
     guarded_group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
     keyed.succeeded(type="Recovery", source_group_id=str(recovery_group.id))
     report(own, [other.node_id, spare.node_id, *recovery_group.holders.values_list("node", flat=True)])
-    assert "real nodes: Newcomer." in read_page(ann, "inbox")
+    assert "in no group with these nodes: Newcomer." in read_page(ann, "inbox")
 
 
 def test_the_checklist_makes_the_same_queries_for_more_nodes(keyed, ann):
