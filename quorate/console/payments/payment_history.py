@@ -8,7 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from heapq import merge
-from itertools import groupby, islice, tee
+from itertools import groupby, islice, repeat, tee
+from operator import itemgetter
 from time import monotonic
 from typing import Any
 
@@ -41,7 +42,7 @@ from quorate.console.payments.transfer_details import describe_transfers, find_o
 from quorate.deposits.models import BaseDeposit, DepositState
 from quorate.networks.amounts import MINUS, shorten
 from quorate.networks.descriptions import Search
-from quorate.networks.reader import Rows, get_reader, list_readers
+from quorate.networks.reader import AnyReader, Rows, get_reader, list_readers
 from quorate.payments.models import BaseTransfer, TransferState
 from quorate.search import index, untracked_requests
 from quorate.search.query import (
@@ -85,6 +86,9 @@ _STATE_LABELS = {state: status.label for state, status in TRANSFER_STATUSES.item
     _HELD: _HELD,
     DepositState.REORGED: DEPOSIT_STATUSES[DepositState.REORGED].label,
     DepositState.VOIDED: DEPOSIT_STATUSES[DepositState.VOIDED].label,
+}
+_STATE_WORDS = {label.casefold(): state for state, label in _STATE_LABELS.items()} | {
+    "cancelled": TransferState.CANCELLED
 }
 
 
@@ -185,10 +189,18 @@ def latest_payments(vault: Vault, book: AddressBook, size: int) -> HistoryPage:
 def _load_page(
     vault: Vault, book: AddressBook, values: Mapping[str, Any], after: str, size: int, deadline: float
 ) -> HistoryPage:
-    sources = _read_sources(vault, book, values, _find_source(vault, after) if after else None, size + 1)
-    patterns, rows = parse_query(normalize_query(values.get("text", ""))), list[HistoryRow]()
+    last, rows = _find_source(vault, after) if after else None, list[HistoryRow]()
+    streams = [
+        zip(
+            _read_sources(vault, book, each, last, size + 1),
+            repeat(parse_query(normalize_query(each.get("text", "")))),
+        )
+        for each in interpret_status(values)
+    ]
+    sources = merge(*streams, key=lambda each: _sort_key(each[0]), reverse=True)
     # Several queries can find the same source. The result of the first query counts.
-    for position, (source, _) in enumerate(groupby(sources)):
+    for position, (source, found) in enumerate(groupby(sources, itemgetter(0))):
+        _, patterns = next(found)
         if len(rows) == size or (position >= size * _SCAN_FACTOR and (rows or monotonic() > deadline)):
             return HistoryPage(_mark_internal(vault, rows), after)
         after = str(source.pk)
@@ -202,6 +214,17 @@ def _load_page(
         elif payments := [each for each in _list_payments(source, book, patterns) if _matches(each, values)]:
             rows.append(_describe_request(source, payments))
     return HistoryPage(_mark_internal(vault, rows), "")
+
+
+def interpret_status(values: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    """Yield the filters with a status in the text as the status filter, if it has one, and then as typed."""
+    words = values.get("text", "").split()
+    for word in words:
+        if (state := _STATE_WORDS.get(word.casefold())) and values.get("state", state) == state:
+            changed = {**values, "state": state, "text": " ".join(each for each in words if each != word)}
+            yield {name: value for name, value in changed.items() if value}
+            break
+    yield values
 
 
 def _mark_internal(vault: Vault, rows: list[HistoryRow]) -> list[HistoryRow]:
@@ -233,7 +256,7 @@ def _read_sources(
             in_state = Q(organisation=vault.organisation_id, state=state) if state else Q()
             sent += (each.filter(in_state, in_period("created_at", values)) for each in transfers)
         if direction != "out":
-            in_state = reader.is_held if state == _HELD else Q(state=state) if state else Q()
+            in_state = match_deposit_state(reader, state)
             received += (each.filter(in_state, in_period("mined_at", values)) for each in deposits)
     if direction == "in":
         return read(received)
@@ -244,6 +267,10 @@ def _read_sources(
     if "text" not in values and (end := next(islice(ahead, count - 1, None), None)):
         requests = [each.filter(created_at__gte=_sort_key(end)[0]) for each in requests]
     return read(requests, tracked)
+
+
+def match_deposit_state(reader: AnyReader, state: str | None) -> Q:
+    return reader.is_held if state == _HELD else Q(state=state) if state else Q()
 
 
 def _build_search(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> Search:

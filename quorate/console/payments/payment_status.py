@@ -4,7 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from django.db.models import Prefetch
+from django.db.models import Exists, F, OuterRef, Prefetch, Q
 
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect
@@ -149,6 +149,30 @@ def request_status(request: TssRequest) -> Status:
             ):
                 return _too_late(each)
     return Status(label_for(request.state), request.state.lower())
+
+
+def match_request_status(word: str) -> Q:
+    """Match the signed requests whose `request_status` has the word. The result is falsy if none can."""
+    is_mined, pays = Q(transaction_hash=F("transfer__included_hash")), Q(cancels=False)
+    is_outbid = Q(
+        transfer__outcome__in=_EXECUTED,
+        transfer__attempts__pk__gt=F("pk"),
+        transfer__attempts__cancels=False,
+        transfer__attempts__transaction_hash=F("transfer__included_hash"),
+    )
+    condition = {
+        "broadcast": Q(transfer__state=TransferState.BROADCAST, broadcast_at__isnull=False),
+        "mined": is_mined & Q(transfer__state=TransferState.MINED),
+        "confirmed": is_mined & Q(transfer__state__in=(TransferState.CONFIRMED, TransferState.CANCELLED)),
+        "reverted": is_mined & Q(transfer__state=TransferState.REVERTED),
+        "replaced": Q(transfer__state=TransferState.REPLACED) | pays & is_outbid,
+        "cancelled": pays & Q(transfer__state=TransferState.CANCELLED),
+        "held": Q(transfer__held=True),
+    }.get(word)
+    if condition is None:
+        return Q()
+    found = (Exists(x.driver.attempts.filter(condition, request=OuterRef("pk"))) for x in list_readers())
+    return Q(state=State.SUCCEEDED) & Q(*found, _connector=Q.OR)
 
 
 def signed_attempt_status(attempt: BaseAttempt) -> Status:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from django.db.models import Q, QuerySet
 
+from quorate.console.payments.payment_status import match_request_status
 from quorate.console.permissions import Viewer
 from quorate.search.query import parse_query
 from tss.models import TssRequest
@@ -55,7 +56,7 @@ def match_shown(
     for word in split_words(text):
         named = [pk for pk, name in vaults if word in split_words(name)]
         of_vault = Q(vault__in=named) if named else Q()
-        shown[word] = match_type(word) | match_state(word) | of_vault
+        shown[word] = match_type(word) | match_state(word) | match_request_status(word) | of_vault
     anywhere = {word: match | match_index(word) for word, match in shown.items()}
     if any(shown.values()):
         yield rows.filter(*anywhere.values())

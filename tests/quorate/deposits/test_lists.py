@@ -112,6 +112,8 @@ def test_both_searches_find_a_deposit_by_all_words_of_its_row(vault, ada):
         f"{address[:8]}…zzzz": [],
         found.transaction_hash[:12].upper(): [found],
         found.transaction_hash[:5]: [],
+        f"Žofia 3.1415 {found.state}": [found],
+        "Žofia voided": [],
         "Žofia 3.1416": [],
         "Žofia Jan": [],
     }.items():

@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 from django.urls import reverse
 
+from quorate.console.payments.payment_status import request_status
 from quorate.payments.models import Transfer
 from tests.quorate.bitcoin.conftest import NETWORK, PAYEE, bitcoin, pipeline
 from tests.quorate.console.browsing import hidden_fields, page, preview_and_submit, words
@@ -30,6 +31,12 @@ def listed(browser):
         assert shown["title"] == request_title(request)
         assert f" {shown['status'].label} " in words(found)
     return [(shown["title"], shown["status"].label) for _, shown in rows]
+
+
+def search(browser, text):
+    """Return the status of each request that the text finds."""
+    found = browser.get(reverse("admin:requests"), {"text": text}).context["found"]
+    return [request_status(each).label for each in found.rows]
 
 
 def replace(pipeline, browser, transfer, instead):
@@ -63,6 +70,7 @@ def test_a_replacement_that_loses_is_too_late(pipeline, olga):
     shown = words(page(olga, "request", cancellation.pk))
     assert "The cancellation came too late. The payment was made, so do not pay it again." in shown
     assert words(olga.get("/admin/tss/tssrequest/")).count("Confirmed") == 1
+    assert (search(olga, "Confirmed"), search(olga, "replaced")) == (["Confirmed"], [])
 
 
 def test_a_cancellation_that_loses_to_a_reverted_payment_does_not_call_it_paid(pipeline, olga):
@@ -81,6 +89,28 @@ def test_a_mined_cancellation_is_confirmed_and_its_payment_is_cancelled(pipeline
     assert listed(olga) == [(PAY, "Replaced, not final"), (CANCEL, "Mined")]
     finalize(pipeline)
     assert listed(olga) == [(PAY, "Cancelled"), (CANCEL, "Cancellation confirmed")]
+    assert (search(olga, "cancelled"), search(olga, "confirmed")) == (
+        ["Cancelled"],
+        ["Cancellation confirmed"],
+    )
+
+
+def test_both_searches_find_a_status_and_the_same_word_in_a_note(pipeline, olga):
+    paid = pipeline.broadcast(description="Rent")
+    pipeline.settle()
+    waiting = pipeline.broadcast(description="Confirmed by phone")
+    original = pipeline.broadcast(description="Salary")
+
+    def transactions(text):
+        return [row.source for row in page(olga, "transfers", paid.vault_id, text=text).context["history"]]
+
+    assert transactions("Confirmed") == [waiting, paid]
+    assert (transactions("broadcast salary"), transactions("confirmed salary")) == ([original], [])
+    assert search(olga, "Confirmed") == ["Broadcast", "Confirmed"]
+    assert (search(olga, "broadcast salary"), search(olga, "confirmed salary")) == (["Broadcast"], [])
+    replace(pipeline, olga, original, "same")
+    mine(pipeline, pipeline.chain.mempool)
+    assert (search(olga, "replaced"), search(olga, "mined")) == (["Replaced by speed-up"], ["Mined", "Mined"])
 
 
 def test_a_cancellation_that_loses_to_an_unknown_transaction_is_replaced(pipeline, olga):
