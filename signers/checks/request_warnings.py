@@ -109,7 +109,7 @@ def _warn_of_changed_names(store: NodeStore, intent: Intent, book: AddressBook) 
             changed = ["entries that this node cannot read"]
         if changed:
             yield sanitize(
-                f"WARNING: ADDRESS BOOK CHANGED. You approved PolicyChange request {change.request_id}, which"
+                f"WARNING: ADDRESS BOOK CHANGED. You approved the policy change {change.request_id}, which"
                 f" removes or changes what this request uses: {_join_names(changed)}. The names shown here"
                 " are the old ones."
             )
@@ -222,7 +222,7 @@ def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[s
             is_settled = other.history.after != intent.history.after
         if not is_settled and change_outcome(other) != change_outcome(intent):
             yield (
-                f"CONFLICTING CHANGE: you also approved {other.type} request {other.request_id}, which has"
+                f"CONFLICTING CHANGE: you also approved request {other.request_id}, which has"
                 " another outcome. If enough holders approved both, a compromised coordinator can deliver"
                 " each to different nodes. Ask the other holders whether they approved that request."
             )

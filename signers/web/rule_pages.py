@@ -71,7 +71,7 @@ class RulePages:
                 return self._renderer.render(
                     "rules.html",
                     rules=rules,
-                    passkey_alone=file.policy.passkey_alone,
+                    passkey_alone=[TYPE_TITLES[each] for each in file.policy.passkey_alone],
                     warnings=list_file_warnings(file.policy),
                     can_upgrade=file.policy.version < LocalPolicy.LATEST,
                 )
@@ -110,7 +110,7 @@ class RulePages:
             "rule_upgrade.html",
             error="",
             rules=[(*self._describe(rule), self._list_risks(policy, rule)) for rule in policy.rules],
-            passkey_alone=policy.passkey_alone,
+            passkey_alone=[TYPE_TITLES[each] for each in policy.passkey_alone],
             new_forms=describe_upgrade(file.policy),
             content_hash=content_hash(file.text),
         )

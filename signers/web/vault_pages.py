@@ -18,6 +18,7 @@ from signers.workflow.history.policy_description import describe_policy
 from signers.workflow.node import SignerNode
 from wire.address_list import AddressQuery, list_addresses
 from wire.codec.fields import WireError
+from wire.summaries.titles import TYPE_TITLES
 from wire.trust_anchor import TrustAnchor
 from wire.votes.freeze import MAX_REASON
 
@@ -69,7 +70,7 @@ class VaultPages:
             "is_paused": retired_shares.is_paused(store, anchor.vault_id),
             "is_frozen": bool(store.freezes.active(anchor.vault_id)),
             "pending_changes": [
-                (change.parsed_intent.type, change.request_id, change.digest)
+                (TYPE_TITLES[change.parsed_intent.type], change.request_id, change.digest)
                 for change in store.pending_changes.of_vault(anchor.vault_id)
             ],
         }

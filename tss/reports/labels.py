@@ -74,6 +74,11 @@ _TERMS = {
     "KeyGenFromKeyGroup": "share creation",
     "RoleChange": "role change",
     "PolicyChange": "policy change",
+    # These two are also ordinary words, which a name may contain.
+    "a Refresh": "a share rotation",
+    "Refresh request": "share rotation request",
+    "a Reshare": "a holder change",
+    "Reshare request": "holder change request",
     "MainGroup": "Main group",
     "SigningGroup": "Signing group",
     "RecoveryGroup": "Recovery group",

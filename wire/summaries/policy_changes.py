@@ -12,6 +12,7 @@ from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecip
 from wire.policy.recipient_names import name_appearances
 from wire.policy.vault_policy import OPTIONS, SpendingTier, VaultPolicy
 from wire.summaries.documents import ChangeRow, ParsedDocuments
+from wire.summaries.titles import TYPE_TITLES
 
 # This text marks a recipient whose address resembles a known address.
 LOOKALIKE = "WARNING: this address resembles"
@@ -25,7 +26,8 @@ CREATOR_LABELS = {
 }
 _UNITS = ("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000), ("second", 1000), ("millisecond", 1)
 _NONE, _NATIVE = "none", "the native coin"
-_CREATORS_LABEL, _TIERS_LABEL = "Who may create {} requests", "Approvals required for a payment"
+_CREATORS_LABELS = {type: f'Who may create "{title}" requests' for type, title in TYPE_TITLES.items()}
+_TIERS_LABEL = "Approvals required for a payment"
 _CALL_LABEL = "Contract call whose amounts decide its spending tier"
 _UNCOMPARED_BOOK = ChangeRow(
     "Address book",
@@ -55,7 +57,7 @@ def describe_settings(policy: VaultPolicy) -> list[tuple[str, str]]:
             for name, label in _SETTING_LABELS.items()
             if name in values
         ),
-        *((_CREATORS_LABEL.format(type), _format_value([*who])) for type, who in policy.creators.items()),
+        *((_CREATORS_LABELS[type], _format_value([*who])) for type, who in policy.creators.items()),
         (_TIERS_LABEL, _describe_tiers(policy)),
         *((_CALL_LABEL, call.description) for call in policy.calls),
     ]
@@ -79,7 +81,7 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
         if old_creators != new_creators or (type in policy.creators) != (type in new_policy.creators):
             is_wider = any(creator not in old_creators for creator in new_creators)
             yield ChangeRow(
-                _CREATORS_LABEL.format(type),
+                _CREATORS_LABELS[type],
                 _format_value(old_creators),
                 _format_value(new_creators),
                 is_wider,

@@ -69,9 +69,7 @@ def may_use_ended_source(store: NodeStore, intent: Intent) -> bool:
 
 
 def advise_acceptance(change: Intent, condition: str = "") -> str:
-    condition = (
-        condition or f"If the other holders' nodes have applied {change.type} request {change.request_id}"
-    )
+    condition = condition or f"If the other holders' nodes have applied request {change.request_id}"
     return f"{condition}, run `changes accept {change.digest().hex()}` on this node"
 
 

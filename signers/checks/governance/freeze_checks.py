@@ -78,8 +78,7 @@ def check_not_frozen(intent: Intent, freezes: Sequence[SignedFreeze]) -> None:
     if intent.type in FROZEN_TYPES and freezes:
         raise RefusalError(
             "frozen",
-            f"{describe_freeze(freezes[0])} To lift the freeze, the Main group must approve a PolicyChange"
-            " request.",
+            f"{describe_freeze(freezes[0])} To lift the freeze, the Main group must approve a policy change.",
         )
 
 

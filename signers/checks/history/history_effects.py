@@ -138,7 +138,7 @@ def describe_conflict(status: HistoryStatus) -> str:
     hashes = ", ".join(each[:16] for each in status.conflict.split()[:8])
     return (
         f"holders have approved changes that contradict each other ({hashes}), so the coordinator may be"
-        " compromised. Until a PolicyChange, RoleChange or Recovery request settles the conflict, this node"
+        " compromised. Until a policy change, role change or recovery settles the conflict, this node"
         " erases no share, and signs only if the sides have the same policy and agree on the signing shares."
         " Call the other holders"
     )

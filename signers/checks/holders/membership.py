@@ -34,7 +34,7 @@ def check_is_affected(
         raise RefusalError(
             "not_a_member",
             "this node is not involved in this request. To hold a share again, it must be named in a"
-            " Recovery or Reshare request",
+            " recovery or a holder change",
         )
 
 

@@ -66,16 +66,16 @@ def check_not_promoted(
         if change.history and intent.history and change.history.after == intent.history.after:
             raise RefusalError(
                 "may_be_main",
-                f"this node approved RoleChange request {change.request_id}, which can still make this group"
-                " the Main group: complete a PolicyChange, which need not change anything, and a Refresh of"
-                " the Main group, and then create a new Erase request",
+                f"this node approved the role change {change.request_id}, which can still make this group"
+                " the Main group: complete a policy change, which need not change anything, rotate the"
+                " Main group's shares, and then create a new Erase request",
             )
         decision = store.requests.own_decision(change.digest().hex(), store.card().node_id)
         is_open = change.expires > intent.not_before and (decision is None or decision.decision == APPROVE)
         if is_open or change.not_before > approved_at:
             raise RefusalError(
                 "may_be_main",
-                f"this node approved RoleChange request {change.request_id}, which would make this group the"
+                f"this node approved the role change {change.request_id}, which would make this group the"
                 f" Main group: create a new Erase request after {format_utc(change.expires)}",
             )
 
@@ -92,7 +92,7 @@ def check_main_stays(
     if main.may_miss_change():
         raise RefusalError(
             "refresh_first",
-            "some Main nodes may not know of the last RoleChange or settlement: refresh the Main group, or"
+            "some Main nodes may not know of the last role change or settlement: refresh the Main group, or"
             " create an Erase request that all its holders must approve",
         )
     running = {each.digest for each in store.sessions.active()}
@@ -103,7 +103,7 @@ def check_main_stays(
             raise RefusalError(
                 "recovery_undecided",
                 f"this group's Recovery request {recovery.request_id} can still retire the Main group:"
-                " complete it, or a PolicyChange in a proved history, and then create a new Erase request",
+                " complete it, or a policy change in a proved history, and then create a new Erase request",
             )
 
 

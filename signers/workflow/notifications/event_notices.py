@@ -20,6 +20,7 @@ from signers.workflow.notifications.approval_notification import MAX_NOTIFICATIO
 from signers.workflow.requests import request_status
 from wire.intents.intent import ROLE_CHANGE, Intent
 from wire.policy.vault_policy import VaultPolicy
+from wire.summaries.titles import TYPE_TITLES
 from wire.votes.freeze import SignedFreeze
 
 # This setting holds the encrypted address of the holder's notification channel.
@@ -47,7 +48,8 @@ def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
             f"Your node {later}. If you did not expect this request, press Reject on your node's page or"
             f" run `reject {record.digest[:16]}` on your node, and contact the other holders."
         )
-    end = f"\n\n{Intent.parse(record.intent.encode()).type} request {record.request_id}. {advice}"
+    title = TYPE_TITLES[Intent.parse(record.intent.encode()).type]
+    end = f"\n\n{title}: request {record.request_id}. {advice}"
     description = request_status.short_description(store, record)
     text = truncate(description, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
     # A request that was first shown with wrong documents gets a second notice when it turns out to be valid.
@@ -116,9 +118,7 @@ def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
 def notify_vault_frozen(store: NodeStore, freeze: SignedFreeze) -> None:
     """Tell the holder that a holder has frozen a vault."""
     description = freeze_checks.describe_freeze(freeze, store)
-    text = (
-        f"{description} Your node will not sign for this vault until a PolicyChange request lifts the freeze."
-    )
+    text = f"{description} Your node will not sign for this vault until a policy change lifts the freeze."
     store.notices.add(HolderNotice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.latest_time()))
 
 
@@ -127,15 +127,15 @@ def advise_on_late_promotion(change: PendingChange) -> str:
     if change.parsed_intent.history is None or change.parsed_intent.type != ROLE_CHANGE:
         return ""
     return (
-        " The RoleChange can still take effect. Keep the promoted group as it is until the Main group has"
-        " completed a PolicyChange, which need not change anything, and then a Refresh."
+        " The role change can still take effect. Keep the promoted group as it is until the Main group has"
+        " completed a policy change, which need not change anything, and then a share rotation."
     )
 
 
 def notify_change_not_verified(store: NodeStore, change: PendingChange, reason: str) -> None:
     """Tell the holder that a change which this node approved has ended without a proof of its success."""
     text = (
-        f"You approved {change.parsed_intent.type} request {change.request_id} in vault"
+        f"You approved request {change.request_id} ({TYPE_TITLES[change.parsed_intent.type]}) in vault"
         f" {store.vault_names.label(change.vault_id)},"
         f" but {reason}. Your node still allows only requests that are allowed both before and after this"
         " change. Ask the other holders whether they approved it. If it really failed, or you no longer"

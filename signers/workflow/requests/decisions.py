@@ -320,7 +320,7 @@ class RequestDecisions(NodePart):
                 intent = checked.intent
                 self._store.log(
                     f"{intent.type.lower()}_notice",
-                    f"request {digest}: this node has no vote on this {intent.type} request in vault"
+                    f"request {digest}: this node has no vote on this request in vault"
                     f" {intent.vault_id}; if you disagree with it, object and call the other holders",
                 )
         log.info(

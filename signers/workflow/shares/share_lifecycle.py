@@ -36,9 +36,9 @@ from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
 _INSTRUCTION = (
-    "Create a Recovery, Reshare or Refresh request in which this node only receives a share. If someone"
-    " else may have the backup, replace this node with a new identity. To end the quarantine manually, run:"
-    " quarantine lift"
+    "Request a recovery, holder change or share rotation in which this node only receives a share. If"
+    " someone else may have the backup, replace this node with a new identity. To end the quarantine"
+    " manually, run: quarantine lift"
 )
 
 
@@ -468,7 +468,7 @@ class ShareLifecycle(NodePart):
                 "left_out",
                 f"vault {vault_id}: shares of a {context.role} group (epoch {context.epoch}) were"
                 f" created without this node, which has epoch {older[-1].epoch}: to hold a share again,"
-                " this node must be named in a Recovery or Reshare request",
+                " this node must be named in a recovery or a holder change",
             )
         return bool(older)
 

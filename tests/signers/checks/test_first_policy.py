@@ -50,7 +50,10 @@ def rules(version, top=""):
         ({"book": BOOK}, {"Recipient payroll": True, "Token USDC on Ethereum": True}),
         (
             {"creators": WITHOUT_RECOVERY},
-            {"Who may create Recovery requests": False, "A Recovery group can recover the vault": True},
+            {
+                'Who may create "Recover Main group" requests': False,
+                "A Recovery group can recover the vault": True,
+            },
         ),
     ],
 )

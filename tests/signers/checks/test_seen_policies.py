@@ -210,7 +210,7 @@ def test_the_node_asks_once_to_read_a_policy_that_it_has_never_shown(world):
     for text in (
         PAYEE_TEXT,
         f"{USDC_TEXT}, 6 decimals",
-        "Who may create Sign requests: administrators, service accounts",
+        'Who may create "Sign" requests: administrators, service accounts',
         "confirm",
     ):
         assert text in shown

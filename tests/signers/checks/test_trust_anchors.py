@@ -334,7 +334,7 @@ def test_a_node_that_was_left_out_cannot_rejoin_silently(vault: VaultHistory) ->
     vault.run(vault.refresh(), "ab")
     vault.run(vault.refresh(), "bx")
     current = vault.refresh()
-    with pytest.raises(NodeError, match="it must be named in a Recovery or Reshare request") as caught:
+    with pytest.raises(NodeError, match="it must be named in a recovery or a holder change") as caught:
         vault.judge("c", current)
     assert caught.value.code == "not_a_member"
     # Named again, it is a new holder like any other.

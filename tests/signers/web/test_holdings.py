@@ -26,6 +26,7 @@ from wire.policy.address_book import AddressBook
 SECRET, OTHER = PASSWORD.value.decode(), f"0{VAULT[1:]}"
 INTERNALS = re.compile(
     r"millisecond|\b\d{8,13}\b|\brobot\b|rule\[\d|member:|Unsatisfiable|\b[a-z]+(_[a-z]+)+\b"
+    r"|KeyGen|PolicyChange|RoleChange|Reshare"
 )
 
 
@@ -277,6 +278,9 @@ def test_no_page_of_a_busy_node_shows_internals(recovered):
     for path in paths:
         pages[path] = visitor.get(path).text
         paths += {*re.findall(rf'<a [^>]*href="{visitor.prefix}([^"#]*)', pages[path])} - {*paths}
+    write_policies(world, f'passkey_alone = ["KeyGen"]\n{ASK_POLICY}', "a")
+    pages["passkey"] = visitor.get("/rules").text
+    assert "passkey alone can approve" in pages["passkey"]
     write_policies(world, f'{ASK_POLICY}hours = "9 to 5"', "a")
     pages["bad rules"] = visitor.get("/rules").text
     assert sum(path.startswith("/request/") for path in pages) >= 5

@@ -35,7 +35,7 @@ def test_r17_a_claim_that_a_request_has_ended_does_not_silence_its_notice(keyed,
         history = browser.get("/history")[1]
     for text in (notice, history):
         assert "Loses its share: your node" in text
-        assert f"Reshare request {request.intent.request_id}." in text
+        assert f"Change holders: request {request.intent.request_id}." in text
         assert "contact the other holders immediately" in text
         # A failed request can be retried.
         assert ("press Object" in text) == (claim == "Failed")

@@ -37,7 +37,7 @@ def test_r17_the_old_main_group_is_notified_of_a_recovery_when_its_delay_begins(
         phone = NotificationInbox(world, monkeypatch, name)
         (notice,) = phone.news()
         assert "permanently replace 1 lost node" in notice
-        assert f"Recovery request {request.intent.request_id}" in notice
+        assert f"Recover Main group: request {request.intent.request_id}" in notice
         assert advice in notice
         world.restart(name)
         assert phone.news() == []

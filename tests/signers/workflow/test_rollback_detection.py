@@ -42,7 +42,7 @@ def test_a_restored_node_is_quarantined_with_an_instruction(world: World) -> Non
     quarantine = world.store("a").shares.quarantine(VAULT)
     assert quarantine is not None
     assert (quarantine.code, quarantine.epoch) == ("rolled_back", 2)
-    assert "Recovery" in quarantine.message
+    assert "a recovery, holder change or share rotation" in quarantine.message
     assert f"quarantine lift {VAULT}" in quarantine.message
     assert logged_codes(world, "a").count("rolled_back") == 1
     # It stays through restarts, and is said once.

@@ -197,7 +197,7 @@ def test_a_removed_node_that_missed_three_changes_logs_that_it_needs_a_recovery(
     world.sync("c")
     log = world.store("c").log_entries()
     assert [entry.code for entry in log].count("left_out") >= 1
-    assert "Recovery" in log[-1].message
+    assert "a recovery or a holder change" in log[-1].message
     # Its old share still opens, and nobody takes it: whoever deals is proved by the chain.
     assert [each.epoch for each in world.store("c").shares.active()] == [1]
     world.sync("c")

@@ -20,6 +20,11 @@ from wire.holders.holder_card import identity_hash
         ("a KeyGen request", "a key generation request"),
         ("a KeyGenFromKeyGroup request", "a share creation request"),
         ("PolicyChange requests need approval.", "Policy change requests need approval."),
+        ("Run a Refresh or a Reshare first.", "Run a share rotation or a holder change first."),
+        (
+            "a Recovery or Reshare request of Refresh Ltd",
+            "a Recovery or holder change request of Refresh Ltd",
+        ),
         ("KeyGenerator is offline", "KeyGenerator is offline"),
         ("an older node refused (R14)", "an older node refused"),
     ],

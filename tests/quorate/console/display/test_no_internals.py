@@ -23,13 +23,16 @@ INTERNALS = {
     # A ceremony's diagram measures its rounds in "ms", for which no other words exist.
     "milliseconds": r"\b1\d{12}\b|\(milliseconds\)|\d milliseconds\b",
     "role": r"\brobots?\b",
+    "type": r"\b(?:KeyGen\w*|PolicyChange|RoleChange|Reshare|(?:Main|Signing|Recovery)Group)\b",
     "path": r"\w\[\d+\]",
     # A code in parentheses follows the sentence that explains it, and is what people look up in the manual.
     "code": r"(?<![\w/=.(-])[a-z]+(?:_[a-z]+)+\b(?![\w/=-]|\.\w)",
 }
 # Text that is marked as code is meant for programs, and the collapsed database row is raw on purpose.
 _NOT_PROSE = re.compile(
-    r'<(script|style|pre|code|textarea)\b.*?</\1>|<fieldset class="module aligned collapse".*?</fieldset>',
+    r'<(script|style|pre|code|textarea)\b.*?</\1>|<fieldset class="module aligned collapse".*?</fieldset>'
+    # These show the API's own values beside the words.
+    r'|<span class="q-api".*?</span>|<dd class="q-mono">\w+</dd>',
     re.S,
 )
 _PARAMETER = re.compile(r"<\w+:(\w+)>")
@@ -105,5 +108,9 @@ def test_no_page_of_a_busy_coordinator_shows_internals(db):
         if response.status_code == 200 and response["Content-Type"].startswith("text/html"):
             seen.add(pattern)
             found |= {key: (pattern, text) for key, text in find_internals(response.text).items()}
+    # The admin's rows show the API's types and statuses on purpose.
+    found = {
+        key: place for key, place in found.items() if key[0] != "type" or place[0] not in ("table", "row")
+    }
     assert not found, "\n".join(map(str, found.items()))
     assert len(seen) > 90
