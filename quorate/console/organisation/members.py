@@ -1,6 +1,6 @@
 """Pages for listing and editing the members of an organisation."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from typing import Any
 
 from django import forms
@@ -46,7 +46,8 @@ def member_list(request: HttpRequest, organisation_id: str) -> HttpResponse:
         (member, describe_invitation(member), login_methods.list_methods(member.user), nodes[member.pk])
         for member in members.order_by("name")
     ]
-    return ctx.render("members", title="Members", rows=rows)
+    names = Counter(member.name.casefold() for member, *_ in rows)
+    return ctx.render("members", title="Members", rows=rows, shared_names={x for x in names if names[x] > 1})
 
 
 class EditMemberForm(forms.Form):

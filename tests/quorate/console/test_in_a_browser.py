@@ -144,12 +144,20 @@ def test_admin_tables_and_their_rows_pass_the_browser_checks(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
     with tab(browser, live_coordinator.origin, storage_state=sessions["root"]) as at:
-        for name in ("tss_tssrequest", "audit_auditrow", "vaults_apikey", "webhooks_outboxevent"):
+        for name in (
+            "tss_tssrequest",
+            "audit_auditrow",
+            "vaults_apikey",
+            "vaults_vault",
+            "webhooks_outboxevent",
+        ):
             at.open(reverse(f"admin:{name}_changelist"))
             at.keep_all(f"table-{name}")
             at.page.locator("#result_list tbody a").first.click()
             expect(at.page).to_have_url(re.compile("/change/"))
             at.keep_all(f"row-{name}")
+            cut_off = "rows => rows.filter(x => x.scrollWidth > x.clientWidth).map(x => x.className)"
+            assert at.page.locator(".form-row").evaluate_all(cut_off) == []
         at.check()
 
 

@@ -93,7 +93,7 @@ def test_a_key_says_what_its_owner_can_no_longer_do(coordinator, ada):
 
 def test_members_with_one_name_are_told_apart_and_usernames_differ_by_more_than_case(coordinator, ada):
     Member.objects.update(name="Kim")
-    for name in ("new_key", "new_token", "new_node", "log"):
+    for name in ("new_key", "new_token", "new_node", "log", "people"):
         page = words(ada.get(reverse(f"desk:{name}", args=[coordinator.organisation.pk])))
         assert ("Kim (ada)" in page, "Kim (ann)" in page) == (True, True), name
     with pytest.raises(ServiceError, match="ADA is already taken"):
