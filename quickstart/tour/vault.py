@@ -51,6 +51,8 @@ class Tour(VaultSteps):
             # A real holder names the vault while pairing, which the demo skips.
             with closing(open_store(node.folder)) as store:
                 store.vault_names.set(self._record.data["vault_id"], TOUR_VAULT)
+            # A real holder reads the policy while approving the key, which a rule has done here.
+            node.run_command("vault-policy", "confirm", self._record.data["vault_id"], "--yes")
             self._add_funds()
             self._record.update(ready=True)
         self._record.update(has_chain=isinstance(self._example_payments(), ExampleTransfers))

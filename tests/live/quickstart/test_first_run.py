@@ -127,6 +127,7 @@ def test_the_tutorial_leads_to_a_confirmed_payment_and_a_recovery(first_run):
 
         click("Review the payment")
         expect(page.get_by_role("region", name="Summary")).to_contain_text(transfers.RECIPIENT.address)
+        assert "never shown you" not in page.locator("body").inner_text()
         at.keep("tour-payment")
         click("Approve", "button")
         click("Back to the tour")
