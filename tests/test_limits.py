@@ -164,6 +164,16 @@ LIMITS = [
         "quorate/payments/test_payout_csv.py::test_a_batch_has_at_most_64_rows",
     ),
     (
+        "Outputs of",
+        "chains.bitcoin.transfers:MAX_PAYMENTS",
+        "quorate/bitcoin/test_output_ids.py::test_ids_must_be_distinct_and_fit_into_the_note_for_a_restore",
+    ),
+    (
+        "Characters in",
+        "quorate.bitcoin.transfers.output_ids:MAX_TOTAL_LENGTH",
+        "quorate/bitcoin/test_output_ids.py::test_ids_must_be_distinct_and_fit_into_the_note_for_a_restore",
+    ),
+    (
         "Nonces",
         "quorate.evm.transfers.services:MAX_NONCE_GAP",
         "quorate/payments/test_nonces.py::test_a_nonce_more_than_256_ahead_is_refused",

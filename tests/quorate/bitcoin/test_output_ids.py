@@ -104,6 +104,7 @@ def test_ids_must_be_distinct_and_fit_into_the_note_for_a_restore(bitcoin):
     draw, alphabet = random.Random(1).choices, string.printable[:95]
     ids = ["".join(draw(alphabet, k=MAX_TOTAL_LENGTH // 200)) for _ in range(200)]
     assert bitcoin.post(**batch(*ids[1:], f"{ids[0]}x")).error == (400, 2006, "outputs")
+    assert bitcoin.post(**batch(*map(str, range(201)))).error == (400, 2006, "outputs")
     assert len(seal_note(bitcoin.create(**batch(*ids)).attempts.get().request)) <= MAX_NOTE
 
 
