@@ -86,10 +86,15 @@ class ReadOnlyAdmin(_ModelAdmin):
         self.opts.verbose_name_plural = self.plural_name or self.opts.verbose_name_plural
 
     def get_paginator(self, request: HttpRequest, *arguments: Any, **options: Any) -> _Paginator:
-        paginator, page = _BoundedPaginator(*arguments, **options), request.GET.get("p", "")
-        number = int(page) if page.isdecimal() and len(page) < 10 else 1
-        paginator.max_count = (number + _PAGES_AHEAD) * paginator.per_page
+        paginator = _BoundedPaginator(*arguments, **options)
+        paginator.max_count = self.count_reachable_rows(request)
         return paginator
+
+    def count_reachable_rows(self, request: HttpRequest) -> int:
+        """Return the number of rows up to the last page to which the requested page links."""
+        page = request.GET.get("p", "")
+        number = int(page) if page.isdecimal() and len(page) < 10 else 1
+        return (number + _PAGES_AHEAD) * self.list_per_page
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         return False

@@ -147,7 +147,8 @@ class TssRequestAdmin(ReadOnlyAdmin):
         viewer, typed = _viewer_of(request), normalize_query(search_term).split()
         if not typed:
             return queryset, False
-        newest = shown_words.read_newest(queryset, _describe_row)
+        without_votes = queryset.select_related(None).prefetch_related(None)
+        newest = shown_words.read_newest(without_votes.prefetch_related(*prefetch_transfers()), _describe_row)
         words = []
         for word in typed:
             if lookup := _SEARCH_TERMS.get(bare := "".join(shown_words.split_words(word))):
@@ -159,8 +160,11 @@ class TssRequestAdmin(ReadOnlyAdmin):
                 messages.warning(request, "The newest requests are still being added to the search.")
             # Each way to match has its own index, which one query with OR could not use.
             ways = (*match_requests(queryset, text), *shown_words.match_shown(viewer, queryset, text, newest))
-            matches = [each.order_by().values("pk") for each in ways]
-            queryset = queryset.filter(pk__in=matches[0].union(*matches[1:]) if matches else [])
+            # The rows already have the table's order, so the first matches of each way fill its pages.
+            matches = (
+                each.values_list("pk", flat=True)[: self.count_reachable_rows(request)] for each in ways
+            )
+            queryset = queryset.filter(pk__in={key for keys in matches for key in keys})
         return queryset, False
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:

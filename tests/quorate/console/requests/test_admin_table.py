@@ -7,9 +7,11 @@ import pytest
 from django.contrib import admin
 from django.urls import reverse
 
+from foundation.audit import read_only_admin
 from quorate.console.requests import shown_words
 from quorate.search import index
 from tests.chains.evm_builders import usdc_transfer
+from tests.foundation.db.query_plans import analyse, copy_row, count_rows_read
 from tests.quorate.console.conftest import browser_of
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.sign_requests import request_signature
@@ -196,3 +198,22 @@ def test_the_search_finds_every_word_of_a_row_and_a_filter_chooses_the_vault(coo
     }
     assert listed(ann, vault=vault.pk) == [other.pk]
     assert ann.get(TABLE, {"vault": SimulatedCoordinator.make().vault.pk}).status_code == 302
+
+
+def test_the_search_for_a_common_word_reads_only_the_matches_that_its_pages_need(
+    coordinator, ann, monkeypatch
+):
+    request, table = coordinator.request(description="Rent"), admin.site.get_model_admin(TssRequest)
+    ids = {"id": "lpad(n::text, 32, '0')", "digest": "lpad(n::text, 64, '0')"}
+    copy_row(
+        "tss_tssrequest", request.pk, **ids, state="'Failed'", created_at="created_at - n * interval '1 s'"
+    )
+    analyse()
+    monkeypatch.setattr(read_only_admin, "_PAGES_AHEAD", 1)
+    monkeypatch.setattr(table, "list_per_page", 2)
+    assert listed(ann, q="rent", p=2) == [f"{number:032}" for number in (2, 3)]
+    assert listed(ann, q="rent", o=4) == [f"{number:032}" for number in (5000, 4999)]
+    reads = count_rows_read(lambda: listed(ann, q="rent"))
+    assert max(count for sql, count in reads.items() if "RENT" in sql.upper()) < 1000
+    # Votes are loaded for the rows of the page, and not for all rows whose titles are compared.
+    assert sum('FROM "tss_approval"' in sql for sql in reads) == 1
