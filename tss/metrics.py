@@ -137,7 +137,7 @@ def _collect_backups() -> Iterator[Metric]:
     vaults.add_metric(["no"], keyed - safe)
     yield vaults
     late = Q(drilled_at=None) | Q(drilled_at__lt=backup_status.get_restore_test_cutoff())
-    counts = backup_status.select_holders_with_backups().aggregate(
+    counts = backup_status.select_holders_with_drills().aggregate(
         missing=Count("pk", filter=Q(backed_up_at=None)), late=Count("node", filter=late, distinct=True)
     )
     yield GaugeMetricFamily(

@@ -87,6 +87,8 @@ def _sanitize_whitespace(run: str, problems: set[str]) -> list[TextRun]:
 
 def _sanitize_word(word: str, problems: set[str]) -> list[TextRun]:
     """Return the runs for one word, and add the kinds of problem that it has to `problems`."""
+    if word.isascii() and word.isprintable():
+        return [_plain_run(word)]
     mixed = mixes_alphabets(word)
     pieces, marks = [], 0
     for position, character in enumerate(word):
@@ -112,8 +114,8 @@ def _is_ascii_variant(character: str) -> bool:
     return not character.isascii() and normalized.isascii() and normalized.isalnum()
 
 
-def _plain_run(character: str) -> TextRun:
-    return TextRun(character, False)
+def _plain_run(text: str) -> TextRun:
+    return TextRun(text, False)
 
 
 def _code_point_run(character: str, kind: str, problems: set[str]) -> TextRun:

@@ -145,6 +145,12 @@ NO_UNFREEZE = Health(
     *_POLICY_TAB,
 )
 READY = Health("good", "Ready", "Enough key holders are online to sign, and enough backups are tested.")
+# The Overview loads a row for every holder of every vault, so it reads only these columns.
+_ASSESSED_COLUMNS = (
+    *("name", "status", "needs_refresh", "replaced_elsewhere"),
+    *("group__vault", "group__type", "group__threshold", "group__participants"),
+    *("node__kind", "node__owner", "node__last_seen_at"),
+)
 
 
 @dataclass(frozen=True)
@@ -167,7 +173,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
     holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
     holders = holders.annotate(outdated_rules=F("node__setup__outdated_rules"))
-    for holder in holders.select_related("group", "node").defer("group__manifest", "node__holder_card"):
+    for holder in holders.select_related("group", "node").only(*_ASSESSED_COLUMNS):
         groups[holder.group.vault_id][holder.group_id].append(holder)
     requesters = Requesters(vaults)
     restored = _assess_restores(vaults)

@@ -14,6 +14,7 @@ from foundation.audit.sequencer import append_pending
 from foundation.events.models import Delivery, OutboxEvent
 from foundation.runtime import task_queue
 from product import ROOT
+from quorate.status import vault_health
 from quorate.status.api import views
 from quorate.webhooks import services as webhooks
 from tests.quorate.console.conftest import recently_logged_in
@@ -99,6 +100,15 @@ def test_the_list_of_vaults_makes_no_query_for_each_vault(pipeline):
             )
         counts.append(count_queries())
     assert counts[0] == counts[1]
+
+
+def test_the_health_of_vaults_reads_few_columns_and_tables_for_each_holder(pipeline):
+    with CaptureQueriesContext(connection) as queries:
+        vault_health.assess(list(Vault.objects.prefetch_related("root_keys")))
+    [sql] = [each["sql"] for each in queries if "tss_sharebackup" in each["sql"]]
+    assert (sql.count('FROM "tss_sharebackup"'), sql.count('JOIN "auth_user"')) == (2, 1)
+    assert "signing_key" not in sql
+    assert not [each for each in queries if each["sql"].endswith("LIMIT 21")]  # This loads a deferred column.
 
 
 def test_too_many_query_values_are_refused_with_the_limit(pipeline):

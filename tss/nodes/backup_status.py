@@ -151,22 +151,28 @@ def select_recoverable_groups() -> QuerySet[Group]:
 
 
 def select_holders_with_backups() -> QuerySet[Any]:
-    """Select the holders of groups in use, annotated with `backed_up_at`, `tested_at` and `drilled_at`.
+    """Select the holders of groups in use, annotated with `backed_up_at` and `tested_at`.
 
-    These are the times of the active share's backup, of its restore test, and of the node's last restore
-    test of any share, or None if there was none. Only the API and the metrics report the last of them.
+    These are the times of the active share's backup and of its restore test, or None if there was none.
     `is_counted` is false if the node's owner is disabled, and the share then has no backup.
     """
-    share_backups = ShareBackup.objects.filter(
-        Holder.IS_COUNTED, node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
+    backups = ShareBackup.objects.filter(
+        node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
     )
-    restore_tests = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False)
+    # Inside the subqueries, the condition would join three more tables for each holder.
     return Holder.objects.filter(group__in=groups_in_use()).annotate(
         is_counted=Case(When(Holder.IS_COUNTED, then=True), default=False),
-        backed_up_at=Subquery(share_backups.values("made_at")[:1]),
-        tested_at=Subquery(share_backups.values("drilled_at")[:1]),
-        drilled_at=Subquery(restore_tests.order_by("-drilled_at").values("drilled_at")[:1]),
+        backed_up_at=Case(When(Holder.IS_COUNTED, then=Subquery(backups.values("made_at")[:1]))),
+        tested_at=Case(When(Holder.IS_COUNTED, then=Subquery(backups.values("drilled_at")[:1]))),
     )
+
+
+def select_holders_with_drills() -> QuerySet[Any]:
+    """Select the same holders, also with `drilled_at`, the node's last restore test of any share."""
+    tests = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False).order_by(
+        "-drilled_at"
+    )
+    return select_holders_with_backups().annotate(drilled_at=Subquery(tests.values("drilled_at")[:1]))
 
 
 def load_latest_backup_times(node_ids: Collection[str]) -> dict[str, datetime]:
@@ -204,7 +210,7 @@ def get_restore_test_cutoff() -> datetime:
 def serialize_backup_statuses(vaults: Collection[Vault]) -> dict[uuid.UUID, VaultBackups]:
     """Return the API responses that show which shares of each group are in a backup, by vault id."""
     members: defaultdict[uuid.UUID, list[HolderBackup]] = defaultdict(list)
-    for holder in select_holders_with_backups().filter(group__vault__in=vaults).order_by("index"):
+    for holder in select_holders_with_drills().filter(group__vault__in=vaults).order_by("index"):
         members[holder.group_id].append(
             {
                 "tss_node_id": holder.node_id,

@@ -6,7 +6,7 @@ from django.test import Client as Browser
 
 from tests.quorate.console.browsing import read_page
 from tests.tss.simulation import SimulatedCoordinator
-from vaults.untrusted_text import MAX_SHOWN, sanitize_text
+from vaults.untrusted_text import MAX_SHOWN, SanitizedText, TextRun, sanitize_text
 
 
 def render_untrusted(text: str) -> str:
@@ -73,3 +73,9 @@ def test_markup_and_bidi_characters_in_the_requesters_note_are_escaped(
     assert "change the writing direction" in page
     inbox = read_page(ann, "inbox")
     assert "onerror" not in inbox
+
+
+def test_printable_ascii_is_not_examined_character_by_character(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("vaults.untrusted_text.alphabet_of")
+    text = "".join(map(chr, range(32, 127)))
+    assert sanitize_text(text) == SanitizedText((TextRun(text, False),), ())
