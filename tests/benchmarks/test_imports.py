@@ -5,8 +5,8 @@ import subprocess
 from product import ROOT
 from quickstart.processes import python_command
 
-# This benchmark drives browsers, so it runs in the environment of the tools.
-NEEDS_TOOLS = {"browser_wallet"}
+# These benchmarks drive browsers or use fixtures, so they run in the environment of the tools.
+NEEDS_TOOLS = {"browser_wallet", "interfaces"}
 IMPORT_EACH = """
 import importlib, sys
 for name in sys.argv[1:]:

@@ -1,34 +1,15 @@
-"""Tests of the seed data for list benchmarks: copied requests must appear in lists like real requests."""
+"""Tests of the benchmarks' seed data: copied requests must look like real requests."""
 
 import pytest
 from django.db import connection
 
-from benchmarks.seeding import seed, seed_signs
-from foundation.events.models import OutboxEvent
+from benchmarks.seeding import seed_signs
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator
-from tests.vaults.conftest import Tenant
 from tss import job_queue, retention
-from tss.models import OPEN_STATES, Message, TssRequest
+from tss.models import Message, TssRequest
 
 pytestmark = pytest.mark.core
-
-
-def test_seeded_requests_can_be_listed_filtered_and_searched(tenant: Tenant) -> None:
-    vault_id = tenant.vault()
-    like = tenant.request(vault_id, tenant.group(vault_id))
-    before, indexes = OutboxEvent.objects.count(), names_of_indexes()
-    made = seed(like=TssRequest.objects.get(pk=like), requests=200, per_group=10, events=300)
-    assert (made.groups, made.requests) == (20, 200)
-    assert TssRequest.objects.count() == 201
-    assert OutboxEvent.objects.count() == before + 300
-    assert TssRequest.objects.filter(state__in=OPEN_STATES).count() == 21
-    found = tenant.client.get("/requests", "text=inv-00000042").json["data"]
-    assert [each["description"].split()[1] for each in found] == ["INV-00000042"]
-    assert tenant.client.get(f"/requests/{found[0]['tss_request_id']}/timeline").json["entries"]
-    group_id = found[0]["target_key_share_holder_group_id"]
-    assert len(tenant.client.get("/requests", f"group={group_id}").json["data"]) == 10
-    assert names_of_indexes() == indexes
 
 
 @pytest.mark.django_db(transaction=True)

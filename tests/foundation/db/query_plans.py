@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 
 from foundation.db.raw_sql import SEPARATOR
 
-# Enough for Postgres to prefer an index wherever there is one; benchmarks.api_lists takes a million.
+# Enough for Postgres to prefer an index wherever there is one.
 MANY = 5_000
 # What grows with the number of requests.
 LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval"}
