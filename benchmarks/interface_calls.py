@@ -14,6 +14,7 @@ from functools import partial
 from importlib import import_module
 from itertools import accumulate, chain
 from typing import Any
+from unittest.mock import patch
 from urllib.parse import urlencode, urljoin
 
 import click
@@ -25,6 +26,7 @@ from django.urls import get_resolver
 
 from benchmarks.installation import Installation
 from signers.cli import main as signer_program
+from signers.coordinator.transport import HttpTransport
 from signers.web.app import PageApp, PageRequest
 from signers.web.form_routes import FORMS
 from signers.workflow.node import SignerNode, open_store
@@ -88,7 +90,8 @@ def list_calls(site: Installation, only: str) -> Calls:
         _list_node_pages(site, node),
         _list_signer_commands(site, signer_program, ()),
     )
-    with closing(node.store):
+    offline = patch.object(HttpTransport, "call", side_effect=NotRun("It needs a running coordinator."))
+    with closing(node.store), offline:
         yield from ((name, call) for name, call in calls if re.search(only, name))
 
 

@@ -34,8 +34,8 @@ from tests.services import provide_postgres, provide_redis
 if TYPE_CHECKING:
     from benchmarks.installation import Installation
 
-# The first call fills caches. After a call that took longer than this, they no longer matter.
-_LONG_MS = 3000
+# The first call fills caches. If the second call takes longer than this, a third one is made.
+_SLOW_MS = 150
 # A smaller time is too noisy to divide by.
 _NOISE_MS = 20
 
@@ -59,7 +59,7 @@ def main() -> None:
     parser.add_argument("--vaults", type=int, default=20, help="the usual size; a vault has 500 requests")
     parser.add_argument("--only", default="", help="a regular expression for the names of the interfaces")
     options = parser.parse_args()
-    with ProcessPoolExecutor(1, max_tasks_per_child=1) as pool:
+    with ProcessPoolExecutor(2, max_tasks_per_child=1) as pool:
         runs = [pool.submit(_measure_size, options.vaults * x, options.seed, options.only) for x in (1, 10)]
         print("\n".join(report(*(each.result() for each in runs))))
 
@@ -84,18 +84,17 @@ def _measure_size(vaults: int, seed: int, only: str) -> Results:
 
 
 def measure(site: Installation, postgres_pid: int, only: str = "") -> Results:
-    """Return the cost of each interface: the lowest of two calls that follow a first call."""
+    """Return the cost of each interface: the lowest of two or three calls."""
     from benchmarks.interface_calls import NotRun, list_calls
 
     results: Results = {}
     with _one_connection():
         for name, call in list_calls(site, only):
             try:
-                cost = _measure_call(call, postgres_pid)
-                repeats = (
-                    _measure_call(call, postgres_pid) for _ in range(2 * (cost.milliseconds < _LONG_MS))
-                )
-                results[name] = min(repeats, key=lambda each: each.milliseconds, default=cost)
+                costs = [_measure_call(call, postgres_pid) for _ in range(2)]
+                if costs[-1].milliseconds > _SLOW_MS:
+                    costs.append(_measure_call(call, postgres_pid))
+                results[name] = min(costs, key=lambda each: each.milliseconds)
             except NotRun as reason:
                 results[name] = str(reason).strip()
     return results
