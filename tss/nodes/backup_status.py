@@ -172,7 +172,8 @@ def select_holders_with_drills() -> QuerySet[Any]:
     tests = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False).order_by(
         "-drilled_at"
     )
-    return select_holders_with_backups().annotate(drilled_at=Subquery(tests.values("drilled_at")[:1]))
+    newest = Subquery(tests.values("drilled_at")[:1])
+    return cast("QuerySet[Any]", select_holders_with_backups().annotate(drilled_at=newest))
 
 
 def load_latest_backup_times(node_ids: Collection[str]) -> dict[str, datetime]:
