@@ -74,7 +74,8 @@ def authenticate_with_passkey(*, credential_json: Json, address: str) -> Passkey
     passkey = rows.filter(user__is_active=True).first()
     try:
         if passkey is None:
-            raise PasskeyError("unknown_credential", "it is not registered to an active account")
+            advice = "If your device offers several passkeys, choose the newest"
+            raise PasskeyError("unknown_credential", f"it is not registered to an active account. {advice}")
         counter = verify_assertion(
             PasskeyCredential.from_json(passkey.credential),
             challenge=challenge,

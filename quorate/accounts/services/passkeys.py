@@ -32,8 +32,9 @@ def creation_options(*, user: User) -> dict[str, Any]:
             "user": {
                 # Nothing reads this handle, but a device replaces a passkey that has the same one.
                 "id": webauthn.encode_base64url(secrets.token_bytes(32)),
-                "name": user.get_username(),
-                "displayName": user.get_username(),
+                # A device keeps the passkeys that a recovery has removed, so the date tells them apart.
+                "name": (name := f"{user.get_username()} ({timezone.localdate():%Y-%m-%d})"),
+                "displayName": name,
             },
             "pubKeyCredParams": [{"type": "public-key", "alg": alg} for alg in webauthn.ALGORITHMS],
             "authenticatorSelection": {"residentKey": "required", "userVerification": "required"},

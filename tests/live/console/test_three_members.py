@@ -237,7 +237,9 @@ def recover_account(team):
     open_organisation(team, "Members").follow("Carol")
     console.press("Create account recovery link")
     laptop.page.goto(console.page.locator(".q-secret").inner_text())
+    # A person chooses the newest passkey, but the virtual authenticator would offer the removed one.
     team.carol.phone.passkeys.clear()
+    laptop.passkeys.clear()
     laptop_steps.open_account(team.carol, "holder")
     laptop.press(re.compile("^Log out"))
     laptop.see("Log in with a passkey")
