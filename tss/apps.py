@@ -8,5 +8,8 @@ class TssConfig(AppConfig):
 
     def ready(self) -> None:
         from tss.restore.revocations import register_kinds
+        from tss.selectors import select_vaults_awaiting
+        from vaults import limits
 
         register_kinds()
+        limits.ALWAYS_VISIBLE.append(select_vaults_awaiting)

@@ -11,6 +11,7 @@ from foundation.db import Batched, CompiledQuery, run_batched
 from tss import approval_cache
 from tss.models import (
     COMPATIBLE_TYPES,
+    OPEN_STATES,
     Approval,
     Decision,
     Objection,
@@ -23,7 +24,7 @@ from tss.models import (
 )
 from vaults import row_counts
 from vaults.errors import not_found
-from vaults.models import Group, Holder, HolderStatus, Node, Organisation, Vault
+from vaults.models import Group, Holder, HolderStatus, Member, Node, Organisation, Vault
 from vaults.selectors import parse_id
 from wire.intents.intent import KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 
@@ -168,3 +169,12 @@ def open_votes() -> QuerySet[Voter]:
     return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(
         refused | decided | excluded
     )
+
+
+def select_vaults_awaiting(member: Member) -> QuerySet[TssRequest, uuid.UUID]:
+    """Select the ids of the vaults with an open request that a node of the member has received."""
+    voters = Voter.objects.filter(request=OuterRef("pk"), node__owner=member)
+    rows = TssRequest.objects.filter(
+        Exists(voters), organisation=member.organisation_id, state__in=OPEN_STATES
+    )
+    return rows.values_list("vault", flat=True)

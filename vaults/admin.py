@@ -35,6 +35,7 @@ from vaults.models import (
     SignedRequest,
     Upgrade,
     Vault,
+    VaultLabel,
 )
 
 # Django's own user pages would create users and staff without the services. Quorate does not use Django's
@@ -87,6 +88,7 @@ class ApiKeyAdmin(ReadOnlyAdmin):
         return self.has_view_permission(request)
 
 
+register_table(VaultLabel, "vault__organisation", ("vault", "name"))
 register_table(
     ReadToken,
     "member__organisation",

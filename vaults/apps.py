@@ -9,8 +9,10 @@ class VaultsConfig(AppConfig):
         from django.contrib.auth.models import User
 
         from foundation.audit import display_names
-        from vaults import models
+        from foundation.events import outbox
+        from vaults import limits, models
 
+        outbox.FIND_COVERED[:] = [limits.find_covered]
         display_names.MODELS |= {
             "api_key": models.ApiKey,
             "enrolment_code": models.EnrolmentCode,

@@ -11,6 +11,8 @@ from django.db import models
 from django.db.models import F, Q
 from django.utils import timezone
 
+from foundation.runtime.models import VaultLimited
+
 
 class Organisation(models.Model):
     """A tenant. No data of one organisation is visible to another."""
@@ -35,7 +37,7 @@ class Role(models.TextChoices):
     AUDITOR = "auditor", "Auditor"
 
 
-class Member(models.Model):
+class Member(VaultLimited):
     """A user's membership and role in an organisation."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -59,7 +61,7 @@ class KeyCurve(models.TextChoices):
     SECP256K1 = "SECP256K1"
 
 
-class ApiKey(models.Model):
+class ApiKey(VaultLimited):
     """A public key that may sign API requests. It belongs to `member`, or else to a service account."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -86,14 +88,14 @@ class ApiKey(models.Model):
         return self.name
 
 
-class ReadToken(models.Model):
+class ReadToken(VaultLimited):
     """A Bearer token that reads part of the API with a member's current rights. Only its hash is stored."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     member = models.ForeignKey(Member, on_delete=models.PROTECT, related_name="read_tokens")
     name = models.CharField(max_length=30)
     secret_hash = models.CharField(max_length=64, unique=True)
-    vault_ids = models.JSONField(default=list)  # an empty list allows all vaults of the organisation
+    vault_ids = models.JSONField(default=list)  # This column is older than `VaultLimited`.
     expires_at = models.DateTimeField()
     revoked_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
@@ -280,6 +282,21 @@ class PolicyAttachment(models.Model):
 
     def __str__(self) -> str:
         return self.hash
+
+
+class VaultLabel(models.Model):
+    """A label of a vault. A right that names the label covers the vault (`vaults.limits`)."""
+
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="labels", db_index=False)
+    name = models.CharField(max_length=30)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault", "name"], name="label_once_per_vault")
+        ]
+
+    def __str__(self) -> str:
+        return self.name
 
 
 class Curve(models.TextChoices):

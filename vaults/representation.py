@@ -230,4 +230,6 @@ def api_key(row: ApiKey) -> responses.ApiKey:
         "expired_timestamp": to_milliseconds(row.expires_at) if row.expires_at else None,
         "role_scopes": [],
         "scopes": list(row.scopes),
+        "vault_ids": row.vault_ids,
+        "vault_labels": row.vault_labels,
     }

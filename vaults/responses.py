@@ -191,7 +191,16 @@ class Policy(TypedDict):
     ]
 
 
-class ApiKey(TypedDict):
+class VaultLabels(TypedDict):
+    labels: list[str]
+
+
+class Limit(TypedDict):
+    vault_ids: Annotated[list[Uuid], doc("If this and `vault_labels` are empty, all vaults are covered")]
+    vault_labels: Annotated[list[str], doc("Each vault with one of these labels is covered too")]
+
+
+class ApiKey(Limit):
     name: str
     curve_type: Annotated[str, one_of(*models.KeyCurve.values)]
     key: str

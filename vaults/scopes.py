@@ -1,9 +1,20 @@
-"""The scopes of API keys, which use Cobo's names, and the scopes that each member role allows."""
+"""The scopes of API keys, with Cobo's names where it has any, and the scopes that each role allows."""
 
 from vaults.models import ApiKey, Role
 
-# Cobo has no such scope. A sweep moves money only within its vault.
+# A sweep moves money only within its vault.
 SWEEP_SCOPE = "sweep.create"
+PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE = "payment.create", "request.cancel", "key_request.create"
+# Only an administrator's key or a service account can use this scope, and no key gets it by default.
+MANAGE_SCOPE = "organisation.manage"
+# Each of these scopes is a part of the scopes that it maps to.
+_INCLUDED_IN = {
+    PAY_SCOPE: ("mpc_key_group.create",),
+    KEY_CHANGE_SCOPE: ("mpc_key_group.create",),
+    SWEEP_SCOPE: ("mpc_key_group.create", PAY_SCOPE),
+    CANCEL_SCOPE: ("mpc_key_group.delete",),
+}
+# A key gets these scopes by default.
 ALL_SCOPES = (
     "mpc_project.create",
     "mpc_project.read",
@@ -32,6 +43,8 @@ ALL_SCOPES = (
     "callback.resend",
     SWEEP_SCOPE,
 )
+_OPERATOR_SCOPES = (*ALL_SCOPES, PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE)
+KNOWN_SCOPES = (*_OPERATOR_SCOPES, MANAGE_SCOPE)
 READ_SCOPES = tuple(scope for scope in ALL_SCOPES if scope.endswith(".read"))
 # A key with these scopes can request signatures only through the endpoints that ask the callback.
 WALLET_SCOPES = tuple(
@@ -42,12 +55,22 @@ WALLET_SCOPES = tuple(
 VOTING_ROLES = (Role.ADMIN, Role.OPERATOR, Role.APPROVER)
 
 _SCOPES_BY_ROLE: dict[str, tuple[str, ...]] = {
-    Role.ADMIN: ALL_SCOPES,
-    Role.OPERATOR: ALL_SCOPES,
+    Role.ADMIN: KNOWN_SCOPES,
+    Role.OPERATOR: _OPERATOR_SCOPES,
     # Approvers vote with their nodes and passkeys, not through the API.
     Role.APPROVER: READ_SCOPES,
     Role.AUDITOR: READ_SCOPES,
 }
+
+
+def list_including(scope: str) -> tuple[str, ...]:
+    """Return the wider scopes that include this one."""
+    return _INCLUDED_IN.get(scope, ())
+
+
+def describe_scope(scope: str) -> str:
+    """Return the scope's name for a message, with the scopes that include it."""
+    return " or ".join((scope, *list_including(scope)))
 
 
 def has_scope(api_key: ApiKey, scope: str) -> bool:
@@ -55,8 +78,7 @@ def has_scope(api_key: ApiKey, scope: str) -> bool:
 
     The key of a service account has no member, so only its own scopes count.
     """
-    is_implied = scope == SWEEP_SCOPE and "mpc_key_group.create" in api_key.scopes
-    if scope not in api_key.scopes and not is_implied:
+    if not any(each in api_key.scopes for each in (scope, *list_including(scope))):
         return False
     return api_key.member is None or role_allows(api_key.member.role, scope)
 

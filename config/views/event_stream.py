@@ -22,6 +22,7 @@ from foundation.events.models import OutboxEvent
 from foundation.runtime import pubsub, shutdown
 from foundation.runtime.thread_pool import run_in_thread
 from quorate.webhooks.representation import event_fields
+from vaults import limits
 from vaults.api import authentication, denial_audit, rate_limit
 from vaults.api.async_view import AsyncApiView
 from vaults.api.operations import ApiOperation, QueryParameter
@@ -94,6 +95,7 @@ class EventStreamReader:
             denial_audit.record(self.api_key, request, error)
             raise
         self.organisation_id = str(self.api_key.organisation_id)
+        self._vault_ids = limits.find_visible(self.api_key)
         self._types = _parse_types(",".join(request.GET.getlist("types")))
         self._horizon = event_feed.CommitHorizon()
         final = self._horizon.advance()
@@ -113,6 +115,7 @@ class EventStreamReader:
             until=self._horizon.advance(),
             types=self._types,
             limit=_BATCH_SIZE,
+            visible=limits.in_vaults(self._vault_ids, "vault_id"),
         )
         # The key is checked last, so that no event from after its revocation is sent.
         if (batch.events or check) and not self._is_still_allowed():
@@ -134,12 +137,12 @@ class EventStreamReader:
         return self._position < self._horizon.final
 
     def _is_still_allowed(self) -> bool:
-        """Return whether the API key may still read events. It may have been revoked or lost its scope."""
+        """Return whether the API key may still read the events of the same vaults."""
         try:
-            self._check_scope(authentication.reload_api_key(self.api_key, self._request))
+            self._check_scope(current := authentication.reload_api_key(self.api_key, self._request))
         except ServiceError:
             return False
-        return True
+        return limits.find_visible(current) == self._vault_ids
 
     def _format_event(self, event: OutboxEvent) -> str:
         message = format_signed_event(event, previous=self._last_sent, client=self.api_key.response_key)

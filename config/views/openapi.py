@@ -29,6 +29,7 @@ from vaults.api.read_tokens import is_open_to_tokens
 from vaults.errors import HTTP_STATUS as ERROR_STATUS
 from vaults.errors import ErrorCode
 from vaults.responses import Error
+from vaults.scopes import list_including
 
 _PREFIX = "v2/"
 _PATH_PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>")
@@ -175,7 +176,7 @@ def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Sc
     }
     notes = [
         operation.description,
-        f"Scope: `{scope}`." if scope else "",
+        _describe_scopes(operation),
         _authentication_note(scope, public),
     ]
     if description := " ".join(filter(None, notes)):
@@ -217,6 +218,13 @@ def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Sc
     if is_open_to_tokens(method, path.removeprefix("/")):
         result["security"].append({"ReadToken": []})
     return result
+
+
+def _describe_scopes(operation: ApiOperation) -> str:
+    own = [each for each in (operation.scope, operation.other_scope) if each]
+    names = dict.fromkeys((*own, *(wider for each in own for wider in list_including(each))))
+    note = " A key that is limited to vaults is refused." if operation.unlimited else ""
+    return f"Scope: {' or '.join(f'`{each}`' for each in names)}.{note}" if names else ""
 
 
 def _authentication_note(scope: str | None, public: bool) -> str:

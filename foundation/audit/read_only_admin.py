@@ -56,11 +56,15 @@ _CACHE_ATTRIBUTE = "quorate_administers"
 
 
 def administered_organisation_ids(request: HttpRequest) -> list[Any]:
-    """Return the ids of the organisations that the user administers. The result is cached on the request."""
+    """Return the ids of the organisations that the user administers without a limit to vaults."""
     if not hasattr(request, _CACHE_ATTRIBUTE):
         memberships: Any = getattr(request.user, "memberships", None) if request.user.is_active else None
         admin_memberships = [] if memberships is None else memberships.filter(role=_ADMIN)
-        setattr(request, _CACHE_ATTRIBUTE, [membership.organisation_id for membership in admin_memberships])
+        setattr(
+            request,
+            _CACHE_ATTRIBUTE,
+            [membership.organisation_id for membership in admin_memberships if not membership.is_limited],
+        )
     organisation_ids: list[Any] = getattr(request, _CACHE_ATTRIBUTE)
     return organisation_ids
 

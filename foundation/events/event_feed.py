@@ -75,17 +75,17 @@ def newest_sequence() -> int:
 
 
 def read_events(
-    *, organisation_id: str, after: int, until: int, types: Collection[str], limit: int
+    *, organisation_id: str, after: int, until: int, types: Collection[str], limit: int, visible: Q
 ) -> EventBatch:
     """Return one batch of an organisation's events with sequence numbers above `after` and up to `until`.
 
     `until` must be a final sequence number. `types` contains event types or patterns like "family.*". If it
-    is empty, all types match.
+    is empty, all types match. `visible` matches the events that the reader may see.
     """
     type_filter = Q()
     for type in types:
         type_filter |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
-    rows = OutboxEvent.objects.filter(type_filter, organisation_id=organisation_id)
+    rows = OutboxEvent.objects.filter(type_filter, visible, organisation_id=organisation_id)
     if until > after + _WINDOW:
         # A restore leaves a gap that no reader could cross window by window.
         later = OutboxEvent.objects.filter(sequence__gt=after).order_by("sequence")

@@ -16,7 +16,7 @@ from django.db.models import Q
 from django.db.models.fetch_modes import FetchMode
 from django.utils import timezone
 
-from foundation.runtime.models import Leased
+from foundation.runtime.models import Leased, VaultLimited
 
 
 class EventTemplate(models.Model):
@@ -53,6 +53,8 @@ class OutboxEvent(models.Model):
     sequence = models.BigAutoField(primary_key=True)
     event_id = models.UUIDField(unique=True, default=uuid.uuid4, editable=False)
     organisation_id = models.UUIDField(db_index=True)
+    # This is null if the event concerns no single vault, or if a release before 0.8.0 has written it.
+    vault_id = models.UUIDField(null=True, blank=True)
     type = models.CharField(max_length=80)
     data = models.JSONField()
     template_key = models.UUIDField(null=True, blank=True)
@@ -86,7 +88,7 @@ class EndpointStatus(models.TextChoices):
     INACTIVE = "STATUS_INACTIVE"
 
 
-class WebhookEndpoint(Leased):
+class WebhookEndpoint(Leased, VaultLimited):
     """A URL that receives an organisation's events. Only one worker at a time delivers to it.
 
     `secret_generation` selects the derived signing secret (`quorate.webhooks.signing`). The previous

@@ -1,7 +1,7 @@
 """The transactional outbox, which stores each event with a delivery for every subscribed endpoint."""
 
 import uuid
-from collections.abc import Sequence
+from collections.abc import Callable, Container, Sequence
 from typing import Any
 
 from foundation.db import Batched, CompiledQuery, RawSql, WriteQueue, insert_sql
@@ -13,6 +13,8 @@ from foundation.runtime import db_clock, pubsub, task_queue
 
 DELIVER = "webhooks.tasks.deliver"
 _BATCH = 1000
+# `vaults` adds the function that returns the ids of the vaults to which an endpoint is limited.
+FIND_COVERED: list[Callable[[WebhookEndpoint], Container[uuid.UUID] | None]] = []
 _ACTIVE = CompiledQuery(
     lambda organisation: WebhookEndpoint.objects.filter(
         organisation_id=organisation, status=EndpointStatus.ACTIVE
@@ -24,17 +26,28 @@ _STORED_TEMPLATES = CompiledQuery(
 
 
 def emit(
-    *, organisation_id: str, type: str, data: dict[str, Any], resource_version: int | None = None
+    *,
+    organisation_id: str,
+    type: str,
+    data: dict[str, Any],
+    resource_version: int | None = None,
+    vault_id: uuid.UUID | None = None,
 ) -> OutboxEvent:
     """Add an event and its deliveries in the caller's transaction, so that they commit with the change.
 
     `data` must have a `data_type` and should be minimal: ids, states and public keys. `resource_version` is
-    the version of the affected object, if it has one. Raises ValueError if `type` is not in the catalogue.
+    the version of the affected object, if it has one. `vault_id` is needed only if `data` does not name the
+    event's vault. Raises ValueError if `type` is not in the catalogue.
     """
     if type not in EVENT_TYPES:
         raise ValueError(f"{type} is not in foundation.events.catalogue")
+    vault_id = uuid.UUID(data["vault_id"]) if data.get("vault_id") else vault_id
     event = OutboxEvent(
-        organisation_id=organisation_id, type=type, data=data, resource_version=resource_version
+        organisation_id=organisation_id,
+        vault_id=vault_id,
+        type=type,
+        data=data,
+        resource_version=resource_version,
     )
     _EVENTS.add(event)
     pubsub.notify_event(organisation_id, type)
@@ -53,12 +66,17 @@ def _insert_events(events: list[OutboxEvent]) -> Batched[None]:
     if missing := [template for key, template in templates.items() if key not in stored]:
         yield [insert_sql(missing)]
     endpoints = dict(zip(organisations, results, strict=True))
+    [find_covered] = FIND_COVERED
+    covered = {each.pk: find_covered(each) for rows in results for each in rows}
     for event, (sequence,) in zip(events, inserted, strict=True):
         event.sequence = sequence
-        interested = endpoints[str(event.organisation_id)]
-        create_deliveries(
-            [event], [each for each in interested if is_subscribed(event.type, each.subscribed_events)]
-        )
+        interested = [
+            each
+            for each in endpoints[str(event.organisation_id)]
+            if is_subscribed(event.type, each.subscribed_events)
+            and ((vault_ids := covered[each.pk]) is None or event.vault_id in vault_ids)
+        ]
+        create_deliveries([event], interested)
 
 
 def _build_insert(events: list[OutboxEvent]) -> tuple[RawSql, dict[uuid.UUID, EventTemplate]]:

@@ -19,10 +19,9 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, Organisation
 from vaults.revocations import changes, kinds
-from vaults.scopes import has_scope
+from vaults.scopes import PAY_SCOPE, describe_scope, has_scope
 
 # This scope requests signatures through the native API, which has no callback.
-NATIVE_SCOPE = "mpc_key_group.create"
 _LOST = (
     "A restore of the database has lost a change of the callback. The operator must set or remove it with"
     " `quorate manage cobo callback`."
@@ -72,11 +71,11 @@ def find_url(api_key: ApiKey) -> str:
     callback = Callback.objects.filter(organisation=api_key.organisation_id).first()
     if callback and not callback.url:
         raise ServiceError(ErrorCode.PROVIDER_UNAVAILABLE, _LOST)
-    if callback and has_scope(api_key, NATIVE_SCOPE):
+    if callback and has_scope(api_key, PAY_SCOPE):
         raise ServiceError(
             ErrorCode.FORBIDDEN,
             f"This API key could pay without the organisation's callback, because it has the scope"
-            f" {NATIVE_SCOPE}. Use a key without that scope for transactions.",
+            f" {describe_scope(PAY_SCOPE)}. Use a key without those scopes for transactions.",
         )
     return callback.url if callback else ""
 

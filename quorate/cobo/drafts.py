@@ -140,7 +140,7 @@ class Draft:
         # Composing the accents in typed data would change what is signed, so they are refused there.
         fields = parse_json(signed_call.message.split(b"|", 4)[4], compose=type != "MessageSign")
         body = parse_order(type, fields)
-        wallet = selectors.get_wallet(organisation, body.source.wallet_id)
+        wallet = selectors.get_wallet(organisation, body.source.wallet_id, None)
         if not isinstance(body, CoboBitcoinTransfer):
             get_sender(wallet, body.source.address)
         entry = Entry(pk=_derive_id(wallet, body), organisation=organisation, wallet=wallet, type=type)

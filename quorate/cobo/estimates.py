@@ -25,6 +25,7 @@ from quorate.payments.attempts import find_newest
 from quorate.payments.models import Transfer
 from vaults import policies
 from vaults.errors import invalid, wrong_state
+from vaults.limits import VaultIds
 from vaults.models import Organisation
 from wire.codec.record import Id, text
 from wire.signing import cobo_ids
@@ -91,13 +92,15 @@ class CoboBitcoinEstimate(_Estimate):
         return CoboBitcoinTransfer(request_id="", source=self.source, token_id=self.token_id, destination=to)
 
 
-def estimate_bitcoin_fee(organisation: Organisation, body: CoboBitcoinEstimate) -> CoboFeeEstimate:
+def estimate_bitcoin_fee(
+    organisation: Organisation, body: CoboBitcoinEstimate, vault_ids: VaultIds
+) -> CoboFeeEstimate:
     """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
-    wallet = selectors.get_wallet(organisation, body.source.wallet_id)
+    wallet = selectors.get_wallet(organisation, body.source.wallet_id, vault_ids)
     order = order_bitcoin(wallet, body.complete())
     if body.replaced_transaction_id:
         transfer = orders.get_transfer(
-            entry := selectors.get_entry(organisation, body.replaced_transaction_id)
+            entry := selectors.get_entry(organisation, body.replaced_transaction_id, vault_ids)
         )
         if (
             not isinstance(transfer, BitcoinTransfer)
@@ -118,14 +121,14 @@ def estimate_bitcoin_fee(organisation: Organisation, body: CoboBitcoinEstimate) 
 
 
 def estimate_fee(
-    organisation: Organisation, body: CoboTransferEstimate | CoboCallEstimate
+    organisation: Organisation, body: CoboTransferEstimate | CoboCallEstimate, vault_ids: VaultIds
 ) -> CoboFeeEstimate:
     """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
-    wallet = selectors.get_wallet(organisation, body.source.wallet_id)
+    wallet = selectors.get_wallet(organisation, body.source.wallet_id, vault_ids)
     ordered = order_transfer(wallet, body.complete(wallet))
     coin = cobo_ids.chain_name(ordered.chain_id)
     if body.replaced_transaction_id:
-        entry = selectors.get_entry(organisation, body.replaced_transaction_id)
+        entry = selectors.get_entry(organisation, body.replaced_transaction_id, vault_ids)
         if not isinstance(transfer := orders.get_transfer(entry), Transfer):
             raise invalid("replaced_transaction_id", "has another chain")
         old = find_newest(list(transfer.attempts.all())).transaction

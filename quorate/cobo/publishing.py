@@ -45,6 +45,7 @@ def publish(entry: Entry, status: statuses.Status, *, may_reopen: bool = False) 
             type=f"wallets.transaction.{event}",
             data=data,
             resource_version=entry.version,
+            vault_id=entry.wallet.vault_id,
         )
 
 

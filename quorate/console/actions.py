@@ -47,7 +47,7 @@ def request_actions(
     """
     if later := find_repetition(request):
         return (ActionLink("Requested again: open the new request", reverse("admin:request", args=[later])),)
-    if request.organisation_id not in viewer.works_in:
+    if not viewer.may_work_on(request):
         return ()
     if request.state == State.FAILED and not find_retry_obstacle(request):
         label = "Retry" if retry_helps else "Retry anyway"
@@ -98,9 +98,9 @@ def _list_row_ids(transfer: BaseTransfer) -> list[str]:
 
 def transfer_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink, ...]:
     """Return the actions that the viewer can take on a transfer. Prefetch `attempts` with their requests."""
-    if transfer.outcome == TransferState.MINED and transfer.organisation_id in viewer.administers:
+    if transfer.outcome == TransferState.MINED and viewer.may_administer(transfer):
         return (ActionLink("Settle", reverse("desk:settle_transfer", args=[transfer.pk])),)
-    if transfer.organisation_id not in viewer.works_in or not is_unmined(transfer):
+    if not viewer.may_work_on(transfer) or not is_unmined(transfer):
         return ()
     if transfer.held:
         return (ActionLink("Resume or cancel", reverse("desk:held_transfer", args=[transfer.pk])),)
@@ -121,7 +121,7 @@ def transfer_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink
 
 def fill_gap_actions(viewer: Viewer, transfer: BaseTransfer) -> tuple[ActionLink, ...]:
     """Return a "Fill gap" button if the transfer waits for a nonce that no transfer will use."""
-    if transfer.organisation_id not in viewer.works_in or not get_reader(transfer).waits_for_gap(transfer):
+    if not viewer.may_work_on(transfer) or not get_reader(transfer).waits_for_gap(transfer):
         return ()
     return (ActionLink("Fill gap", reverse("desk:fill_gap", args=[transfer.pk])),)
 
@@ -160,14 +160,15 @@ def primary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...
 
 def secondary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:
     """Return the links of the "More" menu in the header of a vault's tabs. Prefetch `root_keys`."""
+    labels = [("Labels", "labels")] if vault.organisation_id in viewer.administers else []
     if not vault.root_keys.all():
-        pages = [("Import private key", "import"), ("Rename", "rename")]
-        if vault.organisation_id in viewer.administers:
+        pages = [("Import private key", "import"), ("Rename", "rename"), *labels]
+        if viewer.may_administer(vault):
             pages.append(("Unarchive", "unarchive") if is_archived(vault) else ("Archive", "archive"))
         return _vault_actions(viewer, vault, *pages)
-    rpc_keys = [("RPC keys", "tools")] if vault.organisation_id in viewer.administers else []
+    rpc_keys = [("RPC keys", "tools")] if viewer.may_administer(vault) else []
     signing = (("Send bitcoin", "bitcoins"), ("Sign message", "message"))
-    return _vault_actions(viewer, vault, *signing, *rpc_keys, ("Rename", "rename"))
+    return _vault_actions(viewer, vault, *signing, *rpc_keys, ("Rename", "rename"), *labels)
 
 
 def key_holder_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:
@@ -186,7 +187,7 @@ def key_holder_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:
 
 def _vault_actions(viewer: Viewer, vault: Vault, *pages: tuple[str, str]) -> tuple[ActionLink, ...]:
     """Return a link for each (label, URL name), or none if the viewer may not act in the vault."""
-    if vault.organisation_id not in viewer.works_in:
+    if not viewer.may_work_on(vault):
         return ()
     return tuple(ActionLink(label, reverse(f"desk:{name}", args=[vault.id])) for label, name in pages)
 

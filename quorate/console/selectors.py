@@ -15,7 +15,7 @@ from foundation.audit.sequencer import current_rows
 from foundation.events.models import WebhookEndpoint
 from quorate.console.payments.payment_status import prefetch_transfers
 from quorate.console.permissions import Viewer
-from quorate.status.nodes import NodeListItem, describe_nodes, select_nodes
+from quorate.status.nodes import NodeListItem, describe_nodes, match_involved, select_nodes
 from quorate.status.vault_health import find_ready_to_sign
 from quorate.vault_setup.archiving import HAS_KEY, in_archive
 from quorate.waas.models import Environment
@@ -25,7 +25,7 @@ from tss.reports.summaries import summary_sentence
 from tss.representation import tallies_or_empty
 from tss.selectors import open_votes
 from tss.vote_tally import Tally, get_holder_decisions
-from vaults.models import Group, GroupType, Holder, Node, Vault
+from vaults.models import Group, GroupType, Holder, Node, Role, Vault
 from vaults.selectors import groups_in_use, retired_nodes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -68,8 +68,9 @@ def _waiting_requests(viewer: Viewer) -> QuerySet[TssRequest]:
     """
     rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL)
     if not viewer.is_superuser:
+        vaults = [key for key, role in viewer.managed.items() if role == Role.ADMIN]
         rows = rows.filter(organisation__in=viewer.organisations).filter(
-            Q(organisation__in=viewer.administers) | _has_own_open_vote(viewer)
+            Q(organisation__in=viewer.administers) | Q(vault__in=vaults) | _has_own_open_vote(viewer)
         )
     return prefetch_votes(rows)
 
@@ -258,6 +259,9 @@ def health(viewer: Viewer) -> HealthSummary:
 def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
     """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
     rows = select_nodes(None if viewer.is_superuser else viewer.organisations)
+    if viewer.limited and not viewer.is_superuser:
+        others = ~Q(organisation__in=viewer.limited) | Q(owner__user=viewer.user)
+        rows = rows.filter(Q(others, *map(match_involved, viewer.limited.values()), _connector=Q.OR))
     nodes = list(rows.order_by(F("last_seen_at").desc(nulls_last=True), "name")[:limit])
     return describe_nodes(nodes, viewer.filter_visible(Vault.objects.all(), "organisation"))
 

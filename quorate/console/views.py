@@ -123,14 +123,14 @@ def ceremony(request: HttpRequest, viewer: Viewer, request_id: str) -> TemplateA
     return "console/ceremony.html", {
         "title": "Ceremony",
         "live_url": reverse("admin:ceremony_live", args=[row.id]),
-        **requests.live_ceremony_context(row),
+        **requests.live_ceremony_context(viewer, row),
     }
 
 
 def ceremony_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonResponse:
     """Return the current HTML of the changing parts of a ceremony page, for live.js."""
     row = get_request_or_404(viewer, request_id)
-    context = requests.live_ceremony_context(row)
+    context = requests.live_ceremony_context(viewer, row)
     return live_update_response(request, row.state, context["say"], context, ("status", "lanes"))
 
 

@@ -19,7 +19,7 @@ from tss.abilities import Ability, find_holder_ability
 from tss.models import OPEN_STATES, Freeze, Objection, State, Voter
 from tss.reports.labels import label_for, request_title
 from tss.representation import request_url
-from vaults import upgrades
+from vaults import limits, upgrades
 from vaults.models import GroupStatus, GroupType, Holder, Member, Role
 from vaults.selectors import deleted_groups
 from wire.intents.intent import NOTIFYING_TYPES
@@ -82,7 +82,8 @@ def list_due_for_freezes() -> Iterator[FreezeLetter]:
             user__email__gt="",
         )
         for member in members.exclude(pk__in=notified.values("member")):
-            yield FreezeLetter(vault=freeze.vault, node_id=freeze.node_id, policy=policy, member=member)
+            if limits.sees(member, freeze.vault_id):
+                yield FreezeLetter(vault=freeze.vault, node_id=freeze.node_id, policy=policy, member=member)
 
 
 def compose_for_freeze(email: FreezeLetter) -> tuple[str, str] | None:
@@ -103,7 +104,7 @@ def compose_for_freeze(email: FreezeLetter) -> tuple[str, str] | None:
 
 
 def select_due_for_deletions() -> QuerySet[Any]:
-    """Select each deleted group with each administrator and Main holder, as `member`, who has no notice."""
+    """Select each deleted group with each unlimited administrator and Main holder who has no notice."""
     members = "vault__organisation__members"
     main_holders = Holder.objects.filter(
         group__vault=OuterRef("vault"),
@@ -114,15 +115,15 @@ def select_due_for_deletions() -> QuerySet[Any]:
     notified = DeletionLetter.objects.filter(
         group=OuterRef("pk"), deleted_at=OuterRef("retired_at"), member=OuterRef("member")
     )
+    administers = Member.objects.filter(limits.UNLIMITED, pk=OuterRef("member"), role=Role.ADMIN)
     rows = deleted_groups().annotate(
         member=F(members),
-        role=F(f"{members}__role"),
         is_active=F(f"{members}__user__is_active"),
         email=F(f"{members}__user__email"),
     )
     # A worker of 0.7.0 does not know the job that sends these e-mails.
     is_due = (
-        upgrades.match_if_finished("0.8.0") & ~Exists(notified) & (Q(role=Role.ADMIN) | Exists(main_holders))
+        upgrades.match_if_finished("0.8.0") & ~Exists(notified) & (Exists(administers) | Exists(main_holders))
     )
     return rows.filter(is_due, is_active=True, email__gt="")
 

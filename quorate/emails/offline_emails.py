@@ -19,6 +19,7 @@ from tss.models import Ceremony, CeremonyState, State, TssRequest, Voter
 from tss.reports.advice import advise
 from tss.reports.labels import request_title
 from tss.representation import request_url
+from vaults import limits
 from vaults.models import Member, Node, Role
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -102,7 +103,8 @@ def _find_recipients(request: TssRequest, nodes: list[Node]) -> set[UUID]:
     members = Member.objects.filter(
         organisation=request.organisation_id, user__is_active=True, user__email__gt=""
     )
-    roles, owners = dict(members.values_list("pk", "role")), {node.owner_id for node in nodes}
+    roles = {each.pk: each.role for each in members if limits.sees(each, request.vault_id)}
+    owners = {node.owner_id for node in nodes}
     lacks_owner = not owners <= roles.keys()
     return {
         member_id

@@ -16,6 +16,7 @@ from foundation.app_settings import app_settings
 from foundation.runtime import rate_limiter
 from quorate.rpc.errors import FORBIDDEN, RpcError
 from quorate.rpc.models import RpcKey
+from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import GroupType, Member, Role, Vault
@@ -62,6 +63,8 @@ def create_key(
     owner = owner or actor.member or _first_administrator(vault)
     if owner is not None and (owner.organisation_id != vault.organisation_id or not owner.user.is_active):
         raise invalid("owner", f"{owner.name} is not an active member of the vault's organisation")
+    if owner is not None and not limits.includes(limits.find_managed(owner), vault.pk):
+        raise invalid("owner", f"{owner.name} is limited to other vaults")
     if expires_at is not None and expires_at <= timezone.now():
         raise invalid("expires_at", "must be in the future")
     groups = vault.groups.filter(type=GroupType.SIGNING, retired_at=None)
@@ -91,7 +94,7 @@ def create_key(
 
 def _first_administrator(vault: Vault) -> Member | None:
     active = Member.objects.filter(organisation=vault.organisation_id, role=Role.ADMIN, user__is_active=True)
-    return active.order_by("created_at").first()
+    return active.filter(limits.UNLIMITED).order_by("created_at").first()
 
 
 def revoke_key(*, actor: Actor, key: RpcKey) -> None:
@@ -136,6 +139,8 @@ def authenticate_key(token: str, vault_id: uuid.UUID, usage_hint: str) -> RpcKey
         raise RpcError(
             FORBIDDEN, "The account of the RPC key's owner is disabled. Ask an administrator for a new key."
         )
+    if key.owner is not None and not limits.includes(limits.find_managed(key.owner), key.vault_id):
+        raise RpcError(FORBIDDEN, "The RPC key's owner may no longer act in this vault. Ask for a new key.")
     return key
 
 

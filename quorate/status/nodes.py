@@ -8,9 +8,10 @@ from typing import Any
 
 from django.db.models import OuterRef, Q, QuerySet, Subquery
 
-from tss.models import ReportedSet
+from tss.models import OPEN_STATES, ReportedSet, Voter
 from tss.nodes import backup_status
-from vaults.models import Node, NodeKind, Vault
+from vaults import limits
+from vaults.models import Holder, Node, NodeKind, Vault
 from vaults.representation import is_online
 from vaults.selectors import retired_nodes
 
@@ -49,6 +50,15 @@ def select_nodes(organisations: Iterable[uuid.UUID] | None) -> QuerySet[Node]:
     if organisations is None:
         return rows
     return rows.filter(Q(organisation__in=organisations) | Q(kind=NodeKind.SERVICE))
+
+
+def match_involved(vault_ids: limits.VaultIds) -> Q:
+    """Match the nodes that a right for these vaults sees: their holders and their open requests' voters."""
+    if vault_ids is None:
+        return Q()
+    holders = Holder.objects.filter(group__vault__in=vault_ids)
+    voters = Voter.objects.filter(request__vault__in=vault_ids, request__state__in=OPEN_STATES)
+    return Q(pk__in=holders.values("node")) | Q(pk__in=voters.values("node"))
 
 
 def describe_nodes(nodes: Sequence[Node], vaults: QuerySet[Vault]) -> list[NodeListItem]:

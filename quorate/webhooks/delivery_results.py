@@ -16,6 +16,7 @@ from foundation.runtime.leases import Lease
 from quorate.webhooks import revocations, smtp_errors
 from quorate.webhooks.http_client import WebhookResponse
 from quorate.webhooks.retries import next_retry_time
+from vaults import limits
 from vaults.actors import Actor
 from vaults.models import Member, Role
 
@@ -137,7 +138,7 @@ def _email_administrators(endpoint: WebhookEndpoint, reason: str) -> None:
         f"because {reason}. It no longer receives events.\n\n"
         "Fix the receiver, enable the endpoint again, and then resend the events that it missed."
     )
-    admins = Member.objects.filter(organisation=endpoint.organisation_id, role=Role.ADMIN)
+    admins = Member.objects.filter(limits.UNLIMITED, organisation=endpoint.organisation_id, role=Role.ADMIN)
     addresses = sorted({address for address in admins.values_list("user__email", flat=True) if address})
     # Each recipient gets a separate e-mail, so that nobody sees the other addresses and a refused address
     # does not affect the others.

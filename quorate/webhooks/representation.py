@@ -40,6 +40,8 @@ def endpoint(row: WebhookEndpoint, reader: Member | None = None) -> responses.We
         "description": row.description,
         "subscribed_events": row.subscribed_events,
         "headers": custom_headers.masked(row.sealed_headers),
+        "vault_ids": row.vault_ids,
+        "vault_labels": row.vault_labels,
         "status": row.status,
         "created_timestamp": to_milliseconds(row.created_at),
         "updated_timestamp": to_milliseconds(row.updated_at),

@@ -9,13 +9,13 @@ from foundation.events.models import DeliveryStatus, EndpointStatus
 from foundation.events.subscriptions import SUBSCRIPTIONS
 from quorate.webhooks.services import MAX_DESCRIPTION
 from quorate.webhooks.ssrf import MAX_URL
-from vaults.responses import Count, Timestamp, Uuid, doc, one_of
+from vaults.responses import Count, Limit, Timestamp, Uuid, doc, one_of
 
 EventTypeName = Annotated[str, one_of(*EVENT_TYPES)]
 EndpointUrl = Annotated[str, Meta(max_length=MAX_URL)]
 
 
-class WebhookEndpoint(TypedDict):
+class WebhookEndpoint(Limit):
     endpoint_id: Uuid
     url: EndpointUrl
     description: Annotated[str, Meta(max_length=MAX_DESCRIPTION)]

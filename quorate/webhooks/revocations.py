@@ -39,7 +39,13 @@ def fail_pending_deliveries(endpoint: WebhookEndpoint) -> None:
 
 def _fingerprint(endpoint: WebhookEndpoint) -> str:
     headers = repr(sorted(endpoint.sealed_headers.items()))
-    return kinds.fingerprint(endpoint.url, headers, *sorted(endpoint.subscribed_events))
+    return kinds.fingerprint(
+        endpoint.url,
+        headers,
+        *sorted(endpoint.subscribed_events),
+        *endpoint.vault_ids,
+        *endpoint.vault_labels,
+    )
 
 
 def _disable_again(pk: str, allowed: str) -> WebhookEndpoint | None:

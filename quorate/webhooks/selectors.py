@@ -13,6 +13,8 @@ from django.utils import timezone
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import Attempt, Delivery, WebhookEndpoint
 from foundation.events.subscriptions import MATCHING, expand
+from vaults import limits
+from vaults.actors import Actor
 from vaults.errors import not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id
@@ -22,10 +24,19 @@ MAX_TOTAL = 10_000
 
 
 def endpoints(
-    *, organisation: Organisation, statuses: Collection[str] = (), event_types: Collection[str] = ()
+    *,
+    actor: Actor,
+    organisation: Organisation,
+    statuses: Collection[str] = (),
+    event_types: Collection[str] = (),
 ) -> QuerySet[WebhookEndpoint]:
-    """Return an organisation's endpoints, optionally only those with one of `statuses` or `event_types`."""
+    """Return an organisation's endpoints, optionally only those with one of `statuses` or `event_types`.
+
+    An actor who is limited to vaults sees only the endpoints that get no events of other vaults.
+    """
     rows = WebhookEndpoint.objects.filter(organisation_id=organisation.pk)
+    if limits.list_limited(actor):
+        rows = rows.filter(pk__in=[each.pk for each in rows if limits.is_within(each, actor)])
     if statuses:
         rows = rows.filter(status__in=statuses)
     # Search the JSON text, because SQLite has no other way to look into a list. The quotes prevent one type
@@ -35,10 +46,10 @@ def endpoints(
     return rows.filter(reduce(or_, conditions)) if conditions else rows
 
 
-def get_endpoint(*, organisation: Organisation, endpoint_id: str) -> WebhookEndpoint:
+def get_endpoint(*, actor: Actor, organisation: Organisation, endpoint_id: str) -> WebhookEndpoint:
     """Return the organisation's endpoint with this id. Raises ServiceError 2028 if there is none."""
     key = parse_id(endpoint_id)
-    row = endpoints(organisation=organisation).filter(pk=key).first() if key else None
+    row = endpoints(actor=actor, organisation=organisation).filter(pk=key).first() if key else None
     if row is None:
         raise not_found("webhook endpoint")
     return row
@@ -63,6 +74,10 @@ def deliveries(
 ) -> QuerySet[Delivery]:
     """Return an endpoint's deliveries with their events, optionally filtered by status and event type."""
     rows = Delivery.objects.filter(endpoint=endpoint).select_related("event", "endpoint")
+    if endpoint.is_limited:
+        # The endpoint may have covered more vaults earlier.
+        covered = limits.in_vaults(limits.find_covered(endpoint), "event__vault_id")
+        rows = rows.filter(covered | Q(event__data__has_key="test"))
     if statuses:
         rows = rows.filter(status__in=statuses)
     return rows.filter(type__in=types) if types else rows

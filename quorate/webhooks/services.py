@@ -6,6 +6,7 @@ ServiceError on failure.
 
 import json
 from collections.abc import Mapping, Sequence
+from copy import copy
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from urllib.parse import urlsplit
@@ -19,7 +20,7 @@ from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, O
 from foundation.runtime import db_clock, pubsub
 from quorate.webhooks import custom_headers, revocations, selectors, ssrf
 from quorate.webhooks.sample_events import sample_data
-from vaults import upgrades
+from vaults import limits, upgrades
 from vaults.actors import Actor
 from vaults.errors import bad_status, invalid, missing, wrong_state
 from vaults.models import Organisation
@@ -45,6 +46,8 @@ def create_endpoint(
     subscribed_events: Sequence[str],
     description: str = "",
     headers: Mapping[str, object] | None = None,
+    vault_ids: Sequence[str] | None = None,
+    vault_labels: Sequence[str] | None = None,
 ) -> WebhookEndpoint:
     """Create an active endpoint.
 
@@ -61,7 +64,8 @@ def create_endpoint(
         description=description,
         subscribed_events=[*subscribed_events],
     )
-    detail: dict[str, Any] = {"host": host, "events": endpoint.subscribed_events}
+    limits.set_limit(endpoint, actor, organisation.pk, vault_ids or (), vault_labels or ())
+    detail: dict[str, Any] = {"host": host, "events": endpoint.subscribed_events, **limits.describe(endpoint)}
     if headers:
         endpoint.sealed_headers = custom_headers.seal(endpoint, url, headers)
         detail["headers"] = sorted(headers)
@@ -81,6 +85,8 @@ def update_endpoint(
     description: str | None = None,
     url: str | None = None,
     headers: Mapping[str, object] | None = None,
+    vault_ids: Sequence[str] | None = None,
+    vault_labels: Sequence[str] | None = None,
 ) -> WebhookEndpoint:
     """Update the given fields of an endpoint. Deactivating an endpoint fails its pending deliveries.
 
@@ -102,6 +108,13 @@ def update_endpoint(
     if status == EndpointStatus.ACTIVE and endpoint.status != status:
         _check_endpoint_limit(endpoint.organisation_id)
         changes["disabled_reason"] = ""
+    limited = copy(endpoint)
+    vault_ids = endpoint.vault_ids if vault_ids is None else vault_ids
+    labels = endpoint.vault_labels if vault_labels is None else vault_labels
+    limits.set_limit(limited, actor, endpoint.organisation_id, vault_ids, labels)
+    if limits.describe(limited) != limits.describe(endpoint):
+        changes |= {"vault_ids": limited.vault_ids, "vault_labels": limited.vault_labels}
+    has_lost_vaults = limits.has_lost(endpoint, limited)
     # The audit event has neither the URL, which may contain a token, nor the values of headers.
     detail = dict(changes)
     if description:
@@ -121,7 +134,11 @@ def update_endpoint(
     events = subscriptions.expand(endpoint.subscribed_events)
     endpoint.refresh_from_db()
     has_lost_events = not set(events) <= set(subscriptions.expand(endpoint.subscribed_events))
-    if has_lost_events or before != (endpoint.status, endpoint.url, endpoint.sealed_headers):
+    if (
+        has_lost_events
+        or has_lost_vaults
+        or before != (endpoint.status, endpoint.url, endpoint.sealed_headers)
+    ):
         revocations.note_endpoint(endpoint)
     _audit(actor, "updated", endpoint, detail)
     return endpoint
@@ -209,9 +226,12 @@ def resend_since(
     if since >= end:
         raise invalid("since", "must be before until, and in the past")
     events = OutboxEvent.objects.filter(
-        organisation_id=endpoint.organisation_id, created_at__gte=since, created_at__lt=end
+        limits.in_vaults(limits.find_covered(endpoint), "vault_id"),
+        organisation_id=endpoint.organisation_id,
+        created_at__gte=since,
+        created_at__lt=end,
     )
-    existing = Delivery.objects.filter(endpoint=endpoint, created_at__gte=since, created_at__lt=end)
+    existing = selectors.deliveries(endpoint=endpoint).filter(created_at__gte=since, created_at__lt=end)
     if not delivered:
         existing = existing.exclude(status=DeliveryStatus.SUCCESS)
     missed = events.filter(type__in=subscriptions.expand(endpoint.subscribed_events))
@@ -259,7 +279,7 @@ def send_test_event(
         )
     data = defaults | dict(override or {}) | {name: defaults[name] for name in ("data_type", "test")}
     active = selectors.endpoints(
-        organisation=organisation, statuses=[EndpointStatus.ACTIVE], event_types=[type]
+        actor=actor, organisation=organisation, statuses=[EndpointStatus.ACTIVE], event_types=[type]
     )
     if endpoint is not None:
         _check_active(endpoint)

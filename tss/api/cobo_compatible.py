@@ -16,6 +16,7 @@ from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
 from vaults.responses import Page, VaultHistory
+from vaults.scopes import CANCEL_SCOPE, KEY_CHANGE_SCOPE
 from vaults.selectors import get_group, parse_id
 from wire.intents.intent import KEY_CREATION_TYPES, SIGN
 
@@ -41,7 +42,7 @@ class CompatibleRequestListView(ApiView):
         rows = selectors.select_compatible_requests(vault=vault, group_id=group.id)
         return paginate(rows, request, total=selectors.count_compatible_requests(group.id), shape=_serialize)
 
-    @ApiOperation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=NEW_COMPATIBLE_REQUEST)
+    @ApiOperation(KEY_CHANGE_SCOPE, "Create a TSS request", "TSS requests", body=NEW_COMPATIBLE_REQUEST)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         vault = require_vault(request, ids["vault_id"])
         body = Body(request.body(), NEW_COMPATIBLE_REQUEST)
@@ -67,7 +68,7 @@ class CompatibleRequestDetailView(ApiView):
 
 
 class CompatibleRequestCancelView(ApiView):
-    @ApiOperation("mpc_key_group.delete", "Cancel a TSS request", "TSS requests")
+    @ApiOperation(CANCEL_SCOPE, "Cancel a TSS request", "TSS requests")
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         cancelled = services.cancel_request(actor=request.actor, request=_get_request(request, ids))
         # Cobo responds to a cancellation with Success. `state` and every later read show the real status.

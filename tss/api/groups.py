@@ -4,7 +4,7 @@ from tss import responses
 from tss.nodes import backup_status
 from tss.services import guarded_group_changes
 from tss.services.proposed_tokens import check_proposed_tokens
-from vaults import representation, selectors
+from vaults import limits, representation, selectors
 from vaults.api import schemas
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.declared import Body
@@ -94,7 +94,11 @@ class HolderReplaceView(ApiView):
         )
         return {
             **representation.group(changed),
-            "also_holds": [representation.membership(other) for other in memberships],
+            "also_holds": [
+                representation.membership(other)
+                for other in memberships
+                if limits.includes(request.vault_ids, other.group.vault_id)
+            ],
         }
 
 

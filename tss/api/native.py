@@ -21,10 +21,12 @@ from vaults.api.declared import Body
 from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
+from vaults.scopes import CANCEL_SCOPE, KEY_CHANGE_SCOPE, PAY_SCOPE
 from vaults.services import HolderChoice
 from wire.summaries import transaction_expiry
 
 _READ_SCOPE = "mpc_key_group.read"
+_BY_TYPE = f"A Sign needs the scope `{PAY_SCOPE}`, and every other type `{KEY_CHANGE_SCOPE}`."
 _UNTIL_ENDED = "the request has ended"
 
 
@@ -43,15 +45,18 @@ class VaultRequestListView(PreparingApiView[list[str]]):
         body = request.body()
         if body.fields().get("type") != RequestType.POLICY_CHANGE:
             return []
+        request.require_scope(KEY_CHANGE_SCOPE)
         vault = require_vault(request, ids["vault_id"])
         return check_proposed_tokens(vault, Body(body, NEW_REQUEST)["policy"], "policy.")
 
     @ApiOperation(
-        "mpc_key_group.create",
+        PAY_SCOPE,
         "Create a request of any type",
         "Requests",
         (EXPECTED_GROUP_PARAMETER,),
         body=NEW_REQUEST,
+        description=_BY_TYPE,
+        other_scope=KEY_CHANGE_SCOPE,
         waits_until=_UNTIL_ENDED,
         uses_provider=True,
     )
@@ -59,6 +64,7 @@ class VaultRequestListView(PreparingApiView[list[str]]):
         vault = require_vault(request, ids["vault_id"])
         filters.parse_uuids(request, EXPECTED_GROUP_PARAMETER.name)
         warnings, body = self.prepared(), Body(request.body(), NEW_REQUEST)
+        request.require_scope(_choose_scope(body["type"]))
         holders, imported_keys, external_id = body["holders"] or (), body["import"], body["external_id"]
         params = RequestParams(
             actor=request.actor,
@@ -169,16 +175,7 @@ class ExportPackageView(ApiView):
 class ExplanationView(ApiView):
     @ApiOperation(_READ_SCOPE, "Explain a request's state and what to do next", "Requests")
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Explanation:
-        result = explanation.explain_request(_get_request(request, ids))
-        if request.vault_ids:
-            # These two lists can name other vaults and their requests.
-            groups, reasons = result["also_holds"], result["waiting_for"]
-            visible = TssRequest.objects.filter(request.in_vaults())
-            result["also_holds"] = [each for each in groups if each["vault_id"] in request.vault_ids]
-            result["waiting_for"] = [
-                each for each in reasons if "request_id" not in each or visible.filter(pk=each["request_id"])
-            ]
-        return result
+        return explanation.explain_request(_get_request(request, ids), request.vault_ids)
 
 
 class AbilitiesView(ApiView):
@@ -226,7 +223,7 @@ class EvidenceView(ApiView):
 
 
 class RequestCancelView(ApiView):
-    @ApiOperation("mpc_key_group.delete", "Cancel a request", "Requests")
+    @ApiOperation(CANCEL_SCOPE, "Cancel a request", "Requests")
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         return serialize_request(
             services.cancel_request(actor=request.actor, request=_get_request(request, ids))
@@ -234,17 +231,19 @@ class RequestCancelView(ApiView):
 
 
 class RequestRetryView(ApiView):
-    @ApiOperation("mpc_key_group.create", "Retry a failed request", "Requests")
+    @ApiOperation(
+        PAY_SCOPE, "Retry a failed request", "Requests", description=_BY_TYPE, other_scope=KEY_CHANGE_SCOPE
+    )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
-        return serialize_request(
-            services.retry_request(actor=request.actor, request=_get_request(request, ids))
-        )
+        row = _get_request(request, ids)
+        request.require_scope(_choose_scope(row.type))
+        return serialize_request(services.retry_request(actor=request.actor, request=row))
 
 
 class RequestReplaceView(ApiView):
     """The replacement of a payment that is signed but not mined."""
 
-    @ApiOperation("mpc_key_group.create", "Speed up or cancel a stuck payment", "Requests", body=REPLACEMENT)
+    @ApiOperation(PAY_SCOPE, "Speed up or cancel a stuck payment", "Requests", body=REPLACEMENT)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         body = Body(request.body(), REPLACEMENT)
         signed_call = request.credential.signed_request if body["external_id"] else None
@@ -255,6 +254,10 @@ class RequestReplaceView(ApiView):
             **body.read_all(),
         )
         return serialize_request(replacement)
+
+
+def _choose_scope(type: str) -> str:
+    return PAY_SCOPE if type == RequestType.SIGN else KEY_CHANGE_SCOPE
 
 
 def _get_request(request: ApiRequest, ids: dict[str, str]) -> TssRequest:

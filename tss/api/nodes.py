@@ -13,6 +13,7 @@ class NodeRetireView(ApiView):
         "Retire an unused node",
         "Groups",
         description="The node can never join a group again. A member's key needs the role admin.",
+        unlimited=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> RetiredNode:
         node = request.organisation.nodes.filter(pk=ids["tss_node_id"]).first()

@@ -14,6 +14,7 @@ from tss.models import (
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.stalled import load_stalls
 from tss.vault_snapshot import GOVERNING_TYPES
+from vaults import limits
 from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
 from wire.intents.intent import KEY_CREATION_TYPES, SHARING_TYPES
 
@@ -72,6 +73,7 @@ def check_not_sealed(context: CreationContext) -> None:
 
 def _check_creator(context: CreationContext) -> None:
     """Raise ServiceError 2025 unless the vault's policy lets the actor create this type of request (R12)."""
+    limits.check_may_act(context.params.actor, context.params.vault.pk)
     type = find_requested_type(context)
     allowed = context.policy.creators.get(type, ())
     if not may_request(context.params.actor.member, context.policy, type):

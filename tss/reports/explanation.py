@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import NamedTuple, Unpack
+from uuid import UUID
 
 from django.template.defaultfilters import pluralize
 from django.utils import timezone
@@ -48,6 +49,7 @@ from tss.signals import waits_for_restore
 from tss.sync import node_capacity, reported_epochs
 from tss.vault_snapshot import load_vault_snapshot
 from tss.vote_tally import Tally, find_missing_signatures
+from vaults import limits
 from vaults.models import Node
 from vaults.representation import is_online
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
@@ -77,8 +79,11 @@ class _StateReport(NamedTuple):
     retry: RetryPlan | None = None
 
 
-def explain_request(request: TssRequest) -> Explanation:
-    """Return a summary of the request's state, the reasons why it waits, and advice on what to do next."""
+def explain_request(request: TssRequest, vault_ids: limits.VaultIds = None) -> Explanation:
+    """Return a summary of the request's state, the reasons why it waits, and advice on what to do next.
+
+    It names no vault outside `vault_ids`, and no request of such a vault.
+    """
     try:
         parse_intent(request.intent)
         report, damaged = _BY_STATE.get(State(request.state), _explain_ended)(request), False
@@ -94,7 +99,13 @@ def explain_request(request: TssRequest) -> Explanation:
         "state": request.state,
         "state_reason": request.state_reason,
         "summary": name_nodes(report.summary, request),
-        "waiting_for": report.waiting_for,
+        "waiting_for": [
+            each
+            for each in report.waiting_for
+            if vault_ids is None
+            or "request_id" not in each
+            or TssRequest.objects.filter(pk=each["request_id"], vault__in=vault_ids).exists()
+        ],
         "next": name_nodes(next_step, request),
         "advice": list(report.advice),
         "flags": list_review_flags(request),
@@ -102,7 +113,11 @@ def explain_request(request: TssRequest) -> Explanation:
         "expires_timestamp": milliseconds(request.expires_at),
         "retry": report.retry,
         "erasure": [] if damaged else list_erasure_progress(request),
-        "also_holds": [] if damaged else list_other_memberships(request),
+        "also_holds": [
+            each
+            for each in (() if damaged else list_other_memberships(request))
+            if limits.includes(vault_ids, UUID(each["vault_id"]))
+        ],
         "evidence": Evidence.objects.filter(ceremony__request=request).count(),
     }
 

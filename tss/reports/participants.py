@@ -2,10 +2,11 @@
 
 from dataclasses import replace
 
-from tss.abilities import Proposal, find_holder_ability, list_abilities
+from tss.abilities import Ability, Proposal, find_holder_ability, list_abilities
 from tss.documents import get_required_votes, parse_manifest, parse_policy
 from tss.models import OPEN_STATES, TssRequest
 from tss.responses import Abilities
+from vaults import limits
 from vaults.models import Member, Node
 from wire.policy.required_approvals import SOURCE
 
@@ -22,9 +23,15 @@ def report_abilities(request: TssRequest) -> Abilities:
             {
                 "member_id": str(each.pk),
                 "name": each.name,
-                "can": list(map(str, list_abilities(each, proposal))),
+                "can": [
+                    str(ability)
+                    for ability in list_abilities(each, proposal)
+                    if ability != Ability.SUBMIT
+                    or limits.includes(limits.find_managed(each), request.vault_id)
+                ],
             }
             for each in members.order_by("name", "pk")
+            if limits.sees(each, request.vault_id)
         ],
         "holders": [
             {"tss_node_id": each.node_id, "name": each.name, "can": [str(find_holder_ability(each))]}

@@ -1,6 +1,7 @@
 """The base view of the /v2 API, which handles authentication, rate limits, scopes, idempotency and ETags."""
 
 from collections.abc import Callable, Collection
+from functools import cached_property
 from typing import Any
 from uuid import UUID
 
@@ -12,12 +13,14 @@ from rest_framework.views import APIView
 
 from foundation.db import Batched, gather, run_batched
 from foundation.runtime import prefer_wait
+from vaults import limits
 from vaults.actors import Actor
 from vaults.api import authentication, denial_audit, etags, idempotency, rate_limit, read_tokens
 from vaults.api.authentication import ApiCredential, get_asgi_request, get_caller, get_credential
 from vaults.api.body import RequestBody
 from vaults.api.errors import SerializedResponse, as_service_error
 from vaults.api.operations import OperationsMixin
+from vaults.api.permissions import describe_missing
 from vaults.api.unknown_input import refuse_unknown_input
 from vaults.errors import ErrorCode, ServiceError, invalid, not_found
 from vaults.models import ApiKey, Organisation, ReadToken, Vault
@@ -38,8 +41,7 @@ CUSTOMER_FILTERS = {
 class ApiRequest:
     """An authenticated API request, with its actor and typed access to its body and query parameters.
 
-    `vault` is the vault in the URL of a POST or PUT, as it was when the transaction began. `vault_ids` are
-    the only vaults that the client may read, or is empty if it may read all vaults of its organisation.
+    `vault` is the vault in the URL of a POST or PUT, as it was when the transaction began.
     """
 
     def __init__(self, request: Request, vault: Vault | None = None) -> None:
@@ -48,7 +50,12 @@ class ApiRequest:
         caller = get_caller(request)
         owner = caller.member if isinstance(caller, ReadToken) else caller
         self.organisation: Organisation = owner.organisation
-        self.vault_ids: list[str] = caller.vault_ids if isinstance(caller, ReadToken) else []
+
+    @cached_property
+    def vault_ids(self) -> limits.VaultIds:
+        """Return the vaults that exist for this request: those that the client may read, or may change."""
+        find = limits.find_visible if self._request.method in ("GET", "HEAD") else limits.find_managed
+        return find(get_caller(self._request))
 
     @property
     def credential(self) -> ApiCredential:
@@ -60,12 +67,17 @@ class ApiRequest:
 
     def in_vaults(self, path: str = "vault") -> Q:
         """Return the filter for `vault_ids`. `path` is the ORM lookup from a model to its vault."""
-        return Q(**{f"{path}__in": self.vault_ids}) if self.vault_ids else Q()
+        return limits.in_vaults(self.vault_ids, path)
 
     def check_vault(self, vault_id: UUID, what: str) -> None:
         """Raise ServiceError 2028, as for an unknown `what`, if `vault_ids` excludes its vault."""
-        if self.vault_ids and str(vault_id) not in self.vault_ids:
+        if not limits.includes(self.vault_ids, vault_id):
             raise not_found(what)
+
+    def require_scope(self, scope: str) -> None:
+        """Raise ServiceError 2025 unless the API key has the scope."""
+        if not has_scope(self.credential.api_key, scope):
+            raise ServiceError(ErrorCode.FORBIDDEN, describe_missing(scope))
 
     def body(self) -> RequestBody:
         """Return the JSON object in the request body. Raises ServiceError 2003 or 2006."""
@@ -206,6 +218,8 @@ class ApiView(OperationsMixin, APIView):
     def _check(self, request: Request) -> None:
         self.check_permissions(request)
         operation = self.operations[self._method(request)]
+        if operation.unlimited:
+            limits.check_unlimited(ApiRequest(request).actor)
         refuse_unknown_input(request._request, operation, lambda: request.data)
 
     @staticmethod

@@ -30,6 +30,8 @@ class ApiOperation:
     """Decorator that documents a view method and sets the scope that it requires.
 
     scope: the scope that the API key needs; None allows any key.
+    other_scope: a scope that is enough instead. The view then requires the one that the call needs.
+    unlimited: the operation concerns the whole organisation, so a key that is limited to vaults is refused.
     body: the schema of the JSON request body; None if there is no body.
     body_required: False if the body may be omitted.
     response: the type of the response body; by default the method's return annotation.
@@ -53,6 +55,8 @@ class ApiOperation:
     waits_until: str = ""
     uses_provider: bool = False
     other_responses: tuple[Any, ...] = ()
+    other_scope: str = ""
+    unlimited: bool = False
 
     def __call__[F: Callable[..., Any]](self, method: F) -> F:
         response = self.response or get_type_hints(method, include_extras=True)["return"]

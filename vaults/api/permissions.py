@@ -7,7 +7,7 @@ from rest_framework.request import Request
 
 from vaults.api.authentication import get_caller
 from vaults.models import ReadToken
-from vaults.scopes import has_scope, role_allows
+from vaults.scopes import describe_scope, has_scope, role_allows
 
 if TYPE_CHECKING:
     # A runtime import would be circular, because DRF's views load this module while they are being imported.
@@ -28,5 +28,12 @@ class HasScope(BasePermission):
         if isinstance(caller := get_caller(request), ReadToken):
             self.message = f"The role of the token's member does not allow the scope {scope}."
             return scope is None or role_allows(caller.member.role, scope)
-        self.message = f"The API key does not have the scope {scope}, or its member's role does not allow it."
-        return scope is None or has_scope(caller, scope)
+        if scope is None:
+            return True
+        self.message = describe_missing(scope)
+        return has_scope(caller, scope) or has_scope(caller, operation.other_scope)
+
+
+def describe_missing(scope: str) -> str:
+    names = describe_scope(scope)
+    return f"The API key does not have the scope {names}, or its member's role does not allow it."

@@ -52,7 +52,7 @@ _FIELD_NAMES = """
     transaction_hash transfer_id tss_key_share_group_id tss_key_share_groups tss_node_id tss_node_ids
     tss_request_id type unexplained untraced_blocks updated_timestamp url value vault_id vault_name version
     votes waiting_for waits_for warnings worthless worthless_after helps coins_left frozen_reason is_change
-    largest_payment outpoint reserved_for
+    largest_payment outpoint reserved_for labels
 """
 _FIELDS = frozenset(_FIELD_NAMES.split())
 # A policy has no signatures, and some of its keys are data.

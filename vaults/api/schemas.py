@@ -1,6 +1,7 @@
 """The declarations of the request bodies and query parameters for projects, vaults, groups and policies."""
 
 from chains.amounts import MAX_DECIMALS
+from vaults import limits
 from vaults.api.declared import Component, Parsed
 from vaults.api.operations import (
     BOOLEAN,
@@ -126,3 +127,8 @@ _DAYS = Parsed(
     lambda body, name: None if body.is_null(name) else body.integer(name),
 )
 REFRESH_SCHEDULE = strict_object({"every_days": _DAYS})
+
+_LABELS = array({"type": "string", "maxLength": 30}, maxItems=limits.MAX_LABELS)
+VAULT_LABELS = Component("VaultLabelsChange", strict_object({"labels": _LABELS}))
+# These optional fields limit a right to vaults.
+LIMIT_FIELDS = {"vault_ids": array(UUID, maxItems=limits.MAX_VAULTS), "vault_labels": _LABELS}

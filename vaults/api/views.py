@@ -10,6 +10,7 @@ from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.errors import invalid, missing, not_found
 from vaults.models import Group, GroupType, Project, Vault, VaultType
 from vaults.recovery_overlap import overlap_warning_for_group
+from vaults.scopes import KEY_CHANGE_SCOPE, MANAGE_SCOPE
 
 _MAX_GROUP_IDS = 50
 
@@ -21,7 +22,9 @@ class ProjectListView(ApiView):
         rows = selectors.projects(organisation=request.organisation)
         return paginate(rows, request, total=total, shape=representation.project)
 
-    @ApiOperation("mpc_project.create", "Create a project", "Projects", body=schemas.NEW_PROJECT)
+    @ApiOperation(
+        "mpc_project.create", "Create a project", "Projects", body=schemas.NEW_PROJECT, unlimited=True
+    )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Project:
         fields = Body(request.body(), schemas.NEW_PROJECT).read_all()
         project = services.create_project(actor=request.actor, organisation=request.organisation, **fields)
@@ -33,7 +36,9 @@ class ProjectDetailView(ApiView):
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Project:
         return representation.project(_get_project(request, ids["project_id"]))
 
-    @ApiOperation("mpc_project.update", "Rename a project", "Projects", body=schemas.PROJECT_NAME)
+    @ApiOperation(
+        "mpc_project.update", "Rename a project", "Projects", body=schemas.PROJECT_NAME, unlimited=True
+    )
     def handle_put(self, request: ApiRequest, **ids: str) -> responses.Project:
         project = _get_project(request, ids["project_id"])
         name = Body(request.body(), schemas.PROJECT_NAME)["name"]
@@ -66,12 +71,17 @@ class VaultListView(ApiView):
         return paginate(
             rows.prefetch_related("groups__holders__node", "freezes"),
             request,
-            total=rows.count() if request.vault_ids else sum(map(row_counts.get_total, scopes)),
+            total=sum(map(row_counts.get_total, scopes)) if request.vault_ids is None else rows.count(),
             shape=representation.vault_with_signing_group,
         )
 
     @ApiOperation(
-        "mpc_vault.create", "Create a vault", "Vaults", body=schemas.NEW_VAULT, references_objects=True
+        "mpc_vault.create",
+        "Create a vault",
+        "Vaults",
+        body=schemas.NEW_VAULT,
+        references_objects=True,
+        unlimited=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Vault:
         body = Body(request.body(), schemas.NEW_VAULT)
@@ -97,6 +107,18 @@ class VaultDetailView(ApiView):
         name = Body(request.body(), schemas.VAULT_NAME)["name"]
         renamed = services.update_vault(actor=request.actor, vault=vault, name=name)
         return representation.vault_with_signing_group(renamed)
+
+
+class VaultLabelsView(ApiView):
+    """The labels of a vault, which rights can name. Not part of Cobo's API."""
+
+    @ApiOperation(
+        MANAGE_SCOPE, "Replace a vault's labels", "Vaults", body=schemas.VAULT_LABELS, unlimited=True
+    )
+    def handle_put(self, request: ApiRequest, **ids: str) -> responses.VaultLabels:
+        vault = require_vault(request, ids["vault_id"])
+        labels = Body(request.body(), schemas.VAULT_LABELS)["labels"]
+        return {"labels": services.set_labels(actor=request.actor, vault=vault, labels=labels)}
 
 
 class ServiceSignerListView(ApiView):
@@ -126,7 +148,7 @@ class GroupListView(ApiView):
             selectors.groups(vault=vault, types=types), request, total=total, shape=representation.group
         )
 
-    @ApiOperation("mpc_key_group.create", "Create a group", "Groups", body=schemas.NEW_GROUP)
+    @ApiOperation(KEY_CHANGE_SCOPE, "Create a group", "Groups", body=schemas.NEW_GROUP)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.MadeKeyShareHolderGroup:
         vault = require_vault(request, ids["vault_id"])
         body = Body(request.body(), schemas.NEW_GROUP)
@@ -198,9 +220,9 @@ class ApiKeyInfoView(ApiView):
 
 def require_vault(request: ApiRequest, vault_id: str) -> Vault:
     """Return the vault if the client may see it. Raises ServiceError 2028."""
-    if request.vault is not None and str(request.vault.pk) == vault_id:
-        return request.vault
-    vault = selectors.get_vault(organisation=request.organisation, vault_id=vault_id)
+    vault = request.vault
+    if vault is None or str(vault.pk) != vault_id:
+        vault = selectors.get_vault(organisation=request.organisation, vault_id=vault_id)
     request.check_vault(vault.pk, "vault")
     return vault
 

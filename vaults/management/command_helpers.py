@@ -2,7 +2,7 @@
 
 import getpass
 import json
-from argparse import ArgumentTypeError
+from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -96,3 +96,15 @@ def find_user(username: str) -> User:
     if user is None:
         raise CommandError(f"The user {username} does not exist.")
     return user
+
+
+def add_limit_options(parser: ArgumentParser) -> None:
+    """Add the options that limit a right to vaults. `read_limit` returns their values."""
+    parser.add_argument("--vault", action="append", help="a vault's id; may be repeated (default: all)")
+    parser.add_argument("--label", action="append", help="a label of vaults; may be repeated")
+
+
+def read_limit(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
+    own = organisation.vaults.all()
+    vaults = [find_by_id(own, id, f"The organisation has no vault {id}.") for id in options["vault"] or ()]
+    return {"vault_ids": [str(each.pk) for each in vaults], "vault_labels": options["label"] or []}

@@ -9,7 +9,8 @@ from django.contrib.auth.models import User
 from django.db.models import Model, QuerySet
 from django.utils import timezone
 
-from vaults.models import ApiKey, EnrolmentCode, Member, Node, Organisation, ReadToken, Role
+from foundation.runtime.models import VaultLimited
+from vaults.models import ApiKey, EnrolmentCode, Member, Node, Organisation, ReadToken, Role, VaultLabel
 
 NOTHING, GRANTED = "-", "granted"
 # A function gets the subject and the value, and returns the row that has lost access, if any.
@@ -24,6 +25,10 @@ _ROLES: list[str] = [Role.AUDITOR, Role.APPROVER, Role.OPERATOR, Role.ADMIN]
 
 def fingerprint(*texts: str) -> str:
     return sha256(repr(texts).encode()).hexdigest()[:32]
+
+
+def fingerprint_limit(right: VaultLimited) -> str:
+    return fingerprint(*right.vault_ids, *right.vault_labels)
 
 
 def identify_user(user: User) -> str:
@@ -63,6 +68,19 @@ def _lower_role(pk: str, role: str) -> Model | None:
     return _update(Member.objects.filter(pk=pk, role__in=_ROLES[_ROLES.index(role) + 1 :]), role=role)
 
 
+def _limit_to_nothing(pk: str, allowed: str) -> Model | None:
+    """Take all vaults from a member whose limit was narrowed. An entry is too short to hold the limit."""
+    rows = Member.objects.filter(pk=pk)
+    is_wider = any(fingerprint_limit(each) != allowed for each in rows)
+    return _update(rows, vault_ids=[], vault_labels=[VaultLimited.NO_VAULT]) if is_wider else None
+
+
+def _remove_label(subject: str, value: str) -> Model | None:
+    vault_id, _, name = subject.partition(":")
+    label = None if value == GRANTED else VaultLabel.objects.filter(vault=vault_id, name=name).first()
+    return label.vault if label and label.delete() else None
+
+
 def _expire_enrolment_code(hash_prefix: str, _: str) -> Model | None:
     rows = EnrolmentCode.objects.filter(code_hash__startswith=hash_prefix, used_at=None)
     return _update(rows.filter(expires_at__gt=timezone.now()), expires_at=timezone.now())
@@ -91,6 +109,7 @@ def _register_flag(kind: str, field: str) -> None:
 
 
 APPLY |= {"member.role": _lower_role, "enrolment_code": _expire_enrolment_code}
+APPLY |= {"member.limit": _limit_to_nothing, "vault.label": _remove_label}
 APPLY |= {"node.owner": _remove_owner, "node.retired": _retire_node}
 APPLY["organisation.service_signer"] = _disable_service_signer
 register_key("api_key", ApiKey.objects.all(), "public_key", "organisation__name")
@@ -100,7 +119,7 @@ _register_flag("user.enabled", "is_active")
 _register_flag("user.site_administrator", "is_superuser")
 LIST["users"] = lambda: User.objects.filter(is_active=True).values("username", "email", "is_superuser")
 LIST["members"] = lambda: Member.objects.filter(user__is_active=True).values(
-    "user__username", "organisation__name", "role"
+    "user__username", "organisation__name", "role", "vault_ids", "vault_labels"
 )
 LIST["nodes"] = lambda: Node.objects.filter(retired_at=None).values("pk", "name", "owner__user__username")
 LIST["enrolment_codes"] = lambda: EnrolmentCode.objects.filter(

@@ -19,6 +19,7 @@ from vaults.services.group_changes import (
     supersede_main,
 )
 from vaults.services.groups import HolderChoice, count_group, create_group, restore_group
+from vaults.services.limits import limit_member, set_labels
 from vaults.services.nodes import (
     assign_node_owner,
     create_enrolment_code,
@@ -78,6 +79,7 @@ __all__ = [
     "create_vault",
     "enrol_node",
     "generate_api_key",
+    "limit_member",
     "lock_vault",
     "lock_vault_shared",
     "lock_vault_shared_sql",
@@ -96,6 +98,7 @@ __all__ = [
     "set_email",
     "set_enabled",
     "set_first_policy",
+    "set_labels",
     "set_response_key",
     "set_service_signer",
     "set_site_administrator",

@@ -12,11 +12,12 @@ from nacl.bindings import crypto_core_ed25519_is_valid_point
 from nacl.signing import SigningKey
 
 from foundation.app_settings import app_settings
+from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
 from vaults.revocations import changes
-from vaults.scopes import ALL_SCOPES
+from vaults.scopes import KNOWN_SCOPES
 from vaults.text_validation import validate_name
 
 _MAX_VALID_IPS = 100
@@ -41,6 +42,8 @@ def generate_api_key(
     curve: str = KeyCurve.ED25519,
     valid_ips: Sequence[str] = (),
     expires_at: datetime | None = None,
+    vault_ids: Sequence[str] = (),
+    vault_labels: Sequence[str] = (),
 ) -> GeneratedKey:
     """Generate a key pair and register its public key, for clients that do not generate their own."""
     if curve == KeyCurve.SECP256K1:
@@ -60,6 +63,8 @@ def generate_api_key(
         member=member,
         valid_ips=valid_ips,
         expires_at=expires_at,
+        vault_ids=vault_ids,
+        vault_labels=vault_labels,
     )
     return GeneratedKey(api_key, secret.hex())
 
@@ -74,6 +79,8 @@ def register_api_key(
     member: Member | None = None,
     valid_ips: Sequence[str] = (),
     expires_at: datetime | None = None,
+    vault_ids: Sequence[str] = (),
+    vault_labels: Sequence[str] = (),
 ) -> ApiKey:
     """Register a public key as an API key: 64 hex digits for Ed25519, or 66 for compressed SECP256K1.
 
@@ -83,31 +90,33 @@ def register_api_key(
     """
     name = validate_name(name, field="name", max_length=30)
     curve, key = _parse_public_key(public_key)
-    if unknown := sorted(set(scopes) - set(ALL_SCOPES)):
+    if unknown := sorted(set(scopes) - set(KNOWN_SCOPES)):
         raise invalid(
-            "scopes", f"contains unknown scopes: {', '.join(unknown)}; choose from {', '.join(ALL_SCOPES)}"
+            "scopes", f"contains unknown scopes: {', '.join(unknown)}; choose from {', '.join(KNOWN_SCOPES)}"
         )
     if member is not None and member.organisation_id != organisation.pk:
         raise invalid("member", "is not a member of the organisation")
     if expires_at is not None and expires_at <= timezone.now():
         raise invalid("expires_at", "must be in the future")
-    networks = _parse_networks(valid_ips)
+    api_key = ApiKey(
+        organisation=organisation,
+        member=member,
+        name=name,
+        curve=curve,
+        public_key=key,
+        scopes=sorted(set(scopes)),
+        valid_ips=_parse_networks(valid_ips),
+        expires_at=expires_at,
+    )
+    limits.set_limit(api_key, actor, organisation.pk, vault_ids, vault_labels)
     with transaction.atomic():
         try:
             with transaction.atomic():
-                api_key = ApiKey.objects.create(
-                    organisation=organisation,
-                    member=member,
-                    name=name,
-                    curve=curve,
-                    public_key=key,
-                    scopes=sorted(set(scopes)),
-                    valid_ips=networks,
-                    expires_at=expires_at,
-                )
+                api_key.save(force_insert=True)
         except IntegrityError:
             raise duplicate("public_key", "is already registered") from None
-        _record_audit_event(actor, "api_key.granted", api_key, {"public_key": key, "scopes": api_key.scopes})
+        detail = {"public_key": key, "scopes": api_key.scopes, **limits.describe(api_key)}
+        _record_audit_event(actor, "api_key.granted", api_key, detail)
     return api_key
 
 

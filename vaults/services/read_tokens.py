@@ -9,9 +9,10 @@ from hashlib import sha256
 from django.db import transaction
 from django.utils import timezone
 
+from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
-from vaults.models import Member, ReadToken, Vault
+from vaults.models import Member, ReadToken
 from vaults.revocations import changes
 from vaults.text_validation import validate_name
 
@@ -32,26 +33,27 @@ def hash_secret(secret: str) -> str:
 
 
 def create_read_token(
-    *, actor: Actor, member: Member, name: str, days: int = DEFAULT_DAYS, vaults: Collection[Vault] = ()
+    *,
+    actor: Actor,
+    member: Member,
+    name: str,
+    days: int = DEFAULT_DAYS,
+    vault_ids: Collection[str] = (),
+    vault_labels: Collection[str] = (),
 ) -> GeneratedToken:
-    """Create a member's token, which reads only `vaults` if any are given. Raises ServiceError 2006, 2029."""
+    """Create a member's token, which can be limited to vaults. Raises ServiceError 2006, 2029."""
     name = validate_name(name, field="name", max_length=30)
     if not 1 <= days <= MAX_DAYS:
         raise invalid("days", f"must be from 1 to {MAX_DAYS}")
     if not member.user.is_active:
         raise invalid("member", "is disabled")
-    if any(vault.organisation_id != member.organisation_id for vault in vaults):
-        raise invalid("vaults", "must belong to the member's organisation")
     secret = f"quorate_read_{secrets.token_hex(32)}"
+    expires_at = timezone.now() + timedelta(days=days)
+    token = ReadToken(member=member, name=name, secret_hash=hash_secret(secret), expires_at=expires_at)
+    limits.set_limit(token, actor, member.organisation_id, vault_ids, vault_labels)
+    detail = {"name": name, "member": str(member.pk), "vault_ids": [], "days": days, **limits.describe(token)}
     with transaction.atomic():
-        token = ReadToken.objects.create(
-            member=member,
-            name=name,
-            secret_hash=hash_secret(secret),
-            vault_ids=sorted({str(vault.pk) for vault in vaults}),
-            expires_at=timezone.now() + timedelta(days=days),
-        )
-        detail = {"name": name, "member": str(member.pk), "vault_ids": token.vault_ids, "days": days}
+        token.save(force_insert=True)
         actor.record_audit_event(
             "read_token.created", f"read_token:{token.pk}", detail, member.organisation_id
         )

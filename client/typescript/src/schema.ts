@@ -114,6 +114,10 @@ export type ApiKey = {
   /** Unix milliseconds */
   updated_timestamp: number;
   valid_ips: Array<string>;
+  /** If this and `vault_labels` are empty, all vaults are covered */
+  vault_ids: Array<string>;
+  /** Each vault with one of these labels is covered too */
+  vault_labels: Array<string>;
 };
 
 export type ApprovalSummary = {
@@ -1586,6 +1590,8 @@ export type NewWebhookEndpoint = {
     | "wallets.transaction.*">;
   description?: string | null;
   headers?: Record<string, string> | null;
+  vault_ids?: Array<string> | null;
+  vault_labels?: Array<string> | null;
 };
 
 /** A node's report that it refuses ECDSA signing with another holder, until the group has new shares. */
@@ -2854,6 +2860,14 @@ export type VaultHistory = {
   proved: boolean;
 };
 
+export type VaultLabels = {
+  labels: Array<string>;
+};
+
+export type VaultLabelsChange = {
+  labels: Array<string>;
+};
+
 export type VaultName = {
   name: string;
 };
@@ -2876,6 +2890,7 @@ export type VaultStatus = {
   health: VaultHealth;
   /** Absent in webhook events */
   history?: VaultHistory;
+  labels: Array<string>;
   name: string;
   project_id: string | null;
   /** Whether transfers wait for the nodes after a restore of the database */
@@ -3085,6 +3100,10 @@ export type WebhookEndpoint = {
   /** Unix milliseconds */
   updated_timestamp: number;
   url: string;
+  /** If this and `vault_labels` are empty, all vaults are covered */
+  vault_ids: Array<string>;
+  /** Each vault with one of these labels is covered too */
+  vault_labels: Array<string>;
 };
 
 export type WebhookEndpointChange = {
@@ -3171,6 +3190,8 @@ export type WebhookEndpointChange = {
   url?: string | null;
   description?: string | null;
   headers?: Record<string, string> | null;
+  vault_ids?: Array<string> | null;
+  vault_labels?: Array<string> | null;
 };
 
 export type WebhookEvent = {

@@ -4,6 +4,7 @@ from django.conf import settings
 from django.contrib.auth.models import User
 
 from quorate.accounts.errors import AccountError
+from vaults import limits
 from vaults.models import Member, Role
 
 # Prefetch these relations to describe many users.
@@ -22,10 +23,14 @@ def list_methods(user: User) -> list[str]:
 
 
 def is_last_administrator(member: Member) -> bool:
-    """Return whether the member is an administrator, and no other one of the organisation can log in."""
+    """Return whether the member is an unlimited administrator, and no other one can log in."""
     active = Member.objects.filter(organisation=member.organisation_id, role=Role.ADMIN, user__is_active=True)
-    others = active.exclude(pk=member.pk).select_related("user")
-    return member.role == Role.ADMIN and not any(list_methods(each.user) for each in others)
+    others = active.filter(limits.UNLIMITED).exclude(pk=member.pk).select_related("user")
+    return (
+        member.role == Role.ADMIN
+        and not member.is_limited
+        and not any(list_methods(each.user) for each in others)
+    )
 
 
 def check_one_remains(user_id: int) -> None:

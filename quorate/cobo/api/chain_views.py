@@ -34,7 +34,7 @@ class TokenListView(ApiView):
         assets = (
             x
             for each in _list_offered(request, chain_ids + names)
-            for x in each.list_tokens(request.organisation)
+            for x in each.list_tokens(request.organisation.vaults.filter(request.in_vaults("pk")))
         )
         tokens: dict[str, CoboToken] = {
             # Two vaults may give one symbol to different contracts, and then both are listed.

@@ -63,6 +63,8 @@ class _CreationView(_OrderView):
 
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
         body = parse_order(self.type, request.body().fields())
+        if request.vault_ids is not None:
+            selectors.get_wallet(request.organisation, body.source.wallet_id, request.vault_ids)
         order = orders.build_order(request.credential.api_key, self.type, body)
         self._release = partial(restore.release, order, body.description, request.credential.signed_request)
         if earlier := orders.find_earlier(order):
@@ -101,7 +103,7 @@ class MessageSignView(_CreationView):
 
 class ReplacementView(_OrderView):
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
-        entry = selectors.get_entry(request.organisation, ids["transaction_id"])
+        entry = selectors.get_entry(request.organisation, ids["transaction_id"], request.vault_ids)
         body = orders.parse_replacement(entry, request.body().fields())
         order = orders.build_order(request.credential.api_key, f"{self.action} {entry.pk}", body)
         if earlier := orders.find_earlier(order):
@@ -117,7 +119,7 @@ class ReplacementView(_OrderView):
 class CancelView(ApiView):
     @ApiOperation("transaction.manage", "Cancel a transaction before it is signed", TAG, uses_provider=True)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
-        entry = selectors.get_entry(request.organisation, ids["transaction_id"])
+        entry = selectors.get_entry(request.organisation, ids["transaction_id"], request.vault_ids)
         with translate_errors(request.organisation.pk, "cancel"):
             ClientFields(request.optional_body().fields(), "").end()
             orders.cancel(request.actor, entry)
@@ -129,10 +131,10 @@ class EstimateView(PreparingApiView[CoboFeeEstimate]):
         fields = request.body().fields()
         if is_bitcoin_order(fields):
             body = estimates.CoboBitcoinEstimate.from_json(fields)
-            return estimates.estimate_bitcoin_fee(request.organisation, body)
+            return estimates.estimate_bitcoin_fee(request.organisation, body, request.vault_ids)
         is_call = fields.get("request_type") == "ContractCall"
         record = estimates.CoboCallEstimate if is_call else estimates.CoboTransferEstimate
-        return estimates.estimate_fee(request.organisation, record.from_json(fields))
+        return estimates.estimate_fee(request.organisation, record.from_json(fields), request.vault_ids)
 
     @_operation("transaction.estimate_fee", "Estimate the fee of a transaction", body=_ESTIMATES)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboFeeEstimate:

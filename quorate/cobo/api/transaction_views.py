@@ -48,7 +48,7 @@ class TransactionListView(ApiView):
 
 
 def _filter_entries(request: ApiRequest) -> QuerySet[Entry]:
-    rows = selectors.select_entries(request.organisation)
+    rows = selectors.select_entries(request.organisation, request.vault_ids)
     for column, values in (
         *((column, query.parse_ids(request, name)) for name, column in _ENTRY_IDS.items()),
         ("type", query.parse_list(request, "types", TYPES)),
@@ -76,7 +76,9 @@ def _filter_entries(request: ApiRequest) -> QuerySet[Entry]:
 class TransactionDetailView(ApiView):
     @ApiOperation("transaction.read", "Get a transaction", TAG)
     def handle_get(self, request: ApiRequest, **ids: str) -> CoboTransaction:
-        return serialize_entry(selectors.get_entry(request.organisation, ids["transaction_id"]))
+        return serialize_entry(
+            selectors.get_entry(request.organisation, ids["transaction_id"], request.vault_ids)
+        )
 
 
 class CallbackMessageListView(ApiView):
@@ -84,7 +86,9 @@ class CallbackMessageListView(ApiView):
         "callback.read", "List finished callbacks", TAG, query.filters(*_MESSAGE_IDS, "request_ids", "status")
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> Page[CoboCallbackMessage]:
-        rows = Order.objects.filter(organisation=request.organisation).select_related("entry__transfer")
+        rows = Order.objects.filter(
+            request.in_vaults("entry__wallet__vault"), organisation=request.organisation
+        ).select_related("entry__transfer")
         for column, values in (
             *((column, query.parse_ids(request, name)) for name, column in _MESSAGE_IDS.items()),
             ("request_id", query.parse_list(request, "request_ids")),

@@ -10,9 +10,9 @@ from tss.api.record_schemas import describe
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import ApiOperation
 from vaults.api.pagination import CREATION_ORDER, paginate
+from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, not_found
 from vaults.responses import Page
-from vaults.selectors import get_vault
 
 TAG = "Cobo wallets"
 
@@ -21,7 +21,7 @@ class WalletListView(ApiView):
     @ApiOperation("wallet.read", "List wallets", TAG, (*query.KIND, *query.filters("vault_id")))
     def handle_get(self, request: ApiRequest, **ids: str) -> Page[CoboWallet]:
         query.check_kind(request)
-        rows = selectors.select_wallets(request.organisation)
+        rows = selectors.select_wallets(request.organisation, request.vault_ids)
         if vault_ids := query.parse_ids(request, "vault_id"):
             rows = rows.filter(vault__in=vault_ids)
         return paginate(rows, request, total=rows.count(), shape=_serialize_wallet)
@@ -32,20 +32,22 @@ class WalletListView(ApiView):
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboWallet:
         with as_api_errors():
             body = CoboNewWallet.from_json(request.body().fields())
-        vault = get_vault(organisation=request.organisation, vault_id=body.vault_id)
+        vault = require_vault(request, body.vault_id)
         return _serialize_wallet(wallets.create_wallet(actor=request.actor, vault=vault, name=body.name))
 
 
 class WalletDetailView(ApiView):
     @ApiOperation("wallet.read", "Get a wallet", TAG)
     def handle_get(self, request: ApiRequest, **ids: str) -> CoboWallet:
-        return _serialize_wallet(selectors.get_wallet(request.organisation, ids["wallet_id"]))
+        return _serialize_wallet(
+            selectors.get_wallet(request.organisation, ids["wallet_id"], request.vault_ids)
+        )
 
 
 class AddressListView(ApiView):
     @ApiOperation("wallet.read", "List a wallet's addresses", TAG, query.filters("chain_ids", "addresses"))
     def handle_get(self, request: ApiRequest, **ids: str) -> Page[CoboAddress]:
-        wallet = selectors.get_wallet(request.organisation, ids["wallet_id"])
+        wallet = selectors.get_wallet(request.organisation, ids["wallet_id"], request.vault_ids)
         chains, addresses = query.parse_chains(request), query.parse_list(request, "addresses")
         default, *others = adapters = list_adapters()
         owners = {x: next((each for each in others if each.claims_address(x)), default) for x in addresses}
@@ -72,7 +74,7 @@ class AddressListView(ApiView):
         uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> list[CoboAddress]:
-        wallet = selectors.get_wallet(request.organisation, ids["wallet_id"])
+        wallet = selectors.get_wallet(request.organisation, ids["wallet_id"], request.vault_ids)
         with as_api_errors():
             body = CoboNewAddresses.from_json(request.body().fields())
         create = choose_adapter(body.chain_id).create_address
@@ -82,7 +84,7 @@ class AddressListView(ApiView):
 class BalanceListView(ApiView):
     @ApiOperation("wallet.read", "List token balances", TAG, query.filters("token_ids"), uses_provider=True)
     def handle_get(self, request: ApiRequest, **ids: str) -> Page[CoboTokenBalance]:
-        wallet = selectors.get_wallet(request.organisation, ids["wallet_id"])
+        wallet = selectors.get_wallet(request.organisation, ids["wallet_id"], request.vault_ids)
         address, named = ids.get("address", ""), query.parse_list(request, "token_ids")
         found = [each.load_balances(wallet, address, named) for each in list_adapters()]
         if all(each is None for each in found):

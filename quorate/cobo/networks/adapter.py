@@ -5,14 +5,14 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Model, Q
+from django.db.models import Model, Q, QuerySet
 from django.utils.module_loading import import_string
 
 from quorate.cobo.models import Entry, Wallet
 from quorate.cobo.responses import CoboAddress, CoboChain, CoboTokenBalance
 from quorate.networks.reader import AnyReader, Rows, list_readers
 from vaults.actors import Actor
-from vaults.models import Organisation
+from vaults.models import Vault
 from wire.policy.address_book import NamedToken
 
 
@@ -39,7 +39,7 @@ class CoboAdapter(ABC):
     def list_chains(self) -> Iterable[CoboChain]: ...
 
     @abstractmethod
-    def list_tokens(self, organisation: Organisation) -> Iterable[tuple[str, str, NamedToken]]:
+    def list_tokens(self, vaults: QuerySet[Vault]) -> Iterable[tuple[str, str, NamedToken]]:
         """Return the id, the chain and the asset of everything that the wallets can hold."""
 
     def claims_address(self, address: str) -> bool:

@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from chains.address_validation import bitcoin_script
 from chains.bitcoin import transfers
@@ -34,7 +34,7 @@ from quorate.cobo.responses import CoboAddress, CoboChain, CoboTokenBalance
 from quorate.networks.reader import Rows
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
-from vaults.models import Organisation
+from vaults.models import Vault
 from wire.policy.address_book import NamedToken
 from wire.signing.cobo_ids import BITCOIN_NAMES
 
@@ -56,7 +56,7 @@ class BitcoinCoboAdapter(CoboAdapter):
                 chain_id=name, symbol=NETWORK_NAMES[each], caip2_chain_id=caip2, require_memo=False
             )
 
-    def list_tokens(self, organisation: Organisation) -> list[tuple[str, str, NamedToken]]:
+    def list_tokens(self, vaults: QuerySet[Vault]) -> list[tuple[str, str, NamedToken]]:
         return [(BITCOIN_NAMES[each], BITCOIN_NAMES[each], get_coin(each)) for each in configured_networks()]
 
     def claims_address(self, address: str) -> bool:

@@ -29,7 +29,7 @@ from quorate.payments.models import Attempt, Transfer, WatchedAddress
 from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
-from vaults.models import Organisation, Vault
+from vaults.models import Vault
 from wire.codec.fields import WireError
 from wire.policy.address_book import NamedToken
 from wire.signing.cobo_ids import chain_name, find_chain, token_name
@@ -53,8 +53,8 @@ class EvmCoboAdapter(CoboAdapter):
                 chain_id=name, symbol=symbol, caip2_chain_id=f"eip155:{chain_id}", require_memo=False
             )
 
-    def list_tokens(self, organisation: Organisation) -> Iterator[tuple[str, str, NamedToken]]:
-        for vault in organisation.vaults.filter(type=wallets.SUBTYPE):
+    def list_tokens(self, vaults: QuerySet[Vault]) -> Iterator[tuple[str, str, NamedToken]]:
+        for vault in vaults.filter(type=wallets.SUBTYPE):
             yield from ((name, chain_name(chain_id), asset) for name, chain_id, asset in _list_assets(vault))
 
     def is_valid_address(self, chain: str, address: str) -> bool:

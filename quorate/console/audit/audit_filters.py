@@ -17,6 +17,7 @@ from foundation.audit.sequencer import current_rows
 from foundation.events.models import WebhookEndpoint
 from quorate.console.audit.audit_events import name_endpoint
 from quorate.console.audit.audit_sentences import ENDPOINT_SWITCHED, LAST_APPROVAL, RETRY, SENTENCES
+from quorate.console.forms.base import MemberContext
 from quorate.console.forms.date_range import DateRangeForm, TimeZoneField, in_period
 from quorate.console.organisation.member_fields import name_choices
 from quorate.console.requests import shown_words
@@ -25,6 +26,7 @@ from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment
 from tss.models import Ceremony, TssRequest
 from tss.reports.labels import label_for, request_title
+from vaults import limits
 from vaults.models import ApiKey, Group, Member, Node, Organisation, ReadToken, Vault
 from vaults.selectors import parse_id
 
@@ -66,12 +68,12 @@ class AuditFilterForm(DateRangeForm):
     )
     field_order = ("text", "person", "vault")
 
-    def __init__(self, query: QueryDict, organisation: Organisation) -> None:
+    def __init__(self, query: QueryDict, ctx: MemberContext) -> None:
         super().__init__(query)
-        self._organisation = organisation
+        self._organisation, self._visible = ctx.organisation, limits.find_visible(ctx.member)
         fields: dict[str, Any] = self.fields
-        name_choices(fields["person"], organisation.members.all())
-        fields["vault"].queryset = organisation.vaults.order_by("name")
+        name_choices(fields["person"], ctx.organisation.members.all())
+        fields["vault"].queryset = ctx.vaults.order_by("name")
 
     def matching_rows(self) -> QuerySet[AuditRow]:
         """Return the organisation's audit rows that match the filters, or none if a filter is invalid."""
@@ -89,7 +91,8 @@ class AuditFilterForm(DateRangeForm):
         rows = self._select_by_index().order_by(f"-{column}", "-sequence")
         if before is not None and (start := AuditRow.objects.filter(sequence=before).first()):
             rows = rows.filter(_beyond(start, column, "lt"))
-        end = next(iter(rows[_MAX_EXAMINED:][:1]), None) if values["text"] or values["vault"] else None
+        is_scanned = values["text"] or values["vault"] or self._visible is not None
+        end = next(iter(rows[_MAX_EXAMINED:][:1]), None) if is_scanned else None
         if end:
             rows = rows.filter(_beyond(end, column, "gte"))
         found = list(self._filter_without_index(rows)[: size + 1])
@@ -107,7 +110,8 @@ class AuditFilterForm(DateRangeForm):
             of_ceremony=_subject_id("ceremony:"),
             of_transfer=Cast(Replace(_subject_id("transfer:"), Value("-")), UUIDField()),
         ).filter(*(_mentions(word, self._organisation, titles) for word in words))
-        return rows.filter(_concerns_vaults([values["vault"].pk])) if values["vault"] else rows
+        vault_ids = [values["vault"].pk] if values["vault"] else self._visible
+        return rows if vault_ids is None else rows.filter(_concerns_vaults(list(vault_ids)))
 
     def _select_by_index(self) -> QuerySet[AuditRow]:
         rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data

@@ -24,7 +24,7 @@ from quorate.console.exports.csv_writer import (
 )
 from quorate.console.forms.base import MemberContext, form_view, require_member
 from quorate.console.forms.date_range import zone_of_period
-from vaults.models import Organisation, Role
+from vaults.models import Organisation
 
 _PAGE_SIZE = 100
 # Spreadsheets refer to columns by position, so new columns go at the end.
@@ -47,8 +47,8 @@ _MAX_VERIFIED_ROWS = 200_000
 @form_view
 def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Show a page of the newest rows, or of those before the sequence `before`. A POST verifies the log."""
-    ctx = require_member(request, organisation_id, "api_key.read")
-    return _render_log(ctx, AuditFilterForm(request.GET, ctx.organisation))
+    ctx = require_member(request, organisation_id, "api_key.read", filters_vaults=True)
+    return _render_log(ctx, AuditFilterForm(request.GET, ctx))
 
 
 def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
@@ -62,7 +62,7 @@ def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
         "audit_log",
         status=400 if filters.errors else 200,
         title="Audit log",
-        events=describe_events(rows, for_administrator=ctx.member.role == Role.ADMIN),
+        events=describe_events(rows, for_administrator=ctx.organisation.pk in ctx.viewer.administers),
         next=last,
         filters=filters,
         query=urlencode(chosen),
@@ -75,8 +75,8 @@ def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
 @form_view
 def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Export the organisation's rows that match the filters, as CSV or as JSON lines with their hashes."""
-    ctx = require_member(request, organisation_id, "api_key.read")
-    filters = AuditExportForm(request.GET, ctx.organisation)
+    ctx = require_member(request, organisation_id, "api_key.read", filters_vaults=True)
+    filters = AuditExportForm(request.GET, ctx)
     if not filters.is_valid():
         return _render_log(ctx, filters)
     rows = read_by_id(filters.matching_rows())

@@ -41,6 +41,8 @@ _ORGANISATIONS = {
     "member.added": "{actor} added {subject} with the role {role}",
     "member.invited": "{actor} invited {subject}",
     "member.invitation_revoked": "{actor} revoked the invitation of {subject}",
+    "member.limited": "{actor} limited {subject} to some vaults",
+    "member.limit_lifted": "{actor} gave {subject} access to all vaults",
     "member.role_changed": "{actor} changed the role of {subject} from {from} to {to}",
     "project.created": "{actor} created {subject}",
     "project.updated": "{actor} renamed {subject} to “{name}”",
@@ -75,6 +77,7 @@ _NODES = {
 _VAULTS = {
     "vault.key_planned": "{actor} chose the holders of {subject}, with the threshold {threshold}",
     "vault.key_plan_cancelled": "{actor} cancelled the set-up of {subject}",
+    "vault.labels_set": "{actor} changed the labels of {subject}",
     "vault.created": "{actor} created {subject}",
     "vault.updated": "{actor} renamed {subject} from “{from}” to “{to}”",
     "vault.archived": "{actor} archived {subject}",

@@ -23,7 +23,7 @@ def deposit_page(request: HttpRequest, viewer: Viewer, deposit_id: str) -> Templ
         "transfer": transfer,
         "not_creditable": reason,
         "status": row.status,
-        "may_settle": deposit.organisation_id in viewer.administers,
+        "may_settle": viewer.may_administer(deposit),
         "payment": row.payments[0],
         "description": reader.describe_deposit(deposit),
     }

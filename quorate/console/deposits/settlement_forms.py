@@ -49,7 +49,10 @@ class AdjustmentForm(forms.Form):
 @form_view
 def settle(request: HttpRequest, deposit_id: str) -> HttpResponse:
     deposit = get_or_404(Deposit.objects.select_related("address"), deposit_id, "deposit")
-    ctx, page = require_member(request, deposit.organisation_id), reverse("admin:deposit", args=[deposit.pk])
+    ctx, page = (
+        require_member(request, deposit.organisation_id, vault_id=deposit.vault_id),
+        reverse("admin:deposit", args=[deposit.pk]),
+    )
     form = DepositSettlementForm(ctx.post_data, initial={"version": deposit.version})
     if form.is_valid() and check_recent_login(request, form):
         arrived = form.cleaned_data.pop("outcome") == "confirm"

@@ -49,7 +49,7 @@ def list_sections(viewer: Viewer, vault: Vault, query: QueryDict) -> Iterator[di
                 "rows": each.rows[:PAGE_SIZE],
                 "older": older.urlencode() if each.rows[PAGE_SIZE:] else "",
                 "held": [describe_deposit(deposit) for deposit in each.held[:PAGE_SIZE]],
-                "may_adjust": vault.organisation_id in viewer.administers,
+                "may_adjust": viewer.may_administer(vault),
                 "acts": list(_list_actions(viewer, vault, each, withheld)),
             }
 
@@ -65,9 +65,9 @@ def _parse_filters(query: QueryDict, withheld: bool, network: str) -> AddressSea
 def _list_actions(
     viewer: Viewer, vault: Vault, addresses: AddressList, withheld: bool
 ) -> Iterator[ActionLink]:
-    may_act, is_stopped = vault.organisation_id in viewer.works_in, bool(addresses.problem)
+    may_act, is_stopped = viewer.may_work_on(vault), bool(addresses.problem)
     is_admin, query = (
-        vault.organisation_id in viewer.administers,
+        viewer.may_administer(vault),
         addresses.network and f"?network={addresses.network}",
     )
     for label, name, is_offered, quiet in (

@@ -45,7 +45,7 @@ def find_time_zone(request: HttpRequest) -> tzinfo:
 
 def _find_subject_zone(request: HttpRequest, viewer: Viewer) -> frozenset[str]:
     """Return the zone of the row that the URL names, or no zone if the viewer sees no such row."""
-    visible = viewer.filter_visible(Organisation.objects.all(), "pk").values_list("time_zone", flat=True)
+    visible = viewer.time_zones
     # The view refuses a malformed id, and some tables of the admin belong to no organisation.
     with suppress(Resolver404, ValidationError, ValueError, FieldError):
         match: Any = resolve(request.path_info)

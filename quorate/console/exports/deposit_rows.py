@@ -37,7 +37,7 @@ def list_streams(
     organisation: Organisation, filters: Mapping[str, Any]
 ) -> Iterator[Iterator[dict[str, Any]]]:
     """Yield the rows of each kind that match an `ExportForm`. Each kind is sorted with the newest first."""
-    in_vault = Q(vault=filters["vault"]) if filters["vault"] else Q()
+    in_vault = filters["in_vaults"]
     owner = in_vault or Q(vault__organisation=organisation)
     today = timezone.localdate(timezone=load_time_zone(filters["time_zone"]))
     for reader in list_readers():

@@ -3,11 +3,13 @@
 from typing import Any
 
 from django import forms
+from django.db.models import Q
 from django.http import HttpRequest, HttpResponse, QueryDict
 
 from quorate.console.forms.base import MemberContext, form_view, require_member
 from quorate.console.forms.date_range import StrictDateRangeForm, TimeZoneField
-from vaults.models import Organisation, Vault
+from vaults import limits
+from vaults.models import Vault
 
 EXPORT_SCOPE = "mpc_key_group.read"
 
@@ -21,16 +23,22 @@ class ExportForm(StrictDateRangeForm):
     )
     field_order = ("vault",)
 
-    def __init__(self, query: QueryDict, organisation: Organisation) -> None:
+    def __init__(self, query: QueryDict, ctx: MemberContext) -> None:
         super().__init__(query)
+        self._visible = limits.in_vaults(limits.find_visible(ctx.member))
         field: Any = self.fields["vault"]
-        field.queryset = Vault.objects.filter(organisation=organisation).order_by("name")
+        field.queryset = ctx.vaults.order_by("name")
+
+    def clean(self) -> dict[str, Any]:
+        """Add `in_vaults`, the condition for the rows of the chosen vault, or of all that the user sees."""
+        values = super().clean() or self.cleaned_data
+        return values | {"in_vaults": Q(vault=values["vault"]) if values.get("vault") else self._visible}
 
 
 @form_view
 def choose_export(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = require_member(request, organisation_id, EXPORT_SCOPE)
-    return render_export_form(ctx, ExportForm(request.GET, ctx.organisation))
+    ctx = require_member(request, organisation_id, EXPORT_SCOPE, filters_vaults=True)
+    return render_export_form(ctx, ExportForm(request.GET, ctx))
 
 
 def render_export_form(ctx: MemberContext, form: ExportForm) -> HttpResponse:

@@ -85,8 +85,8 @@ class _Outcome:
 @form_view
 def export_payments(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Return a CSV file with one row for each payment and each deposit that matches, newest first."""
-    ctx = require_member(request, organisation_id, EXPORT_SCOPE)
-    form = ExportForm(request.GET, ctx.organisation)
+    ctx = require_member(request, organisation_id, EXPORT_SCOPE, filters_vaults=True)
+    form = ExportForm(request.GET, ctx)
     if not form.is_valid():
         return render_export_form(ctx, form)
     merged = heapq.merge(
@@ -111,7 +111,7 @@ def _mark_internal(rows: Iterator[dict[str, Any]]) -> Iterator[dict[str, Any]]:
 
 
 def _payment_rows(organisation: Organisation, filters: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    owner = Q(vault=filters["vault"]) if filters["vault"] else Q(organisation=organisation)
+    owner = filters["in_vaults"] or Q(organisation=organisation)
     rows = (
         TssRequest.objects.filter(owner, type=RequestType.SIGN)
         .select_related("vault", "requester_member")

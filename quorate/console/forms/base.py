@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import wraps
 from typing import Any
 from urllib.parse import urlencode
+from uuid import UUID
 
 from django import forms
 from django.contrib import admin
@@ -30,10 +31,11 @@ from tss.builders import RequestParams
 from tss.models import TssRequest
 from tss.reports.labels import as_sentence, humanize_sentence
 from tss.services import create_request
+from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Member, Organisation, Role, Vault
-from vaults.scopes import role_allows
+from vaults.scopes import READ_SCOPES, role_allows
 from vaults.selectors import parse_id
 
 View = Callable[..., HttpResponse]
@@ -57,6 +59,11 @@ class MemberContext:
     @property
     def actor(self) -> Actor:
         return Actor.of_member(self.member)
+
+    @property
+    def vaults(self) -> QuerySet[Vault]:
+        """Select the organisation's vaults that the member sees."""
+        return self.organisation.vaults.filter(limits.in_vaults(limits.find_visible(self.member), "pk"))
 
     def has_scope(self, scope: str) -> bool:
         """Return whether the member's role allows the API scope."""
@@ -124,18 +131,33 @@ class MemberContext:
             }
 
 
-def require_member(request: HttpRequest, organisation_id: Any, scope: str = "") -> MemberContext:
+def require_member(
+    request: HttpRequest,
+    organisation_id: Any,
+    scope: str = "",
+    *,
+    vault_id: UUID | None = None,
+    filters_vaults: bool = False,
+) -> MemberContext:
     """Check that the user is a member of the organisation with the given permission, and return the context.
 
     `scope` is the scope of the equivalent API endpoint, or "" to allow only administrators. Raises Http404 if
     the user cannot see the organisation, or PermissionDenied if their role is insufficient.
+
+    A member who is limited to vaults is refused, unless the page names its `vault_id`, or says with
+    `filters_vaults` that it applies the limit itself.
     """
     viewer = get_viewer(request)
     members = Member.objects.select_related("organisation", "user")
     member = members.filter(organisation=organisation_id, user=request.user.pk).first()
     if viewer is None or (member is None and not viewer.is_superuser):
         raise Http404("organisation")
+    if member and vault_id and not limits.sees(member, vault_id):
+        raise Http404("item")
     if member is None or not (role_allows(member.role, scope) if scope else member.role == Role.ADMIN):
+        raise PermissionDenied
+    is_read = vault_id is not None and scope in READ_SCOPES
+    if not (filters_vaults or is_read or limits.includes(limits.find_managed(member), vault_id)):
         raise PermissionDenied
     return MemberContext(request, viewer, member)
 

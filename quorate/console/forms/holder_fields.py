@@ -13,7 +13,7 @@ from quorate.console.actions import ActionLink
 from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
 from tss.selectors import list_replaced_nodes
-from vaults.models import Group, Node, NodeKind, Organisation, Role, Vault
+from vaults.models import Group, Node, NodeKind, Organisation, Vault
 from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
 from vaults.selectors import usable_nodes
@@ -45,7 +45,7 @@ class NodeOffer:
 
     def enrol_advice(self, reason: str) -> Obstacle:
         """Return `reason` with a link that enrols a node and leads back here, or with whom to ask."""
-        if self.ctx.member.role != Role.ADMIN:
+        if self.ctx.organisation.pk not in self.ctx.viewer.administers:
             return Obstacle(f"{reason} Ask an administrator to enrol a new node.")
         url = reverse("desk:new_node", args=[self.ctx.organisation.id])
         query = urlencode({"next": self.ctx.request.get_full_path()})

@@ -67,7 +67,7 @@ def _network_step(network: str = "") -> OnboardingStep:
 
 
 def _plan_checklist(viewer: Viewer, plan: KeyPlan) -> Checklist:
-    is_administrator = plan.vault.organisation_id in viewer.administers
+    is_administrator = viewer.may_administer(plan.vault)
     holders = key_plans.find_holder_nodes(plan)
     nodes = [node for node in holders.values() if node]
     steps = [_joined_step(member, node) for member, node in holders.items()]

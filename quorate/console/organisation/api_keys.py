@@ -17,10 +17,20 @@ from quorate.console.forms.base import (
     require_member,
 )
 from quorate.console.forms.date_range import end_of_day
+from quorate.console.organisation.limit_fields import add_limit_fields, name_limits
 from quorate.console.organisation.member_fields import label_members, name_choices
 from vaults import services
 from vaults.models import ApiKey, Member, ReadToken
-from vaults.scopes import ALL_SCOPES, READ_SCOPES, SWEEP_SCOPE, WALLET_SCOPES, has_scope
+from vaults.scopes import (
+    ALL_SCOPES,
+    CANCEL_SCOPE,
+    KEY_CHANGE_SCOPE,
+    PAY_SCOPE,
+    READ_SCOPES,
+    SWEEP_SCOPE,
+    WALLET_SCOPES,
+    has_scope,
+)
 from vaults.services.api_keys import find_response_key
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 from vaults.text_validation import split_commas
@@ -30,6 +40,8 @@ _SCOPES = {
     "wallets": WALLET_SCOPES,
     "sweeps": (*READ_SCOPES, SWEEP_SCOPE),
     "wallets_and_sweeps": (*WALLET_SCOPES, SWEEP_SCOPE),
+    "payments": (*READ_SCOPES, PAY_SCOPE, CANCEL_SCOPE),
+    "key_changes": (*READ_SCOPES, KEY_CHANGE_SCOPE, CANCEL_SCOPE),
     "all": ALL_SCOPES,
 }
 
@@ -41,11 +53,11 @@ def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
     keys = keys.order_by("revoked_at", "-created_at")
     writers = {key for key in keys if any(has_scope(key, x) for x in key.scopes if x not in READ_SCOPES)}
     rows = ReadToken.objects.filter(member__organisation=ctx.organisation).select_related("member__user")
-    tokens = [
-        (token, ctx.organisation.vaults.filter(pk__in=token.vault_ids).only("name", "organisation"))
-        for token in rows.order_by("-created_at")
-    ]
-    return ctx.render("api_keys", title="API keys", keys=keys, writers=writers, tokens=tokens)
+    tokens, named = (
+        name_limits(ctx.organisation, rows.order_by("-created_at")),
+        name_limits(ctx.organisation, keys),
+    )
+    return ctx.render("api_keys", title="API keys", keys=named, writers=writers, tokens=tokens)
 
 
 class NewApiKeyForm(forms.Form):
@@ -68,6 +80,8 @@ class NewApiKeyForm(forms.Form):
             ("wallets", "Read, and use Cobo's wallets and transactions"),
             ("sweeps", "Read, and start sweeps"),
             ("wallets_and_sweeps", "Read, use Cobo's wallets and transactions, and start sweeps"),
+            ("payments", "Read, and request or cancel payments and signatures"),
+            ("key_changes", "Read, and request or cancel changes of keys, holders and policies"),
             ("all", "Everything that the owner's role allows"),
         ),
         widget=forms.RadioSelect,
@@ -101,6 +115,7 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id)
     members = {str(member.pk): member for member in _select_owners(ctx)}
     form = NewApiKeyForm(ctx.post_data)
+    add_limit_fields(form, ctx)
     field: Any = form.fields["member"]
     field.choices = [("", "No member (service account)"), *label_members(members.values()).items()]
     if form.is_valid() and check_recent_login(request, form):
@@ -113,6 +128,8 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             "member": members.get(values["member"]),
             "valid_ips": split_commas(values["valid_ips"]),
             "expires_at": values["expires_at"] and end_of_day(values["expires_at"]),
+            "vault_ids": values["vault_ids"],
+            "vault_labels": values["vault_labels"],
         }
         with as_form_errors(form):
             if values["public_key"]:
@@ -179,12 +196,7 @@ class NewTokenForm(forms.Form):
             help_text="The token does not work while this member is disabled.",
         )
         name_choices(owner, _select_owners(ctx))
-        self.fields["vaults"] = forms.ModelMultipleChoiceField(
-            ctx.organisation.vaults.only("name", "organisation").order_by("name"),
-            required=False,
-            widget=forms.CheckboxSelectMultiple,
-            help_text="If you select none, the token reads all vaults, including future ones.",
-        )
+        add_limit_fields(self, ctx)
 
 
 @form_view

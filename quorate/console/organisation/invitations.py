@@ -139,7 +139,7 @@ def _issue_invitation(
 @form_view
 def add_own_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Give a member who was invited to add a signer node the link with which that node joins."""
-    ctx = require_member(request, organisation_id, "mpc_key_group.read")
+    ctx = require_member(request, organisation_id, "mpc_key_group.read", filters_vaults=True)
     form, title = forms.Form(ctx.post_data), "Add your signer node"
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):

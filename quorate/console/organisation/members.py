@@ -20,6 +20,7 @@ from quorate.console.forms.base import (
 from quorate.console.forms.edit_form import merge_edit
 from quorate.console.onboarding.user_checklist import node_steps
 from quorate.console.organisation.invitation_status import describe_invitation
+from quorate.console.organisation.limit_fields import add_limit_fields, name_limits
 from quorate.console.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
 from quorate.status.node_setup import load_progress
 from quorate.vault_setup.key_plans import select_planned_nodes
@@ -27,6 +28,8 @@ from vaults import services
 from vaults.errors import wrong_state
 from vaults.models import Member, Node, Organisation
 from vaults.selectors import retired_nodes
+
+_LIMIT = ("vault_ids", "vault_labels")
 
 
 @form_view
@@ -43,8 +46,14 @@ def member_list(request: HttpRequest, organisation_id: str) -> HttpResponse:
     members = Member.objects.filter(organisation=ctx.organisation).select_related("user", "invitation__code")
     members = members.prefetch_related(*(f"user__{x}" for x in ("memberships", *login_methods.RELATIONS)))
     rows = [
-        (member, describe_invitation(member), login_methods.list_methods(member.user), nodes[member.pk])
-        for member in members.order_by("name")
+        (
+            member,
+            vaults,
+            describe_invitation(member),
+            login_methods.list_methods(member.user),
+            nodes[member.pk],
+        )
+        for member, vaults in name_limits(ctx.organisation, members.order_by("name"))
     ]
     names = Counter(member.name.casefold() for member, *_ in rows)
     return ctx.render("members", title="Members", rows=rows, shared_names={x for x in names if names[x] > 1})
@@ -66,7 +75,8 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     """Edit a member's role, e-mail address and login permission, or create a recovery link for the member."""
     ctx, member = load_member(request, member_id)
     user, form = member.user, EditMemberForm(ctx.post_data, initial=_read_fields(member))
-    merge_edit(request, form)
+    add_limit_fields(form, ctx, member)
+    merge_edit(request, form, together=_LIMIT)
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form), transaction.atomic():
             _save_changes(ctx, member, form)
@@ -98,10 +108,13 @@ def _save_changes(ctx: MemberContext, member: Member, form: EditMemberForm) -> N
     recovery.lock_user(member.user_id)
     member = Member.objects.select_related("user").get(pk=member.pk)
     user, changes = member.user, {name: form.cleaned_data[name] for name in form.changed_data}
-    if "role" in changes or changes.get("enabled") is False:
+    limit = {name: form.cleaned_data[name] for name in _LIMIT} if changes.keys() & _LIMIT else {}
+    if "role" in changes or changes.get("enabled") is False or limit:
         _check_not_last_administrator(member)
     if "role" in changes:
         services.change_role(actor=ctx.actor, member=member, role=changes["role"])
+    if limit:
+        services.limit_member(actor=ctx.actor, member=member, **limit)
     if "email" in changes:
         services.set_email(actor=ctx.actor, user=require_exclusive_user(ctx, user), email=changes["email"])
     if "enabled" in changes:

@@ -54,7 +54,11 @@ def _allowed_links(member: Member) -> list[dict[str, str]]:
     allowed = [
         link
         for link in _LINKS
-        if (role_allows(member.role, link.scope) if link.scope else member.role == Role.ADMIN)
+        if (
+            role_allows(member.role, link.scope)
+            if link.scope
+            else member.role == Role.ADMIN and not member.is_limited
+        )
     ]
     urls = [reverse(f"desk:{link.page}", args=[member.organisation_id]) for link in allowed]
     return [

@@ -10,7 +10,7 @@ from django import forms
 from django.contrib import messages
 from django.core.paginator import Page, Paginator
 from django.db.models import Q, QuerySet
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.defaultfilters import pluralize
 from django.urls import reverse
 from django.utils import timezone
@@ -28,8 +28,10 @@ from quorate.console.forms.base import (
     require_member,
 )
 from quorate.console.forms.edit_form import merge_edit
+from quorate.console.organisation.limit_fields import add_limit_fields
 from quorate.console.organisation.webhook_forms import EndpointForm, ResendForm, RotateSecretForm
 from quorate.webhooks import representation, selectors, services, signing
+from vaults import limits
 from vaults.errors import ServiceError, wrong_state
 
 _PAGE_SIZE = 20
@@ -38,8 +40,10 @@ _UNDELIVERED = (DeliveryStatus.RETRYING, DeliveryStatus.FAILED)
 
 @form_view
 def webhooks(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = require_member(request, organisation_id, "webhook.read")
-    endpoints = selectors.endpoints(organisation=ctx.organisation).order_by("status", "-created_at")
+    ctx = require_member(request, organisation_id, "webhook.read", filters_vaults=True)
+    endpoints = selectors.endpoints(actor=ctx.actor, organisation=ctx.organisation).order_by(
+        "status", "-created_at"
+    )
     return ctx.render(
         "webhooks", title="Webhooks", endpoints=endpoints, may_edit=ctx.has_scope("webhook.edit")
     )
@@ -48,10 +52,11 @@ def webhooks(request: HttpRequest, organisation_id: str) -> HttpResponse:
 @sensitive_post_parameters()
 @form_view
 def new_webhook(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = require_member(request, organisation_id, "webhook.edit")
+    ctx = require_member(request, organisation_id, "webhook.edit", filters_vaults=True)
     save = partial(services.create_endpoint, organisation=ctx.organisation)
     back = reverse("desk:webhooks", args=[organisation_id])
-    return _edit(ctx, EndpointForm(ctx.post_data), save, title="New webhook", button="Add webhook", back=back)
+    add_limit_fields(form := EndpointForm(ctx.post_data), ctx)
+    return _edit(ctx, form, save, title="New webhook", button="Add webhook", back=back)
 
 
 @sensitive_post_parameters()
@@ -59,6 +64,7 @@ def new_webhook(request: HttpRequest, organisation_id: str) -> HttpResponse:
 def edit_webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
     form, save = EndpointForm(ctx.post_data, endpoint), partial(services.update_endpoint, endpoint=endpoint)
+    add_limit_fields(form, ctx, endpoint)
     merge_edit(request, form, together=[name for name in form.fields if name.startswith("header_")])
     back = reverse("desk:webhook", args=[endpoint.pk])
     return _edit(ctx, form, save, title="Edit webhook", button="Save", back=back, endpoint=endpoint)
@@ -236,4 +242,7 @@ def _load_endpoint(
 ) -> tuple[MemberContext, WebhookEndpoint]:
     """Return the context and the endpoint, after checking that the member's role allows `scope`."""
     endpoint = get_or_404(WebhookEndpoint.objects.all(), endpoint_id)
-    return require_member(request, endpoint.organisation_id, scope), endpoint
+    ctx = require_member(request, endpoint.organisation_id, scope, filters_vaults=True)
+    if not limits.is_within(endpoint, ctx.actor):
+        raise Http404("item")
+    return ctx, endpoint

@@ -19,6 +19,7 @@ from quorate.networks.amounts import shorten
 from quorate.networks.reader import list_readers, list_vault_readers
 from quorate.status import vault_health
 from tss.restore import first_keys
+from vaults import limits
 from vaults.models import Member, Organisation, Role, Vault
 
 # The page lists and charts this many vaults, because each vault's chart costs queries of its own.
@@ -27,7 +28,9 @@ _SHOWN = 5
 
 def _select_offering(request: HttpRequest) -> QuerySet[Organisation]:
     """Select the organisations that the user administers, and whose nodes offer a lost vault."""
-    own = Member.objects.filter(user=request.user.pk, role=Role.ADMIN).values("organisation")
+    own = Member.objects.filter(limits.UNLIMITED, user=request.user.pk, role=Role.ADMIN).values(
+        "organisation"
+    )
     offering = first_keys.select_offers().values("node__organisation")
     return Organisation.objects.filter(pk__in=own).filter(pk__in=offering).order_by("name")
 

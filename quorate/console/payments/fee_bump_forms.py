@@ -83,7 +83,7 @@ def prepare_replacement(transfer: BaseTransfer, **terms: Any) -> Callable[..., T
 def replace(request: HttpRequest, request_id: str) -> HttpResponse:
     """Create a Sign request that replaces a pending transaction with one that pays higher fees."""
     row = get_request_or_404(get_viewer(request), request_id)  # type: ignore[arg-type]
-    ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE)
+    ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE, vault_id=row.vault_id)
     transfer_ids = [each.transfer_id for each in list_attempts(row)]
     if len(transfer_ids) == 1:
         return HttpResponseRedirect(
@@ -150,4 +150,6 @@ def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
 
 def require_transfer(request: HttpRequest, transfer_id: str) -> tuple[MemberContext, BaseTransfer]:
     transfer = get_transfer_or_404(get_viewer(request), transfer_id)  # type: ignore[arg-type]
-    return require_member(request, transfer.organisation_id, CREATE_REQUEST_SCOPE), transfer
+    return require_member(
+        request, transfer.organisation_id, CREATE_REQUEST_SCOPE, vault_id=transfer.vault_id
+    ), transfer

@@ -23,7 +23,7 @@ from quorate.restore import ending, progress, rebuild
 from quorate.restore.held import can_be_released
 from vaults import policies
 from vaults.errors import wrong_state
-from vaults.models import Role, Vault
+from vaults.models import Vault
 
 _SHOWN_ROWS = 50
 
@@ -51,7 +51,10 @@ class HeldTransferForm(forms.Form):
 def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
     vault = get_or_404(Vault.objects.all(), vault_id, "vault")
     ctx = require_member(
-        request, vault.organisation_id, "" if request.method == "POST" else "mpc_key_group.read"
+        request,
+        vault.organisation_id,
+        "" if request.method == "POST" else "mpc_key_group.read",
+        vault_id=vault.pk,
     )
     restore, form = vault.restores.order_by("pk").last(), EndForm(ctx.post_data)
     is_open = restore is not None and restore.ended_at is None
@@ -84,7 +87,7 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
         deposits=[row for each in deposits for row in each[:_SHOWN_ROWS]],
         is_allocation_stopped=any(state.problem for each in readers for state in each.read_allocation(vault)),
         wait=wait,
-        can_end=ctx.member.role == Role.ADMIN,
+        can_end=ctx.viewer.may_administer(vault),
         button="End the state",
         needs_recent=True,
     )
@@ -93,7 +96,9 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
 @form_view
 def decide_held(request: HttpRequest, transfer_id: str) -> HttpResponse:
     transfer = get_transfer_or_404(get_viewer(request), transfer_id)  # type: ignore[arg-type]
-    ctx = require_member(request, transfer.organisation_id, "mpc_key_group.create")
+    ctx = require_member(
+        request, transfer.organisation_id, "mpc_key_group.create", vault_id=transfer.vault_id
+    )
     form, page = HeldTransferForm(ctx.post_data), reverse("admin:transfer", args=[transfer.pk])
     if form.is_valid():
         with as_form_errors(form):

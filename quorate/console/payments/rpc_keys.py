@@ -121,7 +121,7 @@ def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
 @form_view
 def revoke_rpc_key(request: HttpRequest, tool_id: str) -> HttpResponse:
     key = get_or_404(RpcKey.objects.select_related("vault"), tool_id)
-    ctx = require_member(request, key.vault.organisation_id)
+    ctx = require_member(request, key.vault.organisation_id, vault_id=key.vault_id)
     form, back = forms.Form(ctx.post_data), reverse("desk:tools", args=[key.vault_id])
     if form.is_valid():
         with as_form_errors(form):

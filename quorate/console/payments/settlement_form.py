@@ -34,7 +34,7 @@ def settle(request: HttpRequest, transfer_id: str) -> HttpResponse:
     transfer = get_transfer_or_404(get_viewer(request), transfer_id)  # type: ignore[arg-type]
     if not isinstance(transfer, Transfer):
         raise Http404("transfer")
-    ctx = require_member(request, transfer.organisation_id)
+    ctx = require_member(request, transfer.organisation_id, vault_id=transfer.vault_id)
     form, page = SettlementForm(ctx.post_data), reverse("admin:transfer", args=[transfer.pk])
     if form.is_valid() and check_recent_login(request, form):
         paid, note = form.cleaned_data["outcome"] == "paid", form.cleaned_data["note"]

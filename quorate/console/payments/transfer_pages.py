@@ -64,7 +64,11 @@ def _transfer_context(viewer: Viewer, transfer: BaseTransfer) -> dict[str, Any]:
         "may_be_paid": is_unmined and any(each.signed for each in attempts),
         "is_frozen": is_unmined and freezes.find_active_freeze(transfer.vault_id) is not None,
         # A transfer has no state of its own for a request that is approved and waits for a node.
-        "waits": [explain_request(each.request) for each in attempts if each.request.state == State.APPROVED],
+        "waits": [
+            explain_request(each.request, viewer.limited.get(transfer.organisation_id))
+            for each in attempts
+            if each.request.state == State.APPROVED
+        ],
         "acts": actions.transfer_actions(viewer, transfer),
         "details": get_reader(transfer).load_details(transfer, book),
     }

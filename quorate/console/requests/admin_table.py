@@ -175,7 +175,7 @@ class TssRequestAdmin(ReadOnlyAdmin):
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         viewer = _viewer_of(request)
-        if obj is not None and not (viewer.is_superuser or obj.organisation_id in viewer.administers):
+        if obj is not None and not (viewer.is_superuser or viewer.may_administer(obj)):
             return []
         return [("Database row", {"fields": self.get_fields(request, obj), "classes": ["collapse"]})]
 

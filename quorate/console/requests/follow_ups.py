@@ -31,8 +31,11 @@ class FollowUp:
 
 def list_follow_ups(viewer: Viewer, request: TssRequest, explanation: Explanation) -> tuple[FollowUp, ...]:
     """Return what remains to do after a successful request. Prefetch `voters` with their owners."""
-    may_act = request.organisation_id in viewer.works_in
-    items = [*_backups(viewer, request), *_other_groups(explanation, may_act=may_act)]
+    may_act = viewer.may_work_on(request)
+    items = [
+        *_backups(viewer, request),
+        *_other_groups(explanation, may_act=request.organisation_id in viewer.works_in),
+    ]
     if request.type in KEY_CREATION_TYPES:
         items += _first_steps(request, may_act=may_act)
     if (link := parse_intent(request.intent).history) and link.sets:

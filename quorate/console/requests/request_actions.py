@@ -200,7 +200,7 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
     def view(request: HttpRequest, request_id: str) -> HttpResponse:
         viewer = get_viewer(request)
         row = get_request_or_404(viewer, request_id)  # type: ignore[arg-type]
-        ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE)
+        ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE, vault_id=row.vault_id)
         form = forms.Form(ctx.post_data)
         if form.is_valid():
             with as_form_errors(form):

@@ -102,7 +102,7 @@ class VoteMeter:
 
 def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     """Return the context of the parts of the request's page that are refreshed while it is open."""
-    explanation = explain_request(request)
+    explanation = explain_request(request, viewer.limited.get(request.organisation_id))
     names = get_voter_names(request)
     entries = build_timeline(request)["entries"]
     actor_names = audit_names.resolve_labels(entry.get("actor", "") for entry in entries)
@@ -258,11 +258,11 @@ def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
     return any(row.kind == SignedBy.PASSKEY and row.node_id in own_node_ids for row in get_approvals(request))
 
 
-def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
+def live_ceremony_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     """Return the context of the ceremony page: the request's attempts, newest first, each with a diagram."""
     rows = request.ceremonies.order_by("-attempt")
     attempts = [ceremony_progress.load_progress(row) for row in rows]
-    explanation = explain_request(request)
+    explanation = explain_request(request, viewer.limited.get(request.organisation_id))
     return {
         "tss_request": request,
         "explanation": explanation,

@@ -11,7 +11,7 @@ from foundation.runtime.distinct_values import distinct_values
 from quorate.console.forms.date_range import in_period
 from quorate.console.payments.payment_history import interpret_status, match_deposit_state
 from quorate.console.permissions import Viewer
-from quorate.deposits.models import BaseDeposit
+from quorate.deposits.models import BaseDeposit, Deposit
 from quorate.networks.descriptions import Search
 from quorate.networks.reader import list_readers
 from quorate.search.query import parse_identifier, split_words
@@ -30,7 +30,7 @@ def search_deposits(viewer: Viewer, filters: forms.Form) -> list[BaseDeposit]:
 
 def _find(viewer: Viewer, values: Mapping[str, Any]) -> Iterator[BaseDeposit]:
     vault, text = values.get("vault"), values["text"]
-    visible = Q() if viewer.is_superuser else Q(vault__organisation__in=viewer.organisations)
+    visible = viewer.match_visible(Deposit, "vault__organisation")
     for reader in list_readers():
         everyone = distinct_values(reader.deposits, "organisation_id")
         search = Search(

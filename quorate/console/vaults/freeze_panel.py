@@ -43,7 +43,7 @@ def load_freeze_panel(viewer: Viewer, vault: Vault) -> FreezePanel:
         lifting = TssRequest.objects.filter(
             vault=vault, type=RequestType.POLICY_CHANGE, state__in=OPEN_STATES, created_at__gt=freeze.time
         )
-        may_request = vault.organisation_id in viewer.works_in
+        may_request = viewer.may_work_on(vault)
         return FreezePanel(
             active_freeze=freeze,
             unfreeze_request_id=next((each.pk for each in lifting if _lifts_a_freeze(each)), ""),

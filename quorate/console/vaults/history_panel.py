@@ -46,7 +46,7 @@ def load_history_panel(viewer: Viewer, vault: Vault) -> HistoryPanel | None:
         return None
     request_id = find_open_request(vault)
     form = "desk:settle_conflict" if vault.history_conflict else "desk:prove_history"
-    form_url = reverse(form, args=[vault.pk]) if vault.organisation_id in viewer.works_in else ""
+    form_url = reverse(form, args=[vault.pk]) if viewer.may_work_on(vault) else ""
     if vault.history_conflict:
         return HistoryPanel(request_id, form_url, sides=_list_sides(vault))
     return HistoryPanel(request_id, form_url)

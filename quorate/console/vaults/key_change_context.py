@@ -144,7 +144,7 @@ class KeyChangeContext:
             return Obstacle(
                 f"{text} No other member can submit it either. An administrator must first invite an "
                 "operator, or give that role to a member whose approval is not needed.",
-                (invite,) if self.ctx.member.role == Role.ADMIN else (),
+                (invite,) if self.ctx.organisation.pk in self.ctx.viewer.administers else (),
             )
         return None
 

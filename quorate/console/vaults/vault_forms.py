@@ -67,7 +67,7 @@ def require_vault_member(
     """
     viewer = get_viewer(request)
     vault = get_vault_or_404(viewer, vault_id)  # type: ignore[arg-type]
-    return require_member(request, vault.organisation_id, scope), vault
+    return require_member(request, vault.organisation_id, scope, vault_id=vault.pk), vault
 
 
 def refuse_signing_form(

@@ -235,8 +235,8 @@ def _tab_context(viewer: Viewer, vault: Vault, tab: str) -> dict[str, Any]:
         "acts": actions.primary_vault_actions(viewer, vault),
         "more_acts": actions.secondary_vault_actions(viewer, vault),
         "is_member": vault.organisation_id in viewer.organisations,
-        "may_act": vault.organisation_id in viewer.works_in,
-        "may_administer": vault.organisation_id in viewer.administers,
+        "may_act": viewer.may_work_on(vault),
+        "may_administer": viewer.may_administer(vault),
         "exported_at": exported_at(vault),
         "is_archived": is_archived(vault),
     }

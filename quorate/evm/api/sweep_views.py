@@ -35,8 +35,7 @@ class VaultSweepsView(PreparingApiView[SweepPlan]):
         (EXPECTED_GROUP_PARAMETER,),
         body=NEW_SWEEP,
         uses_provider=True,
-        description="Give `senders`, `min_amount` or both. A repeated `external_id` returns the same sweep."
-        " The scope `mpc_key_group.create` allows this too.",
+        description="Give `senders`, `min_amount` or both. A repeated `external_id` returns the same sweep.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Sweep:
         return serialize_sweep(

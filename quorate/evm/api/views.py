@@ -9,6 +9,7 @@ from quorate.restore.state import refusals_postponed
 from vaults.api.base import ApiRequest, PreparingApiView
 from vaults.api.operations import ApiOperation
 from vaults.api.views import require_vault
+from vaults.scopes import PAY_SCOPE
 
 
 class TransferBatchView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
@@ -19,7 +20,7 @@ class TransferBatchView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
             return ordered, ordered.plan()
 
     @ApiOperation(
-        "mpc_key_group.create",
+        PAY_SCOPE,
         "Create several transfers from one address, with one approval",
         "Transfers",
         (FROM_INDEX_PARAMETER,),

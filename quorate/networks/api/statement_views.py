@@ -58,6 +58,7 @@ class RatesView(ApiView):
         "Save daily rates for the organisation's statements",
         _TAG,
         body=NEW_RATES,
+        unlimited=True,
         description="A rate replaces the earlier rate of the same day, asset and currency.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.SavedRates:
@@ -79,6 +80,7 @@ class RateDeletionView(ApiView):
         "Delete the daily rates of an asset in a currency",
         _TAG,
         body=RATE_DELETION,
+        unlimited=True,
         description="Both days are included. Days without a rate are not counted.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.DeletedRates:

@@ -27,10 +27,10 @@ from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
-from vaults.errors import ErrorCode, ServiceError, invalid, not_found
-from vaults.scopes import has_scope
+from vaults.errors import invalid, not_found
+from vaults.scopes import CANCEL_SCOPE, PAY_SCOPE
 
-_READ_SCOPE, _WRITE_SCOPE, _TAG = "mpc_key_group.read", "mpc_key_group.create", "Transfers"
+_READ_SCOPE, _WRITE_SCOPE, _TAG = "mpc_key_group.read", PAY_SCOPE, "Transfers"
 _UNTIL_FINAL = "the transfer is final"
 
 
@@ -122,8 +122,8 @@ class _ReplacementView(PreparingApiView[Callable[[], responses.Transfer]]):
             raise invalid(
                 "external_id", f"must be that of the transfer, which has {transfer.external_id or 'none'}"
             )
-        if self.cancels and not has_scope(request.credential.api_key, "mpc_key_group.delete"):
-            raise ServiceError(ErrorCode.FORBIDDEN, "The API key also needs the scope mpc_key_group.delete.")
+        if self.cancels:
+            request.require_scope(CANCEL_SCOPE)
         driver, fees = get_driver(transfer), kind.choose_fees(fields)
         prepared = driver.prepare_replacement(transfer, cancels=self.cancels, rise=rise, **fees)
 
@@ -160,7 +160,7 @@ class TransferCancelView(_ReplacementView):
         body=REPLACEMENT,
         body_required=False,
         description="Once signing has begun, this requests a conflicting transaction that pays nobody, and"
-        " the transfer may still be paid. The key also needs the scope `mpc_key_group.delete`.",
+        " the transfer may still be paid. The key also needs the scope `request.cancel`.",
         uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Transfer:

@@ -29,6 +29,7 @@ class NodeBan(TypedDict):
 
 
 class VaultStatus(Vault):
+    labels: list[str]
     health: VaultHealth
     can_sign: Annotated[
         bool, doc("Whether the nodes could sign now. `health` also covers requesters and ECDSA")

@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 
-from django.db.models import Exists, OuterRef, Q, QuerySet, prefetch_related_objects
+from django.db.models import Exists, OuterRef, QuerySet, prefetch_related_objects
 
 from quorate.restore.state import select_open
 from quorate.status import vault_health
 from quorate.status.api import responses
-from quorate.status.nodes import describe_nodes, select_nodes
-from tss.models import OPEN_STATES, Ban, State, Voter
+from quorate.status.nodes import describe_nodes, match_involved, select_nodes
+from tss.models import Ban, State
 from tss.nodes.backup_status import serialize_backup_statuses
 from tss.representation import milliseconds, serialize_request
 from tss.responses import RequestPage
@@ -19,7 +19,7 @@ from vaults.api.pagination import PageOrder, paginate_without_total
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import not_found
-from vaults.models import Holder, Node, Vault
+from vaults.models import Node, Vault
 from vaults.representation import holder_type, vault_with_signing_group
 from wire.votes.freeze import SignedFreeze
 
@@ -67,7 +67,7 @@ class WaitingRequestListView(ApiView):
 
 
 def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
-    prefetch_related_objects(vaults, "root_keys", "freezes", "groups")
+    prefetch_related_objects(vaults, "root_keys", "freezes", "groups", "labels")
     health, waiting = vault_health.assess(vaults), vault_health.count_awaiting_approval(vaults)
     ready = vault_health.find_ready_to_sign(Vault.objects.filter(pk__in=health))
     restored = set(select_open().filter(vault__in=vaults).values_list("vault", flat=True))
@@ -77,6 +77,7 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     return [
         {
             **vault_with_signing_group(vault),
+            "labels": sorted(each.name for each in vault.labels.all()),
             "health": {"level": state.level, "label": state.label, "message": state.sentence},
             "can_sign": vault.pk in ready,
             "restored": vault.pk in restored,
@@ -103,13 +104,7 @@ def _list_freezes(vault: Vault) -> list[SignedFreeze]:
 
 
 def _select_nodes(request: ApiRequest) -> QuerySet[Node]:
-    """Select the nodes that the client may see. A token for some vaults sees their holders and voters."""
-    rows = select_nodes([request.organisation.pk])
-    if not request.vault_ids:
-        return rows
-    holders = Holder.objects.filter(request.in_vaults("group__vault"))
-    voters = Voter.objects.filter(request.in_vaults("request__vault"), request__state__in=OPEN_STATES)
-    return rows.filter(Q(pk__in=holders.values("node")) | Q(pk__in=voters.values("node")))
+    return select_nodes([request.organisation.pk]).filter(match_involved(request.vault_ids))
 
 
 def _get_node(request: ApiRequest, ids: dict[str, str]) -> Node:

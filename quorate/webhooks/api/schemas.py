@@ -9,6 +9,7 @@ from quorate.webhooks.ssrf import MAX_URL
 from vaults.api.body import RequestBody
 from vaults.api.declared import Component, Parsed
 from vaults.api.operations import BOOLEAN, TIME, UUID, Schema, array, body_object, choice, strict_object
+from vaults.api.schemas import LIMIT_FIELDS
 
 EVENT_TYPE: Schema = choice(*EVENT_TYPES)
 ENDPOINT_STATUS: Schema = choice(*EndpointStatus.values)
@@ -21,7 +22,7 @@ _HEADERS: Schema = {
     "additionalProperties": {"type": "string", "maxLength": MAX_VALUE},
     "maxProperties": MAX_HEADERS,
 }
-_OPTIONAL = {"description": _DESCRIPTION, "headers": _HEADERS}
+_OPTIONAL = {"description": _DESCRIPTION, "headers": _HEADERS, **LIMIT_FIELDS}
 _CHANGES = {"subscribed_events": _EVENT_TYPES, "status": ENDPOINT_STATUS, "url": _URL, **_OPTIONAL}
 _HOURS: Schema = {"type": "integer", "minimum": 0, "maximum": MAX_OVERLAP_HOURS}
 # An empty id is refused, because the event would go to every endpoint.

@@ -36,6 +36,7 @@ class EndpointListView(ApiView):
     )
     def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookEndpoint]:
         rows = selectors.endpoints(
+            actor=call.actor,
             organisation=call.organisation,
             statuses=_parse_statuses(call, EndpointStatus.values),
             event_types=call.query_choices("event_type", EVENT_TYPES),
@@ -83,6 +84,8 @@ class EndpointDetailView(ApiView):
             # Clients of releases that ignored this field may send it empty.
             url=body["url"] or None,
             headers=body["headers"],
+            vault_ids=body["vault_ids"],
+            vault_labels=body["vault_labels"],
         )
         return representation.endpoint(changed)
 
@@ -212,7 +215,10 @@ class TestEventView(ApiView):
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.TriggerResult:
         body, endpoint = Body(call.body(), schemas.TEST_EVENT), None
         if body["endpoint_id"]:
-            key, rows = parse_id(body["endpoint_id"]), selectors.endpoints(organisation=call.organisation)
+            key, rows = (
+                parse_id(body["endpoint_id"]),
+                selectors.endpoints(actor=call.actor, organisation=call.organisation),
+            )
             if not (key and (endpoint := rows.filter(pk=key).first())):
                 raise invalid("endpoint_id", "is not a webhook endpoint of this organisation")
         services.send_test_event(
@@ -230,7 +236,9 @@ def _serialize_keys(secrets: signing.EndpointSecrets) -> responses.WebhookKeys:
 
 
 def _get_endpoint(call: ApiRequest, ids: dict[str, str]) -> WebhookEndpoint:
-    return selectors.get_endpoint(organisation=call.organisation, endpoint_id=ids["endpoint_id"])
+    return selectors.get_endpoint(
+        actor=call.actor, organisation=call.organisation, endpoint_id=ids["endpoint_id"]
+    )
 
 
 def _get_delivery(call: ApiRequest, ids: dict[str, str]) -> Delivery:

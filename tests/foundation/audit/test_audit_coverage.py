@@ -35,6 +35,8 @@ ACTS = {
     "create_user": ["user.created"],
     "add_member": ["member.added"],
     "change_role": ["member.role_changed"],
+    "limit_member": ["member.limited"],
+    "set_labels": ["vault.labels_set"],
     "set_email": ["user.email_set"],
     "set_enabled": ["user.disabled"],
     "set_site_administrator": ["user.site_administrator_set"],
@@ -137,6 +139,7 @@ def call_member_services(book: ServiceRecorder) -> None:
         services.add_member, actor=ACTOR, organisation=organisation, user=user, role="approver", name="Ben"
     )
     book.do(services.change_role, actor=ACTOR, member=member, role="operator")
+    book.do(services.limit_member, actor=ACTOR, member=member, vault_labels=["europe"])
     book.do(services.set_service_signer, actor=ACTOR, organisation=organisation, enabled=False)
     book.do(services.set_time_zone, actor=ACTOR, organisation=organisation, name="Europe/Berlin")
     key = {"actor": ACTOR, "organisation": organisation, "name": "key", "scopes": []}
@@ -170,6 +173,7 @@ def call_vault_services(book: ServiceRecorder, coordinator: SimulatedCoordinator
         type="Org-Controlled",
     )
     book.do(services.update_vault, actor=ACTOR, vault=vault, name="acts, renamed")
+    book.do(services.set_labels, actor=ACTOR, vault=vault, labels=["europe"])
     book.do(services.set_first_policy, actor=ACTOR, vault=vault, changes={"erase_grace": 60_000})
     group = book.do(
         services.create_group,

@@ -47,6 +47,8 @@ RECORDED = {
     "member.invited": "user.links",
     "member.invitation_revoked": "user.links enrolment_code",
     "member.role_changed": "member.role",
+    "member.limited": "member.limit",
+    "vault.labels_set": "vault.label",
     "read_token.revoked": "read_token",
     "api_key.revoked": "api_key",
     "rpc_key.revoked": "rpc_key",
@@ -82,6 +84,7 @@ NOT_RECORDED = {
         one_time_codes.begun user.created user.enabled upgrade.finished upgrade.reopened organisation.created
         organisation.backup_default_set organisation.time_zone_set organisation.cobo_values_set
         organisation.rates_saved organisation.rates_deleted member.added project.created project.updated
+        member.limit_lifted
         read_token.created api_key.granted api_key.response_key_set rpc_key.granted api.denied
         webhook_endpoint.created webhook_endpoint.resent webhook_event.test_sent audit.alarm
         enrolment_code.created node.enrolment_denied node.backed_up node.drilled node.denied vault.key_planned

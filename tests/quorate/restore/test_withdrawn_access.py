@@ -30,7 +30,16 @@ from tests.quorate.restore.dumps import lose_redis, manage
 from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client
 from vaults import services
-from vaults.models import AccessChange, ApiKey, EnrolmentCode, Member, Node, ReadToken, ReleaseUpgrade
+from vaults.models import (
+    AccessChange,
+    ApiKey,
+    EnrolmentCode,
+    Member,
+    Node,
+    ReadToken,
+    ReleaseUpgrade,
+    VaultLabel,
+)
 from vaults.revocations import changes, kinds, record
 from vaults.scopes import ALL_SCOPES
 from vaults.services.nodes import expire_enrolment_codes
@@ -52,6 +61,7 @@ class Team:
         self.vault = services.create_vault(
             actor=SYSTEM, organisation=own, name="Treasury", type="Org-Controlled"
         )
+        services.set_labels(actor=SYSTEM, vault=self.vault, labels=["europe"])
         key = services.generate_api_key(actor=SYSTEM, organisation=own, name="backend", scopes=ALL_SCOPES)
         self.api = Client(key.secret)
         services.create_read_token(actor=SYSTEM, member=self.member, name="Grafana")
@@ -100,6 +110,8 @@ class Team:
             "enabled": user.is_active,
             "superuser": user.is_superuser,
             "role": Member.objects.filter(user=user, role="admin"),
+            "vaults": not Member.objects.get(user=user).is_limited,
+            "label": VaultLabel.objects.all(),
         }
         return {name for name, value in held.items() if value}
 
@@ -129,6 +141,8 @@ WITHDRAWALS = {
     "api_key": lambda _: services.revoke_api_key(actor=SYSTEM, api_key=ApiKey.objects.get()),
     "token": lambda _: services.revoke_read_token(actor=SYSTEM, token=ReadToken.objects.get()),
     "rpc_key": lambda _: rpc_keys.revoke_key(actor=SYSTEM, key=RpcKey.objects.get()),
+    "vaults": lambda team: services.limit_member(actor=SYSTEM, member=team.member, vault_labels=["asia"]),
+    "label": lambda team: services.set_labels(actor=SYSTEM, vault=team.vault, labels=["asia"]),
     "issuer": lambda _: environments.remove_issuer(actor=SYSTEM, key=IssuerKey.objects.get()),
     "code": lambda team: expire_enrolment_codes(team.member),
     "link code": lambda team: invitations.revoke(actor=SYSTEM, member=team.member),
@@ -162,7 +176,7 @@ def test_each_withdrawal_is_applied_again_and_takes_nothing_else(team, withdrawn
     everything = team.list_access()
     WITHDRAWALS[withdrawn](team)
     team.restore()
-    assert len(everything) == 15
+    assert len(everything) == 17
     assert team.list_access() == everything
     assert not access.find_obstacle()
     assert everything - team.list_access() == set(withdrawn.split())

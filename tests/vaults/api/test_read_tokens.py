@@ -187,7 +187,7 @@ def test_an_unusable_token_is_not_created(tenant, other_tenant):
 
     refuse("from 1 to 365", days=0)
     refuse("from 1 to 365", days=366)
-    refuse("must belong", vaults=[Vault.objects.get(pk=other_tenant.vault())])
+    refuse("only vaults and labels of the organisation", vault_ids=[other_tenant.vault()])
     services.set_enabled(actor=ACTOR, user=member.user, enabled=False)
     refuse("is disabled")
     assert ReadToken.objects.count() == 1

@@ -10,7 +10,7 @@ from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.openapi_conformance import document
 from vaults import services
 from vaults.models import Node
-from vaults.scopes import ALL_SCOPES, READ_SCOPES
+from vaults.scopes import ALL_SCOPES, KNOWN_SCOPES, READ_SCOPES
 
 GROUP = "/wallets/mpc/vaults/{vault_id}/key_share_holder_groups/{key_share_holder_group_id}"
 HOLDER = "/vaults/{vault_id}/groups/{key_share_holder_group_id}/holders/{tss_node_id}"
@@ -47,18 +47,21 @@ CALLS = {
         "PUT /vaults/{vault_id}/policy",
         "PUT /wallets/mpc/vaults/{vault_id}",
     ),
-    "mpc_key_group.create": (
+    "payment.create": (
         "POST /requests/{tss_request_id}/replace",
-        "POST /requests/{tss_request_id}/retry",
         "POST /transfers/{transfer_id}/cancel",
         "POST /transfers/{transfer_id}/speed_up",
-        "POST /vaults/{vault_id}/requests",
         "POST /vaults/{vault_id}/transfers",
         "POST /vaults/{vault_id}/transfers/batch",
         "POST /vaults/{vault_id}/transfers/estimate",
+    ),
+    "key_request.create": (
         "POST /wallets/mpc/vaults/{vault_id}/key_share_holder_groups",
         "POST /wallets/mpc/vaults/{vault_id}/tss_requests",
     ),
+    # These need one of the two scopes above, depending on the request's type.
+    "mpc_key_group.create": ("POST /requests/{tss_request_id}/retry", "POST /vaults/{vault_id}/requests"),
+    "organisation.manage": ("PUT /vaults/{vault_id}/labels",),
     "mpc_key_group.read": (
         "GET /deposits",
         "GET /deposits/{deposit_id}",
@@ -101,8 +104,10 @@ CALLS = {
     ),
     "mpc_key_group.delete": (
         "POST /nodes/{tss_node_id}/retire",
-        "POST /requests/{tss_request_id}/cancel",
         f"POST {GROUP}/delete",
+    ),
+    "request.cancel": (
+        "POST /requests/{tss_request_id}/cancel",
         "POST /wallets/mpc/vaults/{vault_id}/tss_requests/{tss_request_id}/cancel",
     ),
     "wallet.create": ("POST /wallets",),
@@ -153,6 +158,11 @@ CALLS = {
     "api_key.read": ("GET /developers/api_key_info",),
     "callback.read": ("GET /developers/callback_messages",),
 }
+# A key of 0.7.0 keeps what it had.
+WIDER = {
+    **dict.fromkeys(("sweep.create", "payment.create", "key_request.create"), ("mpc_key_group.create",)),
+    "request.cancel": ("mpc_key_group.delete",),
+}
 
 
 def send_with_unknown_ids(client: Client, call: str) -> ApiReply:
@@ -175,9 +185,9 @@ def test_the_scope_table_lists_every_documented_endpoint() -> None:
 def test_every_endpoint_needs_its_scope_and_no_other(tenant: Tenant) -> None:
     refused = 0
     for scope, calls in CALLS.items():
-        granting = (scope, "mpc_key_group.create") if scope == "sweep.create" else (scope,)
+        granting = (scope, *WIDER.get(scope, ()))
         without = client_with_scopes(tenant, tuple(each for each in ALL_SCOPES if each not in granting))
-        only = client_with_scopes(tenant, (scope,) if scope in ALL_SCOPES else ())
+        only = client_with_scopes(tenant, (scope,) if scope in KNOWN_SCOPES else ())
         for call in calls:
             # A stream that is let in does not end.
             if call != "GET /events/stream":
@@ -200,7 +210,7 @@ def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
     member = services.add_member(
         actor=ACTOR, organisation=tenant.organisation, user=user, role=role, name="Ann"
     )
-    client = client_with_scopes(tenant, ALL_SCOPES, member)
+    client = client_with_scopes(tenant, KNOWN_SCOPES, member)
     for scope, calls in CALLS.items():
         for call in calls:
             if scope not in (PUBLIC, ANY_KEY) and not scope.endswith(".read"):

@@ -167,6 +167,9 @@ NAMED: dict[tuple[str, str], Callable[[Ids, Ids], Any]] = {
 # Only of a group that has a key: tests/tss/builders/test_reshare_requests.py; by the source group's own
 # roster; and whoever brings or gets a private key, who may be no node of this coordinator.
 OTHERWISE = {
+    # tests/vaults/test_limits.py and test_read_tokens.py name vaults that the client may not use.
+    ("POST /webhooks/endpoints", "vault_ids"),
+    ("PUT /webhooks/endpoints/{endpoint_id}", "vault_ids"),
     ("POST /vaults/{vault_id}/requests", "holders[].tss_node_id"),
     ("POST /vaults/{vault_id}/requests", "source_node_ids"),
     (f"POST {REQUESTS}", "source_key_share_holder_group.tss_node_ids"),

@@ -17,7 +17,9 @@ class Reader:
         self.member = services.add_member(
             actor=ACTOR, organisation=organisation, user=user, role="auditor", name="Reader"
         )
-        made = services.create_read_token(actor=ACTOR, member=self.member, name="wall", vaults=vaults)
+        made = services.create_read_token(
+            actor=ACTOR, member=self.member, name="wall", vault_ids=[str(each.pk) for each in vaults]
+        )
         self.token, self.secret = made.token, made.secret
 
     def get(self, path, query=""):

@@ -9,10 +9,12 @@ from django.utils import timezone
 from foundation.runtime.commands import QuorateCommand
 from vaults import services
 from vaults.management.command_helpers import (
+    add_limit_options,
     as_command_errors,
     find_member,
     int_in_range,
     print_json,
+    read_limit,
     resolve_organisation,
     shell_actor,
 )
@@ -42,7 +44,9 @@ class Command(QuorateCommand):
             help="the curve of a generated key pair (default: ED25519)",
         )
         parser.add_argument(
-            "--scopes", default=",".join(ALL_SCOPES), help="comma-separated scopes (default: all)"
+            "--scopes",
+            default=",".join(ALL_SCOPES),
+            help="comma-separated scopes (default: all but organisation.manage)",
         )
         parser.add_argument(
             "--member", help="the username of the member who owns the key (default: a service account)"
@@ -57,6 +61,7 @@ class Command(QuorateCommand):
             default="",
             help="comma-separated IP addresses and CIDR ranges that may use the key (default: any)",
         )
+        add_limit_options(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         organisation = resolve_organisation(options["organisation"])
@@ -69,6 +74,7 @@ class Command(QuorateCommand):
             "member": find_member(organisation, options["member"]) if options["member"] else None,
             "valid_ips": split_commas(options["valid_ips"]),
             "expires_at": None if days is None else timezone.now() + timedelta(days=days),
+            **read_limit(organisation, options),
         }
         secret = None
         with as_command_errors():

@@ -12,12 +12,14 @@ from foundation.runtime.commands import QuorateCommand
 from quorate.accounts.services import login_methods
 from vaults import services
 from vaults.management.command_helpers import (
+    add_limit_options,
     as_command_errors,
     find_by_id,
     find_member,
     find_user,
     int_in_range,
     print_json,
+    read_limit,
     resolve_organisation,
     shell_actor,
 )
@@ -37,7 +39,10 @@ class Command(QuorateCommand):
         token = actions.add_parser(
             "create-token", help="create a member's read-only token, and print it once"
         )
-        for subparser in (add, role, token):
+        limit = actions.add_parser(
+            "limit-member", help="limit a member to vaults; without --vault and --label, lift the limit"
+        )
+        for subparser in (add, role, token, limit):
             subparser.add_argument(
                 "--organisation", default="", help="the organisation's id (optional if there is only one)"
             )
@@ -51,7 +56,8 @@ class Command(QuorateCommand):
             default=DEFAULT_DAYS,
             help=f"the number of days until the token expires (default: {DEFAULT_DAYS})",
         )
-        token.add_argument("--vault", action="append", help="a vault's id; may be repeated (default: all)")
+        add_limit_options(token)
+        add_limit_options(limit)
         actions.add_parser("revoke-token", help="revoke a read-only token").add_argument(
             "--token-id", required=True, help="the token's id"
         )
@@ -64,7 +70,7 @@ class Command(QuorateCommand):
         )
         for subparser in (disable, actions.add_parser("enable-user", help="enable a disabled user")):
             subparser.add_argument("--username", required=True, help="the user's login name")
-        for subparser in (role, disable):
+        for subparser in (role, limit, disable):
             subparser.add_argument(
                 "--force", action="store_true", help="do it even to the last administrator who can log in"
             )
@@ -105,6 +111,7 @@ class Command(QuorateCommand):
         actions: dict[str, Callable[[dict[str, Any]], dict[str, Any]]] = {
             "add-member": _add_member,
             "change-role": _change_role,
+            "limit-member": _limit_member,
             "set-email": _set_email,
             "disable-user": partial(_set_enabled, enabled=False),
             "enable-user": partial(_set_enabled, enabled=True),
@@ -169,6 +176,14 @@ def _change_role(options: dict[str, Any]) -> dict[str, Any]:
     }
 
 
+def _limit_member(options: dict[str, Any]) -> dict[str, Any]:
+    member = find_member(resolve_organisation(options["organisation"]), options["username"])
+    if options["vault"] or options["label"]:
+        _check_administrator_remains([member], options)
+    services.limit_member(actor=shell_actor(), member=member, **read_limit(member.organisation, options))
+    return {"member_id": str(member.id), "vault_ids": member.vault_ids, "vault_labels": member.vault_labels}
+
+
 def _set_site_administrator(options: dict[str, Any]) -> dict[str, Any]:
     enabled = options["enabled"] == "yes"
     user = services.set_site_administrator(
@@ -231,13 +246,12 @@ def _revoke_key(options: dict[str, Any]) -> dict[str, Any]:
 
 def _create_token(options: dict[str, Any]) -> dict[str, Any]:
     member = find_member(resolve_organisation(options["organisation"]), options["username"])
-    own = member.organisation.vaults.all()
     made = services.create_read_token(
         actor=shell_actor(),
         member=member,
         name=options["name"],
         days=options["expires_days"],
-        vaults=[find_by_id(own, id, f"The organisation has no vault {id}.") for id in options["vault"] or ()],
+        **read_limit(member.organisation, options),
     )
     return {"token_id": str(made.token.pk), "token": made.secret}
 

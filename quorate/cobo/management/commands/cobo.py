@@ -19,7 +19,7 @@ from quorate.restore.state import enter_all
 from tss.nodes import key_risk
 from vaults.management import command_helpers as helpers
 from vaults.models import Organisation, Vault
-from vaults.scopes import has_scope
+from vaults.scopes import PAY_SCOPE, has_scope
 
 
 class Command(QuorateCommand):
@@ -99,12 +99,12 @@ def _callback(organisation: Organisation, options: dict[str, Any]) -> dict[str, 
     keys = organisation.api_keys.filter(revoked_at=None)
     return {
         "url": url,
-        "unchecked_keys": [key.name for key in keys if has_scope(key, callbacks.NATIVE_SCOPE)],
+        "unchecked_keys": [key.name for key in keys if has_scope(key, PAY_SCOPE)],
     }
 
 
 def _adopt(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
-    wallet = selectors.get_wallet(organisation, options["wallet"])
+    wallet = selectors.get_wallet(organisation, options["wallet"], None)
     chain, first, last, since = (options[name] for name in ("chain", "first", "last", "deposits_since"))
     key_risk.release_addresses(wallet.vault)
     choose_adapter(chain).adopt_addresses(helpers.shell_actor(), wallet, chain, first, last)

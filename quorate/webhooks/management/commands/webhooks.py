@@ -69,7 +69,7 @@ class Command(QuorateCommand):
 
 
 def _list(options: dict[str, Any]) -> dict[str, Any]:
-    rows = selectors.endpoints(organisation=find_organisation(options["organisation"]))
+    rows = selectors.endpoints(actor=shell_actor(), organisation=find_organisation(options["organisation"]))
     return {"endpoints": [representation.endpoint(row) for row in rows.order_by("created_at")]}
 
 
@@ -138,7 +138,9 @@ def _test(options: dict[str, Any]) -> dict[str, Any]:
 
 def _get_endpoint(options: dict[str, Any]) -> WebhookEndpoint:
     organisation = find_organisation(options["organisation"])
-    return selectors.get_endpoint(organisation=organisation, endpoint_id=options["endpoint"])
+    return selectors.get_endpoint(
+        actor=shell_actor(), organisation=organisation, endpoint_id=options["endpoint"]
+    )
 
 
 def _parse_time(text: str) -> datetime:

@@ -1,0 +1,51 @@
+"""Services for the labels of vaults and the limits of members (`vaults.limits`)."""
+
+from collections.abc import Iterable
+from copy import copy
+
+from django.db import transaction
+
+from vaults import limits, upgrades
+from vaults.actors import Actor
+from vaults.errors import invalid
+from vaults.models import Member, Vault, VaultLabel
+from vaults.revocations import changes, kinds
+from vaults.services.vaults import lock_vault
+
+
+@transaction.atomic
+def set_labels(*, actor: Actor, vault: Vault, labels: Iterable[str]) -> list[str]:
+    """Replace the vault's labels, and return them. The caller has checked that the actor administers."""
+    limits.check_unlimited(actor)
+    names = limits.parse_labels(labels, "labels")
+    if limits.NO_VAULT in names:
+        raise invalid("labels", f"must not contain {limits.NO_VAULT}, which stands for no vault in a limit")
+    lock_vault(vault)
+    old = set(vault.labels.values_list("name", flat=True))
+    if old != set(names):
+        upgrades.require_finished("0.8.0", "Labelling a vault")
+        vault.labels.exclude(name__in=names).delete()
+        VaultLabel.objects.bulk_create(VaultLabel(vault=vault, name=name) for name in set(names) - old)
+        for name in old.symmetric_difference(names):
+            changes.note("vault.label", f"{vault.pk}:{name}", kinds.NOTHING if name in old else kinds.GRANTED)
+        detail = {"from": sorted(old), "labels": names}
+        actor.record_audit_event("vault.labels_set", f"vault:{vault.pk}", detail, vault.organisation_id)
+    return names
+
+
+@transaction.atomic
+def limit_member(
+    *, actor: Actor, member: Member, vault_ids: Iterable[str] = (), vault_labels: Iterable[str] = ()
+) -> Member:
+    """Replace the member's limit, which also binds their keys and tokens. No vault and no label lifts it."""
+    limits.check_unlimited(actor)
+    member.refresh_from_db(from_queryset=Member.objects.select_for_update(no_key=True))
+    before = copy(member)
+    limits.set_limit(member, actor, member.organisation_id, vault_ids, vault_labels)
+    if limits.describe(before) != (detail := limits.describe(member)):
+        member.save(update_fields=["vault_ids", "vault_labels"])
+        if limits.has_lost(before, member):
+            changes.note("member.limit", member.pk, kinds.fingerprint_limit(member))
+        act = "member.limited" if detail else "member.limit_lifted"
+        actor.record_audit_event(act, f"member:{member.pk}", detail, member.organisation_id)
+    return member
