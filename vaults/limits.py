@@ -7,6 +7,7 @@ which they hold a share or are asked to vote. The functions return None for "all
 
 import re
 from collections.abc import Callable, Collection, Iterable
+from typing import Any
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
@@ -15,7 +16,7 @@ from foundation.runtime.models import VaultLimited
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
-from vaults.models import Holder, Member, Vault, VaultLabel
+from vaults.models import Holder, Member, ReadToken, Vault, VaultLabel
 from vaults.selectors import parse_id
 
 type VaultIds = frozenset[UUID] | None
@@ -36,8 +37,8 @@ def find_covered(right: VaultLimited) -> VaultIds:
     """Return the vaults that the right's own limit covers."""
     if not right.is_limited:
         return None
-    owner: object = getattr(right, "organisation_id", None) or _get_member(right).organisation_id  # type: ignore[union-attr]
-    labelled = _select_labelled(owner, right.vault_labels) if right.vault_labels else ()
+    owner: Any = right.member if isinstance(right, ReadToken) else right
+    labelled = _select_labelled(owner.organisation_id, right.vault_labels) if right.vault_labels else ()
     return frozenset((*map(UUID, right.vault_ids), *labelled))
 
 
@@ -107,14 +108,14 @@ def set_limit(
     keys, names = {parse_id(each) for each in vault_ids}, parse_labels(labels, "vault_labels")
     if not (keys or names) and (own := list_limited(actor)):
         keys, names = {*map(UUID, own[0].vault_ids)}, own[0].vault_labels
-    known = Vault.objects.filter(organisation=organisation_id, pk__in=keys - {None})
+    known = Vault.objects.filter(organisation=organisation_id, pk__in=[*filter(None, keys)])
     right.vault_ids, right.vault_labels = sorted(map(str, keys)), names
     if len(keys) > MAX_VAULTS:
         raise invalid("vault_ids", f"must have at most {MAX_VAULTS} entries; use a label instead")
     if (keys and known.count() != len(keys)) or not is_within(right, actor):
         raise invalid("vault_ids", "must name only vaults and labels of the organisation that you may use")
     # Release 0.7.0 honours only the vault ids of a token.
-    if names or (keys and not hasattr(right, "secret_hash")):
+    if names or (keys and not isinstance(right, ReadToken)):
         upgrades.require_finished("0.8.0", "Limiting a right to vaults")
 
 
@@ -139,7 +140,7 @@ def has_lost(before: VaultLimited, after: VaultLimited) -> bool:
     return after.is_limited and not (before.is_limited and is_kept)
 
 
-def _select_labelled(organisation_id: object, labels: Collection[str]) -> QuerySet[VaultLabel, UUID]:
+def _select_labelled(organisation_id: UUID, labels: Collection[str]) -> QuerySet[VaultLabel, UUID]:
     rows = VaultLabel.objects.filter(vault__organisation=organisation_id, name__in=labels)
     return rows.values_list("vault", flat=True)
 

@@ -77,7 +77,7 @@ def _limit_to_nothing(pk: str, allowed: str) -> Model | None:
 
 def _remove_label(subject: str, value: str) -> Model | None:
     vault_id, _, name = subject.partition(":")
-    label = None if value == GRANTED else VaultLabel.objects.filter(vault=vault_id, name=name).first()
+    label = None if value == GRANTED else VaultLabel.objects.filter(vault=UUID(vault_id), name=name).first()
     return label.vault if label and label.delete() else None
 
 

@@ -5,7 +5,7 @@ from datetime import UTC, tzinfo
 from typing import Any
 
 from django.core.exceptions import FieldError, ValidationError
-from django.db.models import Model
+from django.db.models import Model, Q
 from django.http import HttpRequest
 from django.urls import Resolver404, resolve
 
@@ -45,7 +45,8 @@ def find_time_zone(request: HttpRequest) -> tzinfo:
 
 def _find_subject_zone(request: HttpRequest, viewer: Viewer) -> frozenset[str]:
     """Return the zone of the row that the URL names, or no zone if the viewer sees no such row."""
-    visible = viewer.time_zones
+    own = Organisation.objects.filter(Q() if viewer.is_superuser else Q(pk__in=viewer.organisations))
+    visible = own.values_list("time_zone", flat=True)
     # The view refuses a malformed id, and some tables of the admin belong to no organisation.
     with suppress(Resolver404, ValidationError, ValueError, FieldError):
         match: Any = resolve(request.path_info)
