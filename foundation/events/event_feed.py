@@ -27,6 +27,7 @@ from foundation.events.models import OutboxEvent
 # One read scans at most this many sequence numbers across all organisations, so its cost does not grow with
 # the table.
 _WINDOW = 5000
+_ALL = Q()
 _WRITERS = """
 SELECT virtualtransaction FROM pg_locks
 WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND pid <> pg_backend_pid()
@@ -75,7 +76,7 @@ def newest_sequence() -> int:
 
 
 def read_events(
-    *, organisation_id: str, after: int, until: int, types: Collection[str], limit: int, visible: Q
+    *, organisation_id: str, after: int, until: int, types: Collection[str], limit: int, visible: Q = _ALL
 ) -> EventBatch:
     """Return one batch of an organisation's events with sequence numbers above `after` and up to `until`.
 

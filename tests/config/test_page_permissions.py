@@ -161,7 +161,7 @@ ORGANISATION = {
     " objection policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
     " ban offeredkey signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
-    " policyattachment project readtoken rootkey vault",
+    " policyattachment project readtoken rootkey vault vaultlabel",
     "payments": "account addresscounter attempt balancesnapshot nodeanswer reportedrequest sweep sweepsender"
     " restartwait transfer vaultrestore watchedaddress",
     "rpc": "asked rpckey",

@@ -15,7 +15,7 @@ from vaults import services
 from vaults.actors import Actor
 from vaults.api.base import ApiRequest
 from vaults.models import ApiKey, Node, Organisation
-from vaults.scopes import ALL_SCOPES
+from vaults.scopes import KNOWN_SCOPES
 
 ACTOR = Actor.system("tests")
 VAULT_CREATED = "mpc_vaults.created"
@@ -92,7 +92,7 @@ def _created_json(reply: Any) -> Any:
 def make_tenant(name: str, *, curve: str = "ED25519") -> Tenant:
     organisation = services.create_organisation(actor=ACTOR, name=name)
     key = services.generate_api_key(
-        actor=ACTOR, organisation=organisation, name=name, scopes=ALL_SCOPES, curve=curve
+        actor=ACTOR, organisation=organisation, name=name, scopes=KNOWN_SCOPES, curve=curve
     )
     nodes = [enrol(f"{name} {i}", organisation) for i in range(3)]
     client = Client(key.secret, curve=curve)

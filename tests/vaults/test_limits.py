@@ -86,7 +86,7 @@ def test_only_an_unlimited_administrator_changes_labels(tenant):
         actor=ACTOR, member=create_member(tenant, "lim", "admin"), vault_ids=[vault_id]
     )
     refused = (
-        tenant.client,
+        make_client(tenant),
         make_client(tenant, [MANAGE_SCOPE], member=create_member(tenant, "olga")),
         make_client(tenant, [MANAGE_SCOPE], member=limited),
         make_client(tenant, [MANAGE_SCOPE], vault_ids=[vault_id]),

@@ -46,6 +46,8 @@ def limit_member(
         member.save(update_fields=["vault_ids", "vault_labels"])
         if limits.has_lost(before, member):
             changes.note("member.limit", member.pk, kinds.fingerprint_limit(member))
-        act = "member.limited" if detail else "member.limit_lifted"
-        actor.record_audit_event(act, f"member:{member.pk}", detail, member.organisation_id)
+        subject = f"member:{member.pk}"
+        actor.record_audit_event(
+            "member.limited" if detail else "member.limit_lifted", subject, detail, member.organisation_id
+        )
     return member

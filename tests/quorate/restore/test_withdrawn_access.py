@@ -201,7 +201,15 @@ def test_a_withdrawal_reaches_only_its_own_subject(team):
     assert [each.has_usable_password() for each in User.objects.order_by("username")] == [True, False]
     listed = {name: list(select()) for name, select in kinds.LIST.items()}
     assert listed["users"] == [{"username": "bob", "email": "bob@example.com", "is_superuser": True}]
-    assert listed["members"] == [{"user__username": "bob", "organisation__name": "Acme", "role": "admin"}]
+    assert listed["members"] == [
+        {
+            "user__username": "bob",
+            "organisation__name": "Acme",
+            "role": "admin",
+            "vault_ids": [],
+            "vault_labels": [],
+        }
+    ]
     assert [each["name"] for each in listed["api_keys"]] == ["other"]
     assert [each["expires_at"] for each in listed["enrolment_codes"]] == [tomorrow]
     for subject in (f"api_key:{first_key.pk}", f"user:{team.user.pk}"):

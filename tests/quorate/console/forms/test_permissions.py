@@ -25,6 +25,7 @@ ADMINISTRATORS |= {
     "api_key",
     "archive",
     "unarchive",
+    "labels",
 }
 ADMINISTRATORS |= {
     "tools",

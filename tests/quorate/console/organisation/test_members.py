@@ -73,11 +73,11 @@ def test_an_administrator_who_cannot_log_in_does_not_replace_the_last_one(coordi
 
 
 def test_members_shows_who_cannot_log_in(coordinator, ada):
-    assert "ada Administrator Cannot log in" in list_members(ada, coordinator)
+    assert "ada Administrator all Cannot log in" in list_members(ada, coordinator)
     Passkey.objects.create(
         user=Member.objects.get(name="ada").user, credential_id="00", credential=CREDENTIAL
     )
-    assert "ada Administrator passkey" in list_members(ada, coordinator)
+    assert "ada Administrator all passkey" in list_members(ada, coordinator)
 
 
 def test_the_list_of_keys_shows_what_a_key_can_do_now(coordinator, ada):

@@ -133,7 +133,7 @@ def test_only_a_holders_ban_of_a_peer_in_the_active_set_is_shown(pipeline):
 def test_the_console_shows_a_token_once_and_lists_audits_and_revokes_it(pipeline):
     site, id = pipeline.coordinator, pipeline.coordinator.organisation.pk
     member = create_member(site, "ada", "admin")
-    form = {"name": "Wall", "member": member.pk, "days": 7, "vaults": [site.vault.pk]}
+    form = {"name": "Wall", "member": member.pk, "days": 7, "vault_ids": [site.vault.pk]}
     stale = browser_of("ada")
     (session := stale.session)["authenticated_at"] = int(time.time()) - 900
     session.save()
