@@ -60,6 +60,7 @@ from signers.workflow.sync.sync_schedule import AwaitedEvents
 from signers.workflow.sync.update_handler import UpdateHandler
 from wire.holders.holder_card import HolderCard
 from wire.holders.passkey_credential import PasskeyCredential
+from wire.node_api.node_api_limits import MAX_KNOWN_REQUESTS, MAX_PRESENTED_REQUESTS
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import NodeApproval
 from wire.votes.freeze import MAX_AHEAD_MS, MAX_REASON, SignedFreeze
@@ -365,12 +366,15 @@ class SignerNode:
         """Fetch and check the requests that this node has not seen, and do nothing else. Raises
         TransportError.
         """
-        response = self.state_reporter.sync_for_command(self.transport, SyncOutbox())
-        policy = self._current_policy()
-        self.updates.fetch_attachments([response])
-        self.decisions.receive_objections(response.objections)
-        for presented in response.requests:
-            self.decisions.handle_presented(presented.documents, policy)
+        for _ in range(MAX_KNOWN_REQUESTS // MAX_PRESENTED_REQUESTS):
+            response = self.state_reporter.sync_for_command(self.transport, SyncOutbox())
+            policy = self._current_policy()
+            self.updates.fetch_attachments([response])
+            self.decisions.receive_objections(response.objections)
+            for presented in response.requests:
+                self.decisions.handle_presented(presented.documents, policy)
+            if len(response.requests) < MAX_PRESENTED_REQUESTS:
+                return
 
     def sync_once(self, wait_ms: int) -> bool:
         """Do the node's periodic work, send one sync request, and handle the response. Return whether there

@@ -84,7 +84,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     elif _replaces_main(documents):
         yield ChangeRow("Holders needed to use the key", "unknown, possibly more", after, alarm=True)
     yield from _list_service_changes(documents, old_quorum)
-    if intent.makes_shares:
+    if intent.makes_shares and not documents.context.in_bulk:
         epoch = intent.target.epoch
         yield ChangeRow(SHARE_EPOCH, str(epoch - 1) if epoch > 1 else "none", str(epoch))
     if intent.type == EXPORT:
@@ -101,12 +101,11 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
             "Recovery group", "can recover a lost Main group", "no Recovery group remains", alarm=True
         )
     for retired in intent.retires:
-        what = f"Shares of group {short_id(retired.group_id)}"
-        yield ChangeRow(
-            what,
-            f"in use, up to epoch {retired.epoch}",
-            "retired, and erased after the grace period at the earliest",
-        )
+        what, before = f"Shares of group {short_id(retired.group_id)}", f"in use, up to epoch {retired.epoch}"
+        if documents.context.in_bulk:
+            is_own = retired.group_id == intent.target.group_id
+            what, before = "The group's old shares" if is_own else "Shares of the replaced group", "in use"
+        yield ChangeRow(what, before, "retired, and erased after the grace period at the earliest")
 
 
 def _list_first_policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
@@ -240,7 +239,8 @@ def list_guarantees(documents: ParsedDocuments) -> Iterable[str]:
     """Yield sentences about what the request leaves unchanged."""
     intent = documents.intent
     for key in intent.expected:
-        yield f"The {key.curve} root key {key.root_key.hex()} and every address derived from it"
+        value = "" if documents.context.in_bulk else f" {key.root_key.hex()}"
+        yield f"The {key.curve} root key{value} and every address derived from it"
         # In other requests, the node compares the chain code with its trust anchor.
         if intent.type == IMPORT:
             yield f"The chain code {key.chain_code.hex()}, on which those addresses depend"

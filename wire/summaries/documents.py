@@ -54,7 +54,8 @@ class VaultContext:
     that a holder has confirmed on their node. `recovery` has the voters of each known Recovery group.
     `earlier_policy` is that of a side which the request overrules, if it differs from the request's policy.
     `is_policy_unknown` means that a switch keeps another policy than the one that the node enforces.
-    `known_main_id` is the Main group that the node knows, if the request is a switch.
+    `known_main_id` is the Main group that the node knows, if the request is a switch. `in_bulk` means that
+    the summary stands for equal requests in several vaults, so it names no vault, group, epoch or key.
     """
 
     old_main: GroupQuorum | None = None
@@ -65,6 +66,7 @@ class VaultContext:
     old_main_holders: tuple[str, ...] = ()
     is_policy_unknown: bool = False
     known_main_id: str = ""
+    in_bulk: bool = False
 
 
 @dataclass(frozen=True)
@@ -130,6 +132,8 @@ class ParsedDocuments:
 
     @property
     def vault_phrase(self) -> str:
+        if self.context.in_bulk:
+            return "each listed vault"
         if self.context.vault_name:
             return f'vault "{self.context.vault_name}"'
         # The coordinator chooses the id, and could make it look like a name that the holder has confirmed.
@@ -142,7 +146,8 @@ class ParsedDocuments:
 
     @property
     def target_phrase(self) -> str:
-        return f"{ROLE_NAMES[self.manifest.role]} group {short_id(self.intent.target.group_id)}"
+        group = f"{ROLE_NAMES[self.manifest.role]} group"
+        return f"a {group}" if self.context.in_bulk else f"{group} {short_id(self.intent.target.group_id)}"
 
     @property
     def quorum_phrase(self) -> str:

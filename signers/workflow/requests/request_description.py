@@ -44,18 +44,9 @@ def describe_request(request: ShownRequest, requester: str = "") -> str:
 
     `requester` names the API client whose signed request the node has verified.
     """
-    intent, summary = request.intent, request.intent_summary
-    # The requester's row stays empty, because untrusted text gets the narrow rows further down.
-    approval = summarize_for_approval(summary, Fact("Requester"), request.node_name, previews=False)
-    alarms = (f"WARNING: {warning.text}" for warning in approval.warnings if warning.severe)
+    intent = request.intent
     lines = [
-        *_wrap(f"{intent.type}: {summary.sentence}"),
-        *(line for warning in (*request.warnings, *alarms) for line in _wrap(f"  {warning}")),
-        *_section_lines(intent, approval.sections),
-        "",
-        *_change_lines(request),
-        *(line for text in summary.stays if not intent.sign for line in _wrap(f"  Unchanged: {text}")),
-        *(line for warning in approval.warnings for line in _wrap(f"  CAUTION: {warning.text}")),
+        *_effect_lines(request),
         *lookalike_warnings(intent.description, "the requester's description"),
         "",
         *_row("request", intent.request_id),
@@ -70,14 +61,39 @@ def describe_request(request: ShownRequest, requester: str = "") -> str:
         *_untrusted_row("says", intent.description or "(no description)"),
         *_row("valid", f"{format_utc(intent.not_before)} to {format_utc(intent.expires)}"),
         "",
-        *_approver_lines(request),
+        *_holder_lines(request),
         "",
-        "Holders:" if intent.makes_shares else "Holders (unchanged):",
-        *request.roster_lines(),
-        "",
-        format_fingerprint(bytes.fromhex(summary.digest), label="digest"),
+        format_fingerprint(intent.digest(), label="digest"),
     ]
     return "\n".join(lines)
+
+
+def describe_bulk(request: ShownRequest) -> str:
+    """Return a text that describes the effect which a request shares with requests in other vaults (R41)."""
+    requester = request.intent.requester
+    asked_by = _untrusted_row("asked by", f"{REQUESTER_NAMES[requester.kind]} {requester.id}")
+    return "\n".join([*_effect_lines(request), "", *asked_by, "", *_holder_lines(request)])
+
+
+def _effect_lines(request: ShownRequest) -> list[str]:
+    intent, summary = request.intent, request.intent_summary
+    # The requester's row stays empty, because untrusted text gets the narrow rows further down.
+    approval = summarize_for_approval(summary, Fact("Requester"), request.node_name, previews=False)
+    alarms = (f"WARNING: {warning.text}" for warning in approval.warnings if warning.severe)
+    return [
+        *_wrap(f"{intent.type}: {summary.sentence}"),
+        *(line for warning in (*request.warnings, *alarms) for line in _wrap(f"  {warning}")),
+        *_section_lines(intent, approval.sections),
+        "",
+        *_change_lines(request),
+        *(line for text in summary.stays if not intent.sign for line in _wrap(f"  Unchanged: {text}")),
+        *(line for warning in approval.warnings for line in _wrap(f"  CAUTION: {warning.text}")),
+    ]
+
+
+def _holder_lines(request: ShownRequest) -> list[str]:
+    heading = "Holders:" if request.intent.makes_shares else "Holders (unchanged):"
+    return [*_approver_lines(request), "", heading, *request.roster_lines()]
 
 
 @dataclass(frozen=True)
@@ -256,10 +272,12 @@ def _approver_lines(request: ShownRequest) -> list[str]:
         lines += [f"  - {request.node_label(node_id)}" for node_id in vote.node_ids]
     source = request.intent.source
     if request.intent.makes_shares and source is not None:
-        lines += _wrap(
-            f"Dealers: {source.threshold} of the eligible holders of group {source.group_id} ({source.role},"
-            f" {source.threshold} of {source.participants}, epoch {source.epoch})."
-        )
+        group = f"{source.role}, {source.threshold} of {source.participants}"
+        if request.documents.context.in_bulk:
+            group = f"the source group ({group})"
+        else:
+            group = f"group {source.group_id} ({group}, epoch {source.epoch})"
+        lines += _wrap(f"Dealers: {source.threshold} of the eligible holders of {group}.")
     return lines
 
 

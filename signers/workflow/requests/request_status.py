@@ -34,6 +34,7 @@ UNCOUNTED = (
     "The coordinator says that your approval no longer counts, because your node is being replaced or cannot"
     " sign. Your node cannot verify that, so withdraw the approval if you no longer stand by it."
 )
+PASSKEY_FOR_EACH = "Your approval method also needs your passkey for each request, in the web console."
 UNCOUNTED_SETTING = "uncounted_requests"
 DETAILS_DELETED = "this node no longer stores its details"
 
@@ -53,10 +54,10 @@ def full_description(store: NodeStore, record: RequestRecord) -> str:
     return "\n".join([description, *(f"{name:<13}{text}" for name, text in rows.items() if text)])
 
 
-def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
+def load_shown_request(store: NodeStore, record: RequestRecord, *, in_bulk: bool = False) -> ShownRequest:
     """Parse a stored request, and add this node's pins, introductions and warnings for its description.
 
-    Raises CanonicalError or WireError.
+    With `in_bulk`, the description fits all requests with this effect. Raises CanonicalError or WireError.
     """
     pins = {pin.node_id: pin for pin in store.pins.all()}
     # A stolen node keeps its pin for other vaults, and its successor usually has the same label.
@@ -64,7 +65,8 @@ def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
         pins[node_id] = replace(pins[node_id], label=f"the REPLACED node of {pins[node_id].label}")
     introduced = store.introductions.for_request(record.digest)
     intent = Intent.parse(record.intent.encode())
-    context = replace(load_context(store, intent), vault_name=store.vault_names.get(intent.vault_id))
+    name = "" if in_bulk else store.vault_names.get(intent.vault_id)
+    context = replace(load_context(store, intent), vault_name=name, in_bulk=in_bulk)
     request = ShownRequest.from_documents(
         record.documents(), pins, store.card().node_id, introduced, context, store.attachments.loader
     )
