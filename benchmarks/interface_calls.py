@@ -59,14 +59,9 @@ _QUERIES = {
 }
 _DOWNLOAD_BYTES = 50_000
 _ROLLBACK = "It cannot be rolled back."
-_UNSAFE_COMMANDS = (
-    "backup",
-    "changepassword",
-    "createsuperuser",
-    "migrate",
-    "runserver",
-    "restored",
-    "upgrade",
+_UNSAFE_COMMANDS = re.compile(
+    r"address_allocation stop|backup|changepassword|createsuperuser|migrate|runserver"
+    r"|(restored|upgrade) (?!status)"
 )
 # Each other command of a node changes its store or its machine, or needs a terminal or a network.
 _SIGNER_COMMANDS = re.compile(
@@ -253,7 +248,7 @@ def _list_management_commands(values: Mapping[str, Any]) -> Calls:
         if groups := [x for x in parser._actions if isinstance(x, argparse._SubParsersAction)]:
             for word, subparser in groups[0].choices.items():
                 yield from walk((*words, word), subparser)
-        elif words[0] in _UNSAFE_COMMANDS and words[-1] != "status":
+        elif _UNSAFE_COMMANDS.match(" ".join(words)):
             yield name, partial(_refuse, _ROLLBACK)
         else:
             required = (x for x in parser._actions if x.required and x.dest in values)
