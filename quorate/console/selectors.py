@@ -227,7 +227,7 @@ def health(viewer: Viewer) -> HealthSummary:
         holders.order_by(F("tested_at").desc(nulls_last=True)).values_list("node", "tested_at")
     )
     wallet_signers = viewer.filter_visible(Environment.objects.all(), "organisation").values("signer")
-    needed = Q(pk__in=holders.values("node")) | Q(pk__in=wallet_signers)
+    needed = Q(pk__in=list(restore_tests)) | Q(pk__in=wallet_signers)
     # The service signer belongs to no organisation, so it is visible only as a holder.
     own = viewer.filter_visible(Node.objects.exclude(pk__in=retired_nodes()), "organisation").values("pk")
     online = Q(last_seen_at__gte=since)

@@ -19,8 +19,9 @@ from quorate.status.api import views
 from quorate.webhooks import services as webhooks
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.payments.conftest import pipeline
-from tests.tss.request_helpers import create_member
+from tests.tss.request_helpers import create_member, group_with_shares
 from tests.tss.simulation import SYSTEM
+from tss.reports.readiness import load_readiness
 from vaults.models import Vault
 from vaults.services import create_vault
 
@@ -109,6 +110,15 @@ def test_the_health_of_vaults_reads_few_columns_and_tables_for_each_holder(pipel
     assert (sql.count('FROM "tss_sharebackup"'), sql.count('JOIN "auth_user"')) == (2, 1)
     assert "signing_key" not in sql
     assert not [each for each in queries if each["sql"].endswith("LIMIT 21")]  # This loads a deferred column.
+
+
+def test_readiness_counts_no_holders_of_groups_that_do_not_sign(pipeline):
+    group_with_shares(pipeline.coordinator, "RecoveryGroup", "Dora", "Erin")
+    with CaptureQueriesContext(connection) as queries:
+        load_readiness(Vault.objects.all())
+    with connection.cursor() as cursor:
+        cursor.execute(queries[0]["sql"])
+        assert len(cursor.fetchall()) == 1
 
 
 def test_too_many_query_values_are_refused_with_the_limit(pipeline):

@@ -25,8 +25,8 @@ from tss.ceremonies.presence import online_window
 from tss.documents import parse_policy
 from tss.models import Ban, ReportedSet
 from tss.vault_snapshot import select_active_freezes, select_epochs_ahead
-from vaults.models import Holder
-from vaults.selectors import groups_in_use, signing_type
+from vaults.models import GroupType, Holder
+from vaults.selectors import groups_in_use
 from wire.intents.intent import SIGN
 from wire.policy.required_approvals import source_approvals_needed
 from wire.policy.vault_policy import VaultPolicy
@@ -86,9 +86,12 @@ def load_readiness(vaults: Any, *conditions: Q) -> dict[uuid.UUID, list[GroupRea
     is_plain = Q(vault__policy__contains='"required_approvals":2,') & ~Q(
         vault__policy__contains='"spending":[{'
     )
+    signing_groups = groups_in_use().filter(vault=OuterRef("vault"), type=GroupType.SIGNING)
     rows = (
         groups_in_use()
         .filter(vault__in=vaults)
+        # The counts are costly, so the groups that do not sign are left out first.
+        .filter(Q(type=GroupType.SIGNING) | Q(~Exists(signing_groups), type=GroupType.MAIN))
         .annotate(
             strict_policy=Case(
                 When(is_plain, then=Value("")), default="vault__policy", output_field=TextField()
@@ -111,10 +114,7 @@ def load_readiness(vaults: Any, *conditions: Q) -> dict[uuid.UUID, list[GroupRea
         if policy:
             needed, most = count_payment_approvals(threshold, size, parse_policy(policy))
         groups[vault_id].append(GroupReadiness(type, threshold, needed, most, *values))
-    return {
-        vault_id: [group for group in in_use if group.type == signing_type({each.type for each in in_use})]
-        for vault_id, in_use in groups.items()
-    }
+    return dict(groups)
 
 
 def _count(holders: QuerySet[Holder]) -> Subquery:
