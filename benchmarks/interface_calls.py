@@ -61,7 +61,7 @@ _DOWNLOAD_BYTES = 50_000
 _ROLLBACK = "It cannot be rolled back."
 _UNSAFE_COMMANDS = re.compile(
     r"address_allocation stop|backup|changepassword|createsuperuser|migrate|runserver"
-    r"|(restored|upgrade) (?!status)"
+    r"|cobo hold-orders|(restored|upgrade) (?!status)"
 )
 # Each other command of a node changes its store or its machine, or needs a terminal or a network.
 _SIGNER_COMMANDS = re.compile(
