@@ -1,17 +1,19 @@
 """Serializer that builds `tss.responses.TSSRequest`, for the API, webhook payloads and the console."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
 from django.urls import get_script_prefix, reverse
 
 from foundation.app_settings import app_settings
+from tss.approval_cache import get_voters
 from tss.models import Decision, Objection, State, TssRequest
 from tss.responses import (
     COMPATIBLE_STATUS,
     ApprovalSummary,
     HolderObjection,
+    MissingApprover,
     SourceGroup,
     TSSRequest,
     VoteCount,
@@ -47,7 +49,9 @@ def _path_template(prefix: str) -> str:
 
 
 def serialize_request(request: TssRequest) -> TSSRequest:
-    """Serialize a request. Prefetch `approvals` and `voters` for a list, as `tss.selectors` does."""
+    """Serialize a request. For a list, load the related rows as `tss.selectors.select_requests` does."""
+    decisions = get_holder_decisions(request)
+    tallies = tallies_or_empty(request, decisions)
     return {
         "tss_request_id": request.id,
         "source_key_share_holder_group": _source(request),
@@ -57,6 +61,10 @@ def serialize_request(request: TssRequest) -> TSSRequest:
         "description": request.description,
         "created_timestamp": milliseconds(request.created_at),
         "vault_id": str(request.vault_id),
+        "vault_name": request.vault.name,
+        "requester_member_id": str(request.requester_member_id) if request.requester_member_id else None,
+        "requester_name": request.requester_name or str(request.requester_member or ""),
+        "missing": _list_missing(request, tallies),
         "state": request.state,
         "state_reason": request.state_reason,
         "failed_node_ids": request.failed_node_ids,
@@ -65,7 +73,7 @@ def serialize_request(request: TssRequest) -> TSSRequest:
         "expires_timestamp": milliseconds(request.expires_at),
         "digest": request.digest,
         "attempt": request.attempt,
-        "approvals": _approvals(request),
+        "approvals": _approvals(request, decisions, tallies),
         "replaces": request.replaces_id,
         "external_id": request.external_id or None,
         "url": request_url(request),
@@ -90,14 +98,23 @@ def _source(request: TssRequest) -> SourceGroup | None:
     }
 
 
-def _approvals(request: TssRequest) -> ApprovalSummary:
-    decisions = get_holder_decisions(request)
+def _list_missing(request: TssRequest, tallies: Sequence[Tally]) -> list[MissingApprover]:
+    if request.state != State.AWAITING_APPROVAL:
+        return []
+    awaited = {x for each in tallies if not each.won for x in each.counting if x not in each.received}
+    voters = sorted(get_voters(request).values(), key=lambda each: (each.name, each.node_id))
+    return [{"tss_node_id": each.node_id, "name": each.name} for each in voters if each.node_id in awaited]
+
+
+def _approvals(
+    request: TssRequest, decisions: Mapping[str, str], tallies: Sequence[Tally]
+) -> ApprovalSummary:
     received = sorted(node_id for node_id, decision in decisions.items() if decision == Decision.APPROVE)
     return {
         "needed": request.approvals_needed,
         "received": len(received),
         "by": received,
-        "votes": [_vote(tally) for tally in tallies_or_empty(request, decisions)],
+        "votes": [_vote(tally) for tally in tallies],
     }
 
 

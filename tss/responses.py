@@ -74,6 +74,11 @@ class VoteCount(ApprovalCount):
     of: Annotated[list[NodeId], doc("The nodes that may vote")]
 
 
+class MissingApprover(TypedDict):
+    tss_node_id: NodeId
+    name: str
+
+
 class ApprovalSummary(ApprovalCount):
     votes: list[VoteCount]
 
@@ -134,6 +139,12 @@ class TSSRequest(TypedDict):
     description: str
     created_timestamp: Timestamp
     vault_id: Uuid
+    vault_name: str
+    requester_member_id: Annotated[Uuid | None, doc("Null for a service account")]
+    requester_name: Annotated[
+        str, doc("The name of the member or of the service account's key, if it is known")
+    ]
+    missing: Annotated[list[MissingApprover], doc("The holders whose approval would still help")]
     state: StateName
     state_reason: str
     failed_node_ids: list[NodeId]

@@ -31,7 +31,9 @@ from wire.intents.intent import KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP, RECO
 # These requests give a group its first shares.
 NEW_GROUP_TYPES = (*KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP)
 _REQUESTS = CompiledQuery(
-    lambda organisation, requests: TssRequest.objects.filter(organisation=organisation, pk__in=requests)
+    lambda organisation, requests: TssRequest.objects.select_related("vault").filter(
+        organisation=organisation, pk__in=requests
+    )
 )
 _OBJECTIONS = CompiledQuery(lambda request: Objection.objects.filter(request=request).order_by("pk"))
 _SIGNATURES = CompiledQuery(
@@ -47,7 +49,7 @@ def count_scope(group_id: uuid.UUID | str) -> str:
 def select_requests(organisation: Organisation) -> QuerySet[TssRequest]:
     """Select the organisation's requests, prefetching what `tss.representation.serialize_request` reads."""
     rows = TssRequest.objects.filter(organisation=organisation)
-    return rows.prefetch_related("approvals", "voters")
+    return rows.prefetch_related("approvals", "voters", "vault", "requester_member")
 
 
 def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:

@@ -5,6 +5,7 @@ states and public data.
 """
 
 from foundation.events import outbox
+from tss.approval_cache import get_voters
 from tss.models import Approval, Decision, Objection, SetStatement, ShareSet, TssRequest
 from vaults.models import Group
 
@@ -24,7 +25,9 @@ def emit_decision(request: TssRequest, approval: Approval) -> None:
             "data_type": "Approval",
             "tss_request_id": request.id,
             "vault_id": str(request.vault_id),
+            "vault_name": request.vault.name,
             "tss_node_id": approval.node_id,
+            "name": (get_voters(request).get(approval.node_id) or approval.node).name,
             "signed_by": approval.kind,
             "decision": approval.decision,
             "digest": request.digest,
@@ -41,7 +44,9 @@ def emit_objection(request: TssRequest, objection: Objection) -> None:
             "data_type": "Objection",
             "tss_request_id": request.id,
             "vault_id": str(request.vault_id),
+            "vault_name": request.vault.name,
             "tss_node_id": objection.node_id,
+            "name": objection.name,
             "reason": objection.reason,
             "digest": request.digest,
         },

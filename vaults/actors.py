@@ -7,6 +7,7 @@ from uuid import UUID
 from django.contrib.auth.models import User
 
 from foundation.audit import services as audit
+from foundation.audit.display_names import resolve_labels
 from vaults.models import ApiKey, Member, Node, Organisation, ReadToken
 
 
@@ -41,6 +42,11 @@ class Actor:
     @classmethod
     def system(cls, name: str) -> Actor:
         return cls(f"system:{name}")
+
+    def find_name(self) -> str:
+        """Return the name of the member or of the key, or "" for the coordinator itself."""
+        known = self.member or self.api_key
+        return known.name if known else resolve_labels([self.label]).get(self.label, "")
 
     def record_audit_event(
         self, act: str, subject: str, detail: Mapping[str, object], organisation_id: UUID | str | None = None

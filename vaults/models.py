@@ -4,6 +4,7 @@ Only `vaults.services` changes them. Enum values are those of Cobo's API whereve
 """
 
 import uuid
+from datetime import timedelta
 from typing import ClassVar
 
 from django.conf import settings
@@ -102,6 +103,10 @@ class ReadToken(VaultLimited):
 
     def __str__(self) -> str:
         return self.name
+
+    @property
+    def days(self) -> int:
+        return round((self.expires_at - self.created_at) / timedelta(days=1))
 
     @property
     def is_expired(self) -> bool:

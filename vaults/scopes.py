@@ -5,8 +5,8 @@ from vaults.models import ApiKey, Role
 # A sweep moves money only within its vault.
 SWEEP_SCOPE = "sweep.create"
 PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE = "payment.create", "request.cancel", "key_request.create"
-# Only an administrator's key or a service account can use this scope, and no key gets it by default.
-MANAGE_SCOPE = "organisation.manage"
+# No key gets these two by default. Only an administrator's key or a service account can use the first.
+MANAGE_SCOPE, AUDIT_SCOPE = "organisation.manage", "audit.read"
 # Each of these scopes is a part of the scopes that it maps to.
 _INCLUDED_IN = {
     PAY_SCOPE: ("mpc_key_group.create",),
@@ -43,7 +43,7 @@ ALL_SCOPES = (
     "callback.resend",
     SWEEP_SCOPE,
 )
-_OPERATOR_SCOPES = (*ALL_SCOPES, PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE)
+_OPERATOR_SCOPES = (*ALL_SCOPES, PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE, AUDIT_SCOPE)
 KNOWN_SCOPES = (*_OPERATOR_SCOPES, MANAGE_SCOPE)
 READ_SCOPES = tuple(scope for scope in ALL_SCOPES if scope.endswith(".read"))
 # A key with these scopes can request signatures only through the endpoints that ask the callback.
@@ -58,8 +58,8 @@ _SCOPES_BY_ROLE: dict[str, tuple[str, ...]] = {
     Role.ADMIN: KNOWN_SCOPES,
     Role.OPERATOR: _OPERATOR_SCOPES,
     # Approvers vote with their nodes and passkeys, not through the API.
-    Role.APPROVER: READ_SCOPES,
-    Role.AUDITOR: READ_SCOPES,
+    Role.APPROVER: (*READ_SCOPES, AUDIT_SCOPE),
+    Role.AUDITOR: (*READ_SCOPES, AUDIT_SCOPE),
 }
 
 

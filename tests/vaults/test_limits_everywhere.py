@@ -48,6 +48,7 @@ class TwoVaults:
         for ids in (self.hidden, self.visible):
             ids |= {"tss_request_id": ids["request_id"], "key_share_holder_group_id": ids["group_id"]}
             ids |= {"project_id": organisation.pk, "number": 1, "form": "hex", "passkey_id": 1}
+            ids["api_key_id"] = ids["key_id"]
         # The endpoint gets the events of every vault, so its id is hidden too.
         assert not WebhookEndpoint.objects.get().is_limited
         self.secrets = {

@@ -51,6 +51,7 @@ def _build_request_row(
         type=context.type,
         description=params.description,
         requester_member=params.actor.member,
+        requester_name=params.actor.find_name(),
         replaces=params.replaces,
         external_id=params.external_id,
         signed_request=encode_signed_request(params),

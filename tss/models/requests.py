@@ -94,6 +94,8 @@ class TssRequest(models.Model):
     requester_member = models.ForeignKey(
         "vaults.Member", null=True, on_delete=models.PROTECT, related_name="+", db_index=False
     )
+    # This is the name of that member, or of the service account's key. Releases before 0.8.0 leave it empty.
+    requester_name = models.CharField(max_length=100, blank=True, default="", db_default="")
     # This is the Sign request whose payments this Sign speeds up or cancels.
     replaces = models.ForeignKey(
         "self", null=True, on_delete=models.PROTECT, related_name="replaced_by", db_index=False

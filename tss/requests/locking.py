@@ -27,7 +27,7 @@ from vaults.errors import ErrorCode, ServiceError
 # once.
 _MAX_TRIES = 64
 _FRESH_REQUESTS = CompiledQuery(
-    lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests)
+    lambda requests: TssRequest.objects.select_related("target_group", "vault").filter(pk__in=requests)
 )
 _LOCK_REQUESTS = CompiledQuery(
     lambda requests: (

@@ -16,7 +16,7 @@ RATE, BURST = 10, 200
 _BALANCE_RATE, _BALANCE_BURST = 0.1, 10
 # The view of each route must apply `ApiRequest.vault_ids`.
 _ROUTES = """
-    deposits deposits/* nodes nodes/* nodes/*/requests sweeps/* transfers transfers/*
+    deposits deposits/* groups nodes nodes/* nodes/*/requests sweeps/* transfers transfers/*
     requests requests/* requests/*/abilities requests/*/explain requests/*/timeline
     vaults vaults/* vaults/*/addresses/allocated vaults/*/backups vaults/*/deposits vaults/*/policy
     vaults/*/balances vaults/*/balances/addresses vaults/*/balances/total vaults/*/requests vaults/*/transfers
@@ -52,7 +52,7 @@ _FIELD_NAMES = """
     transaction_hash transfer_id tss_key_share_group_id tss_key_share_groups tss_node_id tss_node_ids
     tss_request_id type unexplained untraced_blocks updated_timestamp url value vault_id vault_name version
     votes waiting_for waits_for warnings worthless worthless_after helps coins_left frozen_reason is_change
-    largest_payment outpoint reserved_for labels
+    largest_payment outpoint reserved_for labels shares_timestamp requester_name requester_member_id missing
 """
 _FIELDS = frozenset(_FIELD_NAMES.split())
 # A policy has no signatures, and some of its keys are data.

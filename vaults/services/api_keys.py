@@ -105,7 +105,7 @@ def register_api_key(
         curve=curve,
         public_key=key,
         scopes=sorted(set(scopes)),
-        valid_ips=_parse_networks(valid_ips),
+        valid_ips=parse_networks(valid_ips),
         expires_at=expires_at,
     )
     limits.set_limit(api_key, actor, organisation.pk, vault_ids, vault_labels)
@@ -190,7 +190,7 @@ def _parse_public_key(text: str) -> tuple[KeyCurve, str]:
     return curve, data.hex()
 
 
-def _parse_networks(values: Sequence[str]) -> list[str]:
+def parse_networks(values: Sequence[str]) -> list[str]:
     if len(values) > _MAX_VALID_IPS:
         raise invalid("valid_ips", f"must have at most {_MAX_VALID_IPS} entries")
     networks = []

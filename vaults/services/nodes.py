@@ -34,11 +34,13 @@ def create_enrolment_code(
     owner: Member | None = None,
     lifetime_s: int = _CODE_LIFETIME_S,
     replace_unused: bool = False,
+    code: str = "",
 ) -> str:
     """Create and return a single-use code with which one node can enrol. Only its hash is stored.
 
     `name` becomes the node's display name. With `service`, the code is for a service signer, which belongs to
-    no organisation. With `replace_unused`, the unused codes of `owner` expire.
+    no organisation. With `replace_unused`, the unused codes of `owner` expire. `code` is random
+    unless the caller has generated it.
     """
     name = validate_name(name, field="name", max_length=100)
     if service == (organisation is not None):
@@ -47,7 +49,7 @@ def create_enrolment_code(
         )
     if owner is not None and owner.organisation_id != (organisation.pk if organisation else None):
         raise invalid("owner", "is not a member of the organisation")
-    code = secrets.token_hex(20)
+    code = code or secrets.token_hex(20)
     with transaction.atomic():
         if replace_unused and owner is not None:
             expire_enrolment_codes(owner)
@@ -56,7 +58,7 @@ def create_enrolment_code(
             owner=owner,
             kind=NodeKind.SERVICE if service else NodeKind.API,
             name=name,
-            code_hash=_hash_code(code),
+            code_hash=hash_code(code),
             expires_at=timezone.now() + timedelta(seconds=lifetime_s),
         )
         actor.record_audit_event(
@@ -97,9 +99,7 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
     except WireError as error:
         raise invalid(error.field, error.message) from None
     row = (
-        EnrolmentCode.objects.filter(code_hash=_hash_code(code))
-        .select_related("organisation", "node")
-        .first()
+        EnrolmentCode.objects.filter(code_hash=hash_code(code)).select_related("organisation", "node").first()
     )
     if row is None:
         raise _code_rejected("is unknown")
@@ -261,6 +261,6 @@ def _code_rejected(reason: str) -> ServiceError:
     )
 
 
-def _hash_code(code: str) -> str:
+def hash_code(code: str) -> str:
     # A code has 160 random bits, so an unsalted hash cannot be brute-forced.
     return sha256("".join(code.split()).lower().encode()).hexdigest()

@@ -40,6 +40,7 @@ def create_read_token(
     days: int = DEFAULT_DAYS,
     vault_ids: Collection[str] = (),
     vault_labels: Collection[str] = (),
+    secret: str = "",
 ) -> GeneratedToken:
     """Create a member's token, which can be limited to vaults. Raises ServiceError 2006, 2029."""
     name = validate_name(name, field="name", max_length=30)
@@ -47,9 +48,15 @@ def create_read_token(
         raise invalid("days", f"must be from 1 to {MAX_DAYS}")
     if not member.user.is_active:
         raise invalid("member", "is disabled")
-    secret = f"quorate_read_{secrets.token_hex(32)}"
-    expires_at = timezone.now() + timedelta(days=days)
-    token = ReadToken(member=member, name=name, secret_hash=hash_secret(secret), expires_at=expires_at)
+    secret = secret or f"quorate_read_{secrets.token_hex(32)}"
+    now = timezone.now()
+    token = ReadToken(
+        member=member,
+        name=name,
+        secret_hash=hash_secret(secret),
+        created_at=now,
+        expires_at=now + timedelta(days=days),
+    )
     limits.set_limit(token, actor, member.organisation_id, vault_ids, vault_labels)
     detail = {"name": name, "member": str(member.pk), "vault_ids": [], "days": days, **limits.describe(token)}
     with transaction.atomic():

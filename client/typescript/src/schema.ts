@@ -161,6 +161,21 @@ export type AssetTotal = {
   unexplained: string;
 };
 
+/** An event with the values that its hash covers, as in the web console's export. */
+export type AuditEvent = {
+  act: string;
+  actor: string;
+  /** Canonical JSON */
+  detail: string;
+  hash: string;
+  organisation_id: string;
+  previous_hash: string;
+  sequence: number;
+  subject: string;
+  /** Unix milliseconds */
+  time: number;
+};
+
 export type Balances = {
   data: Array<AccountBalances>;
 };
@@ -963,6 +978,16 @@ export type DerivedAddress = {
   path: string;
 };
 
+export type EnrolmentCode = {
+  /** Unix milliseconds */
+  expires_timestamp: number;
+  /** The owner of the node */
+  member_id: string | null;
+  name: string;
+  /** The node that has used the code */
+  tss_node_id: string | null;
+};
+
 export type ErasureProgress = {
   epoch: number;
   erased: number;
@@ -1085,6 +1110,34 @@ export type GroupPromotion = {
   vault_id: string;
 };
 
+export type GroupStatus = {
+  /** Unix milliseconds */
+  created_timestamp: number;
+  epoch: number;
+  key_share_holder_group_id: string;
+  key_share_holders: Array<KeyShareHolder>;
+  manifest_hash: string;
+  next_refresh_timestamp: number | null;
+  participants: number;
+  /** Null if no Refresh is scheduled */
+  refresh_every_days: number | null;
+  retired: boolean;
+  /** When the group's current shares were made */
+  shares_timestamp: number | null;
+  status: "New" | "Valid" | "Unavailable";
+  threshold: number;
+  /** Absent while the group is new */
+  tss_key_share_groups?: Array<TSSKeyShareGroup>;
+  type: "MainGroup" | "SigningGroup" | "RecoveryGroup";
+  vault_id: string;
+  vault_name: string;
+};
+
+export type GroupStatusPage = {
+  data: Array<GroupStatus>;
+  pagination: Cursors;
+};
+
 export type HolderAbilities = {
   can: Array<"submit" | "vote" | "object" | "watch">;
   name: string;
@@ -1196,6 +1249,31 @@ export type KeyShareHolderGroup = {
   vault_id: string;
 };
 
+export type ListedApiKey = {
+  api_key_id: string;
+  /** Always empty: Quorate has no API callbacks */
+  callback_url: string;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  curve_type: "ED25519" | "SECP256K1";
+  expired_timestamp: number | null;
+  key: string;
+  /** Null for a service account */
+  member_id: string | null;
+  name: string;
+  revoked_timestamp: number | null;
+  /** Always empty: Quorate uses `scopes` instead */
+  role_scopes: Array<string>;
+  scopes: Array<string>;
+  /** Unix milliseconds */
+  updated_timestamp: number;
+  valid_ips: Array<string>;
+  /** If this and `vault_labels` are empty, all vaults are covered */
+  vault_ids: Array<string>;
+  /** Each vault with one of these labels is covered too */
+  vault_labels: Array<string>;
+};
+
 export type MadeKeyShareHolderGroup = {
   /** Unix milliseconds */
   created_timestamp: number;
@@ -1217,11 +1295,35 @@ export type MadeKeyShareHolderGroup = {
   warnings: Array<string>;
 };
 
+export type Member = {
+  /** Whether the member has a passkey or another way to log in */
+  can_log_in: boolean;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  email: string;
+  enabled: boolean;
+  /** Null unless an invitation can be used */
+  invitation_expires_timestamp: number | null;
+  member_id: string;
+  name: string;
+  role: "admin" | "operator" | "approver" | "auditor";
+  username: string;
+  /** If this and `vault_labels` are empty, all vaults are covered */
+  vault_ids: Array<string>;
+  /** Each vault with one of these labels is covered too */
+  vault_labels: Array<string>;
+};
+
 export type MemberAbilities = {
   /** `submit` means that the member could get such a request approved */
   can: Array<"submit" | "vote" | "object" | "watch">;
   member_id: string;
   name: string;
+};
+
+export type MissingApprover = {
+  name: string;
+  tss_node_id: string;
 };
 
 export type NewAddress = {
@@ -1668,6 +1770,31 @@ export type OutdatedNode = {
   tss_node_id: string;
 };
 
+export type PageWithoutTotal_AuditEvent_ = {
+  data: Array<AuditEvent>;
+  pagination: Cursors;
+};
+
+export type PageWithoutTotal_EnrolmentCode_ = {
+  data: Array<EnrolmentCode>;
+  pagination: Cursors;
+};
+
+export type PageWithoutTotal_ListedApiKey_ = {
+  data: Array<ListedApiKey>;
+  pagination: Cursors;
+};
+
+export type PageWithoutTotal_Member_ = {
+  data: Array<Member>;
+  pagination: Cursors;
+};
+
+export type PageWithoutTotal_Token_ = {
+  data: Array<Token>;
+  pagination: Cursors;
+};
+
 export type Page_CoboAddress_ = {
   data: Array<CoboAddress>;
   pagination: Pagination;
@@ -1788,6 +1915,17 @@ export type ProjectName = {
 };
 
 export type Queries = {
+  "/api_keys": {
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/audit_events": {
+    min_sequence?: number;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
   "/deposits": {
     vault_id?: string;
     state?: "Mined" | "Confirmed" | "Reorged" | "Voided";
@@ -1820,9 +1958,27 @@ export type Queries = {
     after?: string;
     before?: string;
   };
+  "/enrolment_codes": {
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
   "/events/stream": {
     types?: string;
     last_event_id?: number;
+  };
+  "/groups": {
+    vault_id?: string;
+    type?: "MainGroup" | "SigningGroup" | "RecoveryGroup";
+    tss_node_id?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/members": {
+    limit?: number;
+    after?: string;
+    before?: string;
   };
   "/nodes": {
     limit?: number;
@@ -1873,6 +2029,11 @@ export type Queries = {
     text?: string;
     sort_by?: "created_timestamp" | "updated_timestamp" | "expires_timestamp";
     direction?: "DESC" | "ASC";
+  };
+  "/tokens": {
+    limit?: number;
+    after?: string;
+    before?: string;
   };
   "/transactions": {
     request_id?: string;
@@ -2597,12 +2758,18 @@ export type TSSRequest = {
   failed_node_ids: Array<string>;
   /** Only for a new KeyGen or Import: the history it starts */
   history?: VaultHistory;
+  /** The holders whose approval would still help */
+  missing: Array<MissingApprover>;
   /** Only for a Sign request that is created or fetched by id */
   notes?: Array<string>;
   /** Only for a request fetched by id that has any */
   objections?: Array<HolderObjection>;
   /** The payment that this request speeds up or cancels */
   replaces: string | null;
+  /** Null for a service account */
+  requester_member_id: string | null;
+  /** The name of the member or of the service account's key, if it is known */
+  requester_name: string;
   retryable: boolean;
   /** Only for a Sign request fetched by id */
   signatures?: Array<Signature>;
@@ -2644,6 +2811,7 @@ export type TSSRequest = {
   /** The request's page in the web console */
   url: string;
   vault_id: string;
+  vault_name: string;
   /** Only for a new request: what its requester should read before the vote */
   warnings?: Array<string>;
 };
@@ -2680,6 +2848,21 @@ export type TimelineEntry = {
   /** Unix milliseconds */
   time: number;
   version?: number;
+};
+
+export type Token = {
+  /** Unix milliseconds */
+  created_timestamp: number;
+  /** Unix milliseconds */
+  expires_timestamp: number;
+  member_id: string;
+  name: string;
+  revoked_timestamp: number | null;
+  token_id: string;
+  /** If this and `vault_labels` are empty, all vaults are covered */
+  vault_ids: Array<string>;
+  /** Each vault with one of these labels is covered too */
+  vault_labels: Array<string>;
 };
 
 export type Totals = {
@@ -2928,6 +3111,76 @@ export type WaitReason = {
   request_id?: string;
   /** Present if `code` is `approval_missing` */
   side?: string;
+};
+
+export type WantedApiKey = {
+  public_key: string;
+  name: string;
+  scopes: Array<"mpc_project.create"
+    | "mpc_project.read"
+    | "mpc_project.update"
+    | "mpc_vault.create"
+    | "mpc_vault.read"
+    | "mpc_vault.update"
+    | "mpc_key_group.create"
+    | "mpc_key_group.read"
+    | "mpc_key_group.update"
+    | "mpc_key_group.delete"
+    | "wallet.create"
+    | "wallet.read"
+    | "wallet.create_address"
+    | "transaction.read"
+    | "transaction.estimate_fee"
+    | "transaction.withdraw"
+    | "transaction.contract_call"
+    | "transaction.message_sign"
+    | "transaction.manage"
+    | "webhook.edit"
+    | "webhook.read"
+    | "webhook.resend"
+    | "api_key.read"
+    | "callback.read"
+    | "callback.resend"
+    | "sweep.create"
+    | "payment.create"
+    | "request.cancel"
+    | "key_request.create"
+    | "audit.read"
+    | "organisation.manage">;
+  member_id?: string | null;
+  valid_ips?: Array<string> | null;
+  expires_timestamp?: number | null;
+  vault_ids?: Array<string> | null;
+  vault_labels?: Array<string> | null;
+};
+
+export type WantedEnrolmentCode = {
+  /** A secret that you generate at random */
+  code: string;
+  name: string;
+  member_id?: string | null;
+};
+
+export type WantedMember = {
+  username: string;
+  name: string;
+  role: "admin" | "operator" | "approver" | "auditor";
+  email?: string | null;
+  enabled?: boolean | null;
+  may_add_node?: boolean | null;
+  invitation_code?: string | null;
+  vault_ids?: Array<string> | null;
+  vault_labels?: Array<string> | null;
+};
+
+export type WantedToken = {
+  /** A secret that you generate at random */
+  token: string;
+  name: string;
+  member_id: string;
+  days?: number | null;
+  vault_ids?: Array<string> | null;
+  vault_labels?: Array<string> | null;
 };
 
 export type WebhookAttempt = {

@@ -41,10 +41,13 @@ def create_member(
     return member
 
 
-def invite(*, actor: Actor, member: Member, by_email: bool, may_add_node: bool) -> tuple[Invitation, str]:
+def invite(
+    *, actor: Actor, member: Member, by_email: bool, may_add_node: bool, code: str = ""
+) -> tuple[Invitation, str]:
     """Create the member's invitation, invalidate all earlier links, and return it with its link's fragment.
 
-    With `by_email`, an e-mail to the member's address is queued. Raises ServiceError 2029.
+    With `by_email`, an e-mail to the member's address is queued. `code` is random unless the caller has
+    generated it. Raises ServiceError 2029.
     """
     with transaction.atomic():
         user = _lock_member(member).user
@@ -56,7 +59,7 @@ def invite(*, actor: Actor, member: Member, by_email: bool, may_add_node: bool) 
             raise wrong_state("This member has no e-mail address. Add an address first.")
         # A new row ensures that a worker that is still sending the old e-mail cannot change the new one.
         Invitation.objects.filter(member=member).delete()
-        row, code = recovery.issue_code(user, LIFETIME)
+        row, code = recovery.issue_code(user, LIFETIME, code)
         if may_add_node and lacks_first_node(member):
             code += f"&{_NODE_FIELD}{replace_enrolment_code(actor, member)}"
         invitation = Invitation.objects.create(

@@ -6,6 +6,7 @@ The coordinator's operator or an organisation's administrator creates the code.
 import secrets
 from datetime import timedelta
 from hashlib import sha256
+from uuid import UUID
 
 from django.contrib.auth.hashers import make_password
 from django.contrib.auth.models import User
@@ -18,7 +19,7 @@ from quorate.accounts.models import Invitation, OneTimeCodes, Passkey, ProviderA
 from quorate.accounts.services import lockout, passwords
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from vaults.actors import Actor
-from vaults.errors import wrong_state
+from vaults.errors import ErrorCode, ServiceError, duplicate, wrong_state
 from vaults.revocations import changes, kinds
 
 LIFETIME = timedelta(hours=1)
@@ -49,11 +50,18 @@ def remove_credentials(*, actor: Actor, user: User) -> None:
     actor.record_user_event("recovery.credentials_removed", user, {})
 
 
-def issue_code(user: User, lifetime: timedelta) -> tuple[RecoveryCode, str]:
+def issue_code(user: User, lifetime: timedelta, code: str = "") -> tuple[RecoveryCode, str]:
     """Replace the user's unused codes in the caller's transaction, and return the new row and code."""
-    code, now = secrets.token_urlsafe(24), timezone.now()
+    code, now = code or secrets.token_urlsafe(24), timezone.now()
+    if RecoveryCode.objects.filter(code_hash=_hash(code)).exists():
+        raise duplicate("invitation_code", "has been used before; generate a new one")
     invalidate_codes(user)
     return RecoveryCode.objects.create(user=user, code_hash=_hash(code), expires_at=now + lifetime), code
+
+
+def was_issued(user: User, code: str) -> bool:
+    """Return whether the user has ever been given this code."""
+    return RecoveryCode.objects.filter(user=user, code_hash=_hash(code)).exists()
 
 
 def invalidate_codes(user: User) -> None:
@@ -65,6 +73,23 @@ def invalidate_codes(user: User) -> None:
 def lock_user(user_id: int) -> User:
     """Lock and reload a user. To avoid deadlocks, do this before locking the user's members or codes."""
     return User.objects.select_for_update(no_key=True).get(pk=user_id)
+
+
+def require_exclusive(user: User, organisation_id: UUID, *, allow_superuser: bool) -> User:
+    """Return the user if the account has no rights outside this organisation. Raises ServiceError 2025.
+
+    Whoever can change an account's e-mail address or create its recovery code can take over the account.
+    Call this in the transaction that makes the change, because it locks the user.
+    """
+    is_superuser = lock_user(user.pk).is_superuser
+    elsewhere = user.memberships.exclude(organisation=organisation_id).exists()
+    if elsewhere or (is_superuser and not allow_superuser):
+        raise ServiceError(
+            ErrorCode.FORBIDDEN,
+            "this account also has permissions outside this organisation, so only the coordinator's "
+            "operator can change it",
+        )
+    return user
 
 
 def recovery_link(base_url: str, code: str) -> str:

@@ -23,8 +23,10 @@ from vaults import services
 from vaults.models import ApiKey, Member, ReadToken
 from vaults.scopes import (
     ALL_SCOPES,
+    AUDIT_SCOPE,
     CANCEL_SCOPE,
     KEY_CHANGE_SCOPE,
+    KNOWN_SCOPES,
     PAY_SCOPE,
     READ_SCOPES,
     SWEEP_SCOPE,
@@ -42,6 +44,8 @@ _SCOPES = {
     "wallets_and_sweeps": (*WALLET_SCOPES, SWEEP_SCOPE),
     "payments": (*READ_SCOPES, PAY_SCOPE, CANCEL_SCOPE),
     "key_changes": (*READ_SCOPES, KEY_CHANGE_SCOPE, CANCEL_SCOPE),
+    "audit": (*READ_SCOPES, AUDIT_SCOPE),
+    "provisioning": KNOWN_SCOPES,
     "all": ALL_SCOPES,
 }
 
@@ -51,7 +55,7 @@ def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id)
     keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member__user")
     keys = keys.order_by("revoked_at", "-created_at")
-    writers = {key for key in keys if any(has_scope(key, x) for x in key.scopes if x not in READ_SCOPES)}
+    writers = {key for key in keys if any(has_scope(key, x) for x in key.scopes if not x.endswith(".read"))}
     rows = ReadToken.objects.filter(member__organisation=ctx.organisation).select_related("member__user")
     tokens, named = (
         name_limits(ctx.organisation, rows.order_by("-created_at")),
@@ -77,12 +81,14 @@ class NewApiKeyForm(forms.Form):
         label="Permissions",
         choices=(
             ("read", "Read only"),
+            ("audit", "Read only, including the audit log"),
             ("wallets", "Read, and use Cobo's wallets and transactions"),
             ("sweeps", "Read, and start sweeps"),
             ("wallets_and_sweeps", "Read, use Cobo's wallets and transactions, and start sweeps"),
             ("payments", "Read, and request or cancel payments and signatures"),
             ("key_changes", "Read, and request or cancel changes of keys, holders and policies"),
-            ("all", "Everything that the owner's role allows"),
+            ("all", "Everything that the owner's role allows, except managing members and keys"),
+            ("provisioning", "Everything, including managing members and keys"),
         ),
         widget=forms.RadioSelect,
         initial="read",

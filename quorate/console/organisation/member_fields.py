@@ -8,9 +8,8 @@ from django.contrib.auth.models import User
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from quorate.accounts.services.recovery import lock_user
+from quorate.accounts.services.recovery import require_exclusive
 from quorate.console.forms.base import MemberContext, get_or_404, require_member
-from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Member, Role
 
 _ROLES = {
@@ -43,20 +42,7 @@ def name_choices(field: forms.ModelChoiceField[Member], members: QuerySet[Member
 
 
 def require_exclusive_user(ctx: MemberContext, user: User) -> User:
-    """Return the user if the account has no rights outside this organisation. Raises ServiceError 2025.
-
-    Whoever can change an account's e-mail address or create its recovery code can take over the account.
-    Call this in the transaction that makes the change, because it locks the user.
-    """
-    is_superuser = lock_user(user.pk).is_superuser
-    elsewhere = user.memberships.exclude(organisation=ctx.organisation).exists()
-    if elsewhere or (is_superuser and not ctx.viewer.is_superuser):
-        raise ServiceError(
-            ErrorCode.FORBIDDEN,
-            "this account also has permissions outside this organisation, so only the coordinator's "
-            "operator can change it",
-        )
-    return user
+    return require_exclusive(user, ctx.organisation.pk, allow_superuser=ctx.viewer.is_superuser)
 
 
 def load_member(request: HttpRequest, member_id: str) -> tuple[MemberContext, Member]:

@@ -3,7 +3,7 @@
 from typing import Annotated, TypedDict
 
 from tss.responses import VaultBackups
-from vaults.responses import Count, Cursors, NodeId, Timestamp, Uuid, Vault, doc, one_of
+from vaults.responses import Count, Cursors, KeyShareHolderGroup, NodeId, Timestamp, Uuid, Vault, doc, one_of
 
 
 class VaultHealth(TypedDict):
@@ -39,6 +39,16 @@ class VaultStatus(Vault):
     bans: list[NodeBan]
     backups: VaultBackups
     awaiting_approval: Annotated[Count, doc("The number of requests that await approval")]
+
+
+class GroupStatus(KeyShareHolderGroup):
+    vault_name: str
+    shares_timestamp: Annotated[Timestamp | None, doc("When the group's current shares were made")]
+
+
+class GroupStatusPage(TypedDict):
+    data: list[GroupStatus]
+    pagination: Cursors
 
 
 class VaultStatusPage(TypedDict):

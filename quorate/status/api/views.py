@@ -1,25 +1,29 @@
 """API views for the status of vaults and nodes, and for the requests that wait for a holder."""
 
 from collections.abc import Sequence
+from typing import Any
 
-from django.db.models import Exists, OuterRef, QuerySet, prefetch_related_objects
+from django.db.models import Exists, OuterRef, QuerySet, Subquery, prefetch_related_objects
 
 from quorate.restore.state import select_open
 from quorate.status import vault_health
 from quorate.status.api import responses
 from quorate.status.nodes import describe_nodes, match_involved, select_nodes
-from tss.models import Ban, State
+from tss.api.filters import parse_uuids
+from tss.models import Ban, ShareSet, State
 from tss.nodes.backup_status import serialize_backup_statuses
 from tss.representation import milliseconds, serialize_request
 from tss.responses import RequestPage
 from tss.selectors import open_votes, select_requests
+from vaults import representation
 from vaults.api.base import ApiRequest, ApiView
-from vaults.api.operations import ApiOperation
+from vaults.api.converters import is_id
+from vaults.api.operations import NODE_ID, UUID, ApiOperation, QueryParameter, choice
 from vaults.api.pagination import PageOrder, paginate_without_total
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import not_found
-from vaults.models import Node, Vault
+from vaults.models import Group, GroupType, Holder, Node, Vault
 from vaults.representation import holder_type, vault_with_signing_group
 from wire.votes.freeze import SignedFreeze
 
@@ -39,6 +43,37 @@ class VaultStatusView(ApiView):
     @ApiOperation(_SCOPE, "Get a vault with its health, freezes and backups", _TAG)
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.VaultStatus:
         return _serialize_vaults([require_vault(request, ids["vault_id"])])[0]
+
+
+class GroupStatusListView(ApiView):
+    @ApiOperation(
+        _SCOPE,
+        "List the groups of all vaults, with the age of their shares",
+        _TAG,
+        (
+            QueryParameter("vault_id", UUID, "Filter by vault"),
+            QueryParameter("type", choice(*GroupType.values), "Filter by type"),
+            QueryParameter("tss_node_id", NODE_ID, "Filter by holder"),
+            *PAGE_PARAMETERS,
+        ),
+        references_objects=True,
+    )
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.GroupStatusPage:
+        rows = Group.objects.filter(
+            request.in_vaults(), vault__organisation=request.organisation, retired_at=None
+        )
+        if vault_ids := parse_uuids(request, "vault_id"):
+            rows = rows.filter(vault__in=[require_vault(request, str(each)) for each in vault_ids])
+        if types := request.query_choices("type", GroupType.values):
+            rows = rows.filter(type__in=types)
+        if node_ids := request.query_values("tss_node_id"):
+            nodes = [_get_node(request, {"tss_node_id": each}) for each in node_ids]
+            rows = rows.filter(Exists(Holder.objects.filter(group=OuterRef("pk"), node__in=nodes)))
+        made = ShareSet.objects.filter(group=OuterRef("pk"), active=True).values("created_at")
+        listed = rows.annotate(shares_at=Subquery(made)).select_related("vault")
+        return paginate_without_total(
+            listed.prefetch_related("holders__node", "key_share_groups"), request, shape=_serialize_group
+        )
 
 
 class NodeStatusListView(ApiView):
@@ -97,6 +132,14 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     ]
 
 
+def _serialize_group(row: Any) -> responses.GroupStatus:
+    return {
+        **representation.group(row),
+        "vault_name": row.vault.name,
+        "shares_timestamp": milliseconds(row.shares_at) if row.shares_at else None,
+    }
+
+
 def _list_freezes(vault: Vault) -> list[SignedFreeze]:
     """Return the vault's active freezes, oldest first. Prefetch `freezes`."""
     rows = sorted((each for each in vault.freezes.all() if each.lifted_at is None), key=lambda each: each.pk)
@@ -108,7 +151,8 @@ def _select_nodes(request: ApiRequest) -> QuerySet[Node]:
 
 
 def _get_node(request: ApiRequest, ids: dict[str, str]) -> Node:
-    if (node := _select_nodes(request).filter(pk=ids["tss_node_id"]).first()) is None:
+    node_id = ids["tss_node_id"]
+    if not is_id(node_id) or (node := _select_nodes(request).filter(pk=node_id).first()) is None:
         raise not_found("node")
     return node
 

@@ -12,7 +12,9 @@ from quorate.cobo.models import Entry, Wallet
 from quorate.deposits.models import Deposit
 from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress
 from tests.quorate.deposits.sweeping import create_finished_sweep
-from tests.vaults.conftest import Tenant
+from tests.tss.request_helpers import create_member
+from tests.vaults.conftest import ACTOR, Tenant
+from vaults.services import create_read_token
 
 _PARAMETER = re.compile(r"<id:(\w+)>")
 UNKNOWN = {
@@ -28,6 +30,9 @@ UNKNOWN = {
     "sweep_id": "00000000-0000-4000-8000-000000000008",
     "wallet_id": "00000000-0000-4000-8000-000000000009",
     "transaction_id": "00000000-0000-4000-8000-00000000000a",
+    "member_id": "00000000-0000-4000-8000-00000000000b",
+    "api_key_id": "00000000-0000-4000-8000-00000000000c",
+    "token_id": "00000000-0000-4000-8000-00000000000d",
     "address": "0x" + "22" * 20,
 }
 
@@ -97,8 +102,12 @@ def ids_of(user: Tenant) -> dict[str, str]:
     vault_id = user.vault()
     group_id = user.group(vault_id)
     endpoint_id, request_id = user.endpoint(), user.request(vault_id, group_id)
+    member = create_member(user, f"member-{uuid.uuid4()}", "approver")
     return {
         **insert_wallet(user, vault_id),
+        "member_id": str(member.pk),
+        "api_key_id": str(user.api_key.pk),
+        "token_id": str(create_read_token(actor=ACTOR, member=member, name="wall").token.pk),
         "deposit_id": insert_deposit(user, vault_id),
         "transfer_id": insert_transfer(user, vault_id, request_id),
         "sweep_id": str(create_finished_sweep(vault_id).pk),

@@ -164,6 +164,11 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
     mapped = {re.sub(r"<id:(\w+)>", r"{\1}", path) for method, path in routes() if method == "POST"}
     # These need a key or a payment: tests/tss/api/test_native_requests.py and tests/quorate/payments/.
     assert mapped - set(POSTS) == {
+        # A repetition of these four changes nothing even with a new signature: tests/quorate/provisioning/.
+        "/members/{member_id}/invitation",
+        "/members/{member_id}/invitation/revoke",
+        "/api_keys/{api_key_id}/revoke",
+        "/tokens/{token_id}/revoke",
         "/requests/{tss_request_id}/replace",
         "/vaults/{vault_id}/addresses",
         "/vaults/{vault_id}/coins/freeze",

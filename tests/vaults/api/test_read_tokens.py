@@ -24,7 +24,7 @@ from vaults.models import ReadToken, Vault
 
 # This list is independent of the product's.
 OPEN = re.compile(
-    r"/v2/((deposits|transfers|requests|nodes|vaults)(/\*)?|sweeps/\*|nodes/\*/requests"
+    r"/v2/((deposits|transfers|requests|nodes|vaults)(/\*)?|groups|sweeps/\*|nodes/\*/requests"
     r"|requests/\*/(abilities|explain|timeline)|vaults/\*/(coins|statement(/movements)?)"
     r"|vaults/\*/(addresses/allocated|backups|balances(/total|/addresses)?|deposits|policy|requests|transfers)"
     r"|wallets/mpc/vaults(/\*(/(key_share_holder_groups|key_share_holders|tss_requests)(/\*)?)?)?)"
@@ -86,6 +86,7 @@ def test_a_token_for_one_vault_learns_nothing_of_another(tenant, no_rate_limit):
     # An open KeyGen names all outdated nodes of the organisation, because any of them prevents a proof.
     tenant.organisation.nodes.filter(pk=tenant.node_ids[0]).update(software=VERSION)
     hidden = ids_of(tenant)
+    del hidden["member_id"], hidden["api_key_id"]  # These belong to no vault.
     reader = Reader(tenant.organisation, Vault.objects.get(pk=mine["vault_id"]))
     for route in OPEN_ROUTES:
         shown = send_bearer(reader.secret, "GET", *fill(route, mine))
@@ -99,7 +100,14 @@ def test_a_token_for_one_vault_learns_nothing_of_another(tenant, no_rate_limit):
             assert (other.status, other.json.get("error_message")) == (404, unknown.json["error_message"]), (
                 route
             )
-    for path in ("/requests", "/transfers", "/deposits", "/vaults", f"/nodes/{tenant.node_ids[1]}/requests"):
+    for path in (
+        "/requests",
+        "/transfers",
+        "/deposits",
+        "/vaults",
+        "/groups",
+        f"/nodes/{tenant.node_ids[1]}/requests",
+    ):
         assert [row["vault_id"] for row in reader.read(path)["data"]] == [mine["vault_id"]], path
     for path in ("/requests", "/transfers", "/deposits"):
         assert reader.get(path, f"vault_id={hidden['vault_id']}").status == 404

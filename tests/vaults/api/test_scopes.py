@@ -15,6 +15,7 @@ from vaults.scopes import ALL_SCOPES, KNOWN_SCOPES, READ_SCOPES
 GROUP = "/wallets/mpc/vaults/{vault_id}/key_share_holder_groups/{key_share_holder_group_id}"
 HOLDER = "/vaults/{vault_id}/groups/{key_share_holder_group_id}/holders/{tss_node_id}"
 ENDPOINT = "/webhooks/endpoints/{endpoint_id}"
+PROVISIONED = ("members", "api_keys", "tokens", "enrolment_codes")
 PUBLIC, ANY_KEY = "public", "any key"
 # The scope that each endpoint needs. A new endpoint must be listed here, independently of its view.
 CALLS = {
@@ -61,13 +62,22 @@ CALLS = {
     ),
     # These need one of the two scopes above, depending on the request's type.
     "mpc_key_group.create": ("POST /requests/{tss_request_id}/retry", "POST /vaults/{vault_id}/requests"),
-    "organisation.manage": ("PUT /vaults/{vault_id}/labels",),
+    "organisation.manage": (
+        "PUT /vaults/{vault_id}/labels",
+        *(f"{method} /{path}" for method in ("GET", "PUT") for path in PROVISIONED),
+        "POST /members/{member_id}/invitation",
+        "POST /members/{member_id}/invitation/revoke",
+        "POST /api_keys/{api_key_id}/revoke",
+        "POST /tokens/{token_id}/revoke",
+    ),
+    "audit.read": ("GET /audit_events",),
     "mpc_key_group.read": (
         "GET /deposits",
         "GET /deposits/{deposit_id}",
         "GET /vaults/{vault_id}/deposits",
         "GET /vaults/{vault_id}/statement",
         "GET /vaults/{vault_id}/statement/movements",
+        "GET /groups",
         "GET /nodes",
         "GET /nodes/{tss_node_id}",
         "GET /nodes/{tss_node_id}/requests",

@@ -119,6 +119,24 @@ def _sharing(own: Ids, named: Ids) -> Any:
 # Each object that a call names beside its path, and the query or body of a call that names it.
 NAMED: dict[tuple[str, str], Callable[[Ids, Ids], Any]] = {
     ("GET /requests", "vault_id"): lambda own, named: f"vault_id={named['vault_id']}",
+    ("GET /groups", "vault_id"): lambda own, named: f"vault_id={named['vault_id']}",
+    ("GET /groups", "tss_node_id"): lambda own, named: f"tss_node_id={named['tss_node_id']}",
+    ("PUT /api_keys", "member_id"): lambda own, named: {
+        "name": "x",
+        "scopes": [],
+        "member_id": named["member_id"],
+        "public_key": "00",
+    },
+    ("PUT /tokens", "member_id"): lambda own, named: {
+        "token": "x",
+        "name": "x",
+        "member_id": named["member_id"],
+    },
+    ("PUT /enrolment_codes", "member_id"): lambda own, named: {
+        "code": "x",
+        "name": "x",
+        "member_id": named["member_id"],
+    },
     ("GET /deposits", "vault_id"): lambda own, named: f"vault_id={named['vault_id']}",
     ("GET /transfers", "vault_id"): lambda own, named: f"vault_id={named['vault_id']}",
     **{
@@ -170,6 +188,7 @@ OTHERWISE = {
     # tests/vaults/test_limits.py and test_read_tokens.py name vaults that the client may not use.
     ("POST /webhooks/endpoints", "vault_ids"),
     ("PUT /webhooks/endpoints/{endpoint_id}", "vault_ids"),
+    *itertools.product(("PUT /members", "PUT /api_keys", "PUT /tokens"), ["vault_ids"]),
     ("POST /vaults/{vault_id}/requests", "holders[].tss_node_id"),
     ("POST /vaults/{vault_id}/requests", "source_node_ids"),
     (f"POST {REQUESTS}", "source_key_share_holder_group.tss_node_ids"),

@@ -46,7 +46,7 @@ class Command(QuorateCommand):
         parser.add_argument(
             "--scopes",
             default=",".join(ALL_SCOPES),
-            help="comma-separated scopes (default: all but organisation.manage)",
+            help="comma-separated scopes (default: all but organisation.manage and audit.read)",
         )
         parser.add_argument(
             "--member", help="the username of the member who owns the key (default: a service account)"
