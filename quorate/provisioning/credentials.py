@@ -29,7 +29,7 @@ def ensure_api_key(
     member: Member | None,
     valid_ips: Sequence[str],
     expires_at: datetime | None,
-    **limit: Sequence[str],
+    **limit: Any,
 ) -> ApiKey:
     """Register the public key, or return the API key that has it. Raises ServiceError."""
     networks = api_keys.parse_networks(valid_ips)
