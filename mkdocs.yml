@@ -50,6 +50,7 @@ nav:
       - operators/email.md
       - operators/login.md
       - operators/members.md
+      - operators/many-vaults.md
       - operators/admin.md
       - operators/network.md
       - operators/high-availability.md

@@ -21,6 +21,7 @@ urlpatterns = [
     path("v2/", include("quorate.bitcoin.api.urls")),
     path("v2/", include("quorate.status.api.urls")),
     path("v2/", include("quorate.provisioning.urls")),
+    path("v2/", include("quorate.bulk.api.urls")),
     path("v2/", include("quorate.cobo.api.urls")),
     path("v2/", include("quorate.webhooks.api.urls")),
     path("", include("tss.node_urls")),

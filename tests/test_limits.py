@@ -144,6 +144,11 @@ LIMITS = [
         "signers/checks/test_approval_checks.py::test_r20_the_last_allowed_attempt_starts",
     ),
     (
+        "Vaults in a bulk change",
+        "quorate.bulk.new_vaults:MAX_VAULTS",
+        "quorate/bulk/test_bulk_changes.py::test_a_bulk_change_has_at_most_400_vaults",
+    ),
+    (
         "Messages in a Sign",
         "mpc.signing:MAX_ITEMS",
         "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",

@@ -143,6 +143,10 @@ def new_vault_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
     )
 
 
+def bulk_change_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
+    return _action_per_organisation(viewer, viewer.works_in, "Bulk changes", "desk:bulk_changes")
+
+
 def new_node_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
     """Return an "Add a node" button for each organisation that the viewer administers."""
     return _action_per_organisation(viewer, viewer.administers, "Add a node", "desk:new_node")

@@ -14,6 +14,8 @@ from foundation.audit.read_only_admin import SUPERUSERS_ONLY, ReadOnlyAdmin, reg
 from quorate.console.audit.audit_events import AuditEvent, describe_events
 from quorate.console.requests.admin_table import TssRequestAdmin
 from quorate.dashboard.models import (
+    BulkChange,
+    BulkItem,
     DeletionLetter,
     FreezeLetter,
     KeyPlan,
@@ -25,6 +27,8 @@ from quorate.dashboard.models import (
 )
 from tss.models import TssRequest
 
+register_table(BulkChange, "organisation", ("type", "description", "external_id", "created_at"))
+register_table(BulkItem, "change__organisation", ("change", "stage", "vault", "request", "task", "problem"))
 register_table(KeyPlan, "vault__organisation", ("vault", "requester", "threshold", "network", "problem"))
 
 

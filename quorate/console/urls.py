@@ -8,6 +8,7 @@ from django.urls import path
 from quorate.console import views
 from quorate.console.address_book import contract_form, draft_page, entry_forms, table_pages
 from quorate.console.audit import audit_log
+from quorate.console.bulk import bulk_forms, bulk_pages, offboarding_page
 from quorate.console.deposits import address_forms, deposit_page, rescan_forms, settlement_forms, sweep_form
 from quorate.console.exports import export_form, payments_csv, verification_files
 from quorate.console.onboarding import setup_page, vault_setup_form
@@ -101,6 +102,11 @@ urlpatterns = [
     path(f"{_ORGANISATION}set-up/", vault_setup_form.set_up_vault, name="set_up_vault"),
     path(f"{_VAULT}invited/", vault_setup_form.change_invited_holders, name="invited_holders"),
     path(f"{_VAULT}invited/cancel/", vault_setup_form.cancel_setup, name="cancel_setup"),
+    path(f"{_ORGANISATION}bulk/", bulk_pages.bulk_changes, name="bulk_changes"),
+    path(f"{_ORGANISATION}bulk/vaults/", bulk_forms.new_vaults, name="new_vaults"),
+    path(f"{_ORGANISATION}bulk/change/", bulk_forms.change_vaults, name="change_vaults"),
+    path("bulk/<id:bulk_change_id>/", bulk_pages.bulk_change, name="bulk_change"),
+    path("person/<id:member_id>/off-boarding/", offboarding_page.offboard, name="offboard"),
     path(f"{_ORGANISATION}time-zone/", time_zone.edit_time_zone, name="time_zone"),
     path(f"{_ORGANISATION}people/", members.member_list, name="people"),
     path(f"{_ORGANISATION}people/invite/", invitations.invite, name="invite"),

@@ -8,10 +8,14 @@ class DashboardConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
+        from quorate.bulk import changes, pacing
         from quorate.vault_setup import key_plans
+        from tss.signals import start_pause_read
         from vaults.revocations import kinds
 
         kinds.APPLY["key_plan"] = key_plans.cancel_again
+        kinds.APPLY["bulk_change"] = changes.cancel_again
+        start_pause_read.connect(pacing.find_pause)
 
 
 class QuorateAdminConfig(AdminConfig):

@@ -1,5 +1,6 @@
-"""The tables of e-mails to approvers, planned keys, address book drafts and the search index."""
+"""The tables of e-mails, planned keys, bulk changes, address book drafts and the search index."""
 
+import uuid
 from typing import ClassVar
 
 from django.db import models
@@ -7,8 +8,8 @@ from django.db.models import Q
 from django.utils import timezone
 
 from foundation.runtime.models import Leased
-from tss.models import TssRequest
-from vaults.models import Group, Member, Node, Vault
+from tss.models import OPEN_STATES, TssRequest
+from vaults.models import ApiKey, Group, GroupType, Member, Node, Organisation, Vault
 
 MAX_TERM_LENGTH = 128
 
@@ -122,6 +123,93 @@ class KeyPlan(models.Model):
 
     def __str__(self) -> str:
         return f"planned key of {self.vault_id}"
+
+
+class BulkType(models.TextChoices):
+    CREATE_VAULTS = "CreateVaults", "Create vaults"
+    REFRESH = "Refresh", "Rotate key shares"
+    RESHARE = "Reshare", "Change holders"
+    RECOVERY = "Recovery", "Recover Main groups"
+    POLICY_CHANGE = "PolicyChange", "Change vault policies"
+    OFFBOARDING = "Offboarding", "Replace a leaver"
+
+
+class BulkChange(Leased):
+    """The same change in many vaults. Only `quorate.bulk` changes these rows and their items."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+")
+    type = models.CharField(max_length=16, choices=BulkType.choices)
+    # These are the parameters of the type, with the API's names.
+    parameters = models.JSONField(default=dict)
+    description = models.CharField(max_length=1000, blank=True)
+    # This is the audit log's label of the creator, for whom `external_id` is unique.
+    creator = models.CharField(max_length=64)
+    external_id = models.CharField(max_length=255, blank=True)
+    # The worker acts for this member or API key, which has last created, retried or cancelled the change.
+    member = models.ForeignKey(Member, null=True, blank=True, on_delete=models.PROTECT, related_name="+")
+    api_key = models.ForeignKey(ApiKey, null=True, blank=True, on_delete=models.PROTECT, related_name="+")
+    leaver = models.ForeignKey(Member, null=True, blank=True, on_delete=models.PROTECT, related_name="+")
+    created_at = models.DateTimeField(default=timezone.now)
+    look_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(
+                fields=["creator", "external_id"], condition=~Q(external_id=""), name="bulk_change_once"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return self.get_type_display()
+
+
+class BulkTask(models.TextChoices):
+    REQUEST = "request"
+    CANCEL = "cancel"
+
+
+class BulkItem(models.Model):
+    """One request of a bulk change, from before the worker creates it."""
+
+    change = models.ForeignKey(BulkChange, on_delete=models.CASCADE, related_name="items")
+    stage = models.PositiveSmallIntegerField(default=1)
+    # Each retry of the change increments this in the items that it repeats.
+    attempt = models.PositiveIntegerField(default=1)
+    # This is the name of a vault that the change creates.
+    new_name = models.CharField(max_length=30, blank=True)
+    vault = models.ForeignKey(Vault, null=True, blank=True, on_delete=models.PROTECT, related_name="+")
+    group_type = models.CharField(max_length=16, choices=GroupType.choices)
+    group = models.ForeignKey(Group, null=True, blank=True, on_delete=models.PROTECT, related_name="+")
+    # A database constraint would stop the previous release from deleting a request.
+    request = models.OneToOneField(
+        TssRequest, null=True, blank=True, on_delete=models.DO_NOTHING, db_constraint=False, related_name="+"
+    )
+    # This is what the worker still has to do, or "".
+    task = models.CharField(max_length=8, choices=BulkTask.choices, blank=True, default=BulkTask.REQUEST)
+    # This says why the last task was not done.
+    problem = models.TextField(blank=True)
+
+    IS_OPEN: ClassVar = ~Q(task="") | Q(request__state__in=OPEN_STATES)
+
+    class Meta:
+        indexes: ClassVar = [
+            models.Index(fields=["change", "stage"], condition=~Q(task=""), name="bulk_item_with_task")
+        ]
+
+    def __str__(self) -> str:
+        return f"stage {self.stage} of {self.change_id}"
+
+    @property
+    def vault_name(self) -> str:
+        return self.vault.name if self.vault else self.new_name
+
+    @property
+    def state(self) -> str:
+        """Return the request's state, or else "Planned" or "NotRequested"."""
+        if self.task == BulkTask.REQUEST:
+            return "Planned"
+        return self.request.state if self.request else "NotRequested"
 
 
 class PolicyDraft(models.Model):

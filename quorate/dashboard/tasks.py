@@ -7,12 +7,16 @@ from celery import shared_task
 from foundation.app_settings import app_settings
 from foundation.runtime import polling, task_queue
 from product import VERSION
+from quorate.bulk import worker
 from quorate.dashboard import retention
 from quorate.dashboard.models import KeyPlan
 from quorate.emails import approver_emails, invitation_emails
 from quorate.search import index
 from quorate.vault_setup import key_plans
 from vaults import upgrades
+
+# Importing a job registers it.
+__all__ = ["worker"]
 
 logger = logging.getLogger(__name__)
 

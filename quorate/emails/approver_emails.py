@@ -19,7 +19,7 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease
 from quorate.dashboard.models import DeletionLetter, FreezeLetter, Letter, LetterKind
-from quorate.emails import alert_emails, offline_emails
+from quorate.emails import alert_emails, bulk_emails, offline_emails
 from quorate.emails.sending import email_job, retry_delay
 from quorate.status.node_setup import may_get_code, node_page_url
 from quorate.webhooks import smtp_errors
@@ -137,6 +137,15 @@ def _send(lease: Lease[Any]) -> timedelta | None:
         # If it is needed again, the sweep queues a new e-mail.
         leased_row.delete()
         return None
+    if stage := bulk_emails.find_stage_email(email):
+        if stage.is_covered():
+            leased_row.update(sent_at=timezone.now())
+            return None
+        if stage.must_wait():
+            # The pause is no attempt, which would lengthen the delay after an error.
+            leased_row.update(attempts=email.attempts - 1)
+            return bulk_emails.PAUSE
+        message.body = f"{stage.describe()}{message.body}"
     try:
         message.send()
     except smtp_errors.SEND_ERRORS as error:

@@ -155,7 +155,7 @@ ORGANISATION = {
     "cobo": "callback entry optin order wallet walletaddress",
     "deposits": "addressbalance adjustment balancereading daytotals deposit outflow rate tracegap vaultscan",
     "audit": "auditrow",
-    "dashboard": "deletionletter freezeletter keyplan letter",
+    "dashboard": "bulkchange bulkitem deletionletter freezeletter keyplan letter",
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
     " objection policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"

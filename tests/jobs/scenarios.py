@@ -12,6 +12,7 @@ from foundation.audit.sequencer import current_rows
 from foundation.events import outbox
 from quorate.accounts.services import invitations
 from quorate.bitcoin.models import NetworkCursor
+from quorate.bulk.planning import start_change
 from quorate.deposits.models import ChainCursor, Deposit
 from quorate.emails import approver_emails
 from quorate.evm import balance_cache
@@ -112,6 +113,15 @@ def cobo_orders(fixture):
     return _SIGN_REQUESTS.count
 
 
+def bulk_changes(fixture):
+    holders = fixture("pipeline").coordinator
+    parameters = {"vault_ids": [str(holders.vault.pk)]}
+    start_change(
+        actor=holders.actor, organisation=holders.organisation, type="Refresh", parameters=parameters
+    )
+    return TssRequest.objects.filter(type="Refresh").count
+
+
 def restores(fixture):
     fixture("pipeline")
     # The pipeline's other chain never responds, and would keep the state open.
@@ -183,6 +193,7 @@ SCENARIOS = {
         evm_deposits,
         bitcoin,
         cobo_orders,
+        bulk_changes,
         restores,
         webhooks_,
         request_emails,

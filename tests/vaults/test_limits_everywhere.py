@@ -26,7 +26,7 @@ _PARAMETER = re.compile(r"<\w+:(\w+)>")
 # These parameters name something of the hidden vault. The others name the organisation, a person or a node.
 _OF_A_VAULT = {"vault_id", "group_id", "request_id", "transfer_id", "deposit_id", "sweep_id", "tool_id"}
 _OF_A_VAULT |= {"tss_request_id", "key_share_holder_group_id", "wallet_id", "transaction_id"}
-_OF_A_VAULT |= {"endpoint_id", "event_id"}
+_OF_A_VAULT |= {"endpoint_id", "event_id", "bulk_change_id"}
 _REQUIRED = {"mpc/vaults": "vault_type=Org-Controlled", "check_address_validity": "chain_id=ETH&address=1"}
 
 

@@ -38,7 +38,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import recount_votes
 from tss.requests.stalled import Stall, list_contradicting
 from tss.requests.writes import defer_insert
-from tss.signals import starts_read, waits_for_restore
+from tss.signals import read_start_pause, starts_read, waits_for_restore
 from tss.sync import notify_nodes, push_events
 from tss.vault_snapshot import VaultSnapshot, read_vault_snapshot
 from vaults import services as vaults
@@ -137,6 +137,8 @@ def start_approved(start: StartContext) -> datetime | None:
     if stalled is not None:
         _reopen_ceremony(request, stalled, vault.now)
     elif intent.runs_ceremony:
+        if pause := read_start_pause(request):
+            return vault.now + timedelta(seconds=pause)
         return _start_attempt(start, rivals)
     else:
         _apply_governance_change(request, rivals)

@@ -41,19 +41,22 @@ def list_pending_erasures(
 ) -> Iterator[PendingErasure]:
     """Yield the sets of one vault or of all that were superseded at least `min_age` ago, oldest first."""
     now = timezone.now()
-    erased = _select_erased(OuterRef(OuterRef("group")), OuterRef(OuterRef("epoch")))
-    keeping = Participant.objects.filter(
-        ~Exists(erased.filter(node=OuterRef("node"))),
-        ceremony=OuterRef("ceremony"),
-        # A mere dealer has no share to erase.
-        ceremony__share_set__manifest__contains=F("node"),
-        node__last_seen_at__gt=now - OVERDUE,
-    )
+    keeping = select_keeping().filter(ceremony=OuterRef("ceremony"), node__last_seen_at__gt=now - OVERDUE)
     sets = ShareSet.objects.filter(group__vault=vault) if vault else ShareSet.objects.all()
     sets = sets.filter(Exists(keeping), superseded_at__lte=now - min_age).defer("certificate")
     for share_set in sets.select_related("group__vault").order_by("pk"):
         if pending := _examine(share_set, now):
             yield pending
+
+
+def select_keeping() -> QuerySet[Participant]:
+    """Select the participants who have got a share from their ceremony, and have not reported its erasure."""
+    erased = _select_erased(OuterRef("ceremony__share_set__group"), OuterRef("ceremony__share_set__epoch"))
+    return Participant.objects.filter(
+        ~Exists(erased.filter(node=OuterRef("node"))),
+        # A mere dealer has no share to erase.
+        ceremony__share_set__manifest__contains=F("node"),
+    )
 
 
 def _select_erased(group: object, epoch: object) -> QuerySet[SetStatement]:

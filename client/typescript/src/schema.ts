@@ -458,6 +458,63 @@ export type BroughtKeys = {
   }>;
 };
 
+export type BulkChange = {
+  bulk_change_id: string;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  description: string;
+  external_id: string;
+  failed: number;
+  items: Array<BulkItem>;
+  open: number;
+  /** `Incomplete` has ended with a failed item */
+  state: "Open" | "Succeeded" | "Incomplete";
+  succeeded: number;
+  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange" | "Offboarding";
+};
+
+export type BulkChangePage = {
+  data: Array<BulkChangeSummary>;
+  pagination: Cursors;
+};
+
+/** The same change in many vaults. The counts cover only the vaults that the client may read. */
+export type BulkChangeSummary = {
+  bulk_change_id: string;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  description: string;
+  external_id: string;
+  failed: number;
+  open: number;
+  /** `Incomplete` has ended with a failed item */
+  state: "Open" | "Succeeded" | "Incomplete";
+  succeeded: number;
+  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange" | "Offboarding";
+};
+
+/** One request of a bulk change. An id is null until its object exists. */
+export type BulkItem = {
+  group_type: "MainGroup" | "SigningGroup" | "RecoveryGroup";
+  key_share_holder_group_id: string | null;
+  stage: number;
+  state: "Planned"
+    | "NotRequested"
+    | "AwaitingApproval"
+    | "Approved"
+    | "Running"
+    | "Succeeded"
+    | "Failed"
+    | "Rejected"
+    | "Expired"
+    | "Cancelled"
+    | "Unsatisfiable";
+  state_reason: string;
+  tss_request_id: string | null;
+  vault_id: string | null;
+  vault_name: string;
+};
+
 /** The total over all watched addresses, with deposits and payments that are not final yet. */
 export type ChainTotal = {
   assets: Array<AssetTotal>;
@@ -1249,6 +1306,28 @@ export type KeyShareHolderGroup = {
   vault_id: string;
 };
 
+export type LeaverCredential = {
+  id: string;
+  kind: "api_key" | "read_token" | "rpc_key";
+  name: string;
+  /** If false, the member created it for another, and off-boarding leaves it */
+  own: boolean;
+};
+
+/** A share that is in use, or a retired share for which enough other shares may be left. */
+export type LeaverShare = {
+  backup_timestamp: number | null;
+  epoch: number;
+  group_type: "MainGroup" | "SigningGroup" | "RecoveryGroup";
+  key_share_holder_group_id: string;
+  /** The other nodes that still have a share of a retired set */
+  not_erased: Array<string>;
+  retired: boolean;
+  tss_node_id: string;
+  vault_id: string;
+  vault_name: string;
+};
+
 export type ListedApiKey = {
   api_key_id: string;
   /** Always empty: Quorate has no API callbacks */
@@ -1398,6 +1477,110 @@ export type NewBitcoinTransferEstimate = {
   target_group_id?: string | null;
 };
 
+export type NewBulkChange = {
+  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange";
+  external_id: string;
+  description?: string | null;
+  names?: Array<string> | null;
+  main?: {
+    tss_node_ids: Array<string>;
+    threshold: number;
+  } | null;
+  signing?: {
+    tss_node_ids: Array<string>;
+    threshold: number;
+  } | null;
+  recovery?: {
+    tss_node_ids: Array<string>;
+    threshold: number;
+  } | null;
+  labels?: Array<string> | null;
+  vault_labels?: Array<string> | null;
+  vault_ids?: Array<string> | null;
+  group_type?: "MainGroup" | "SigningGroup" | "RecoveryGroup" | null;
+  replacements?: Array<{
+    tss_node_id: string;
+    new_tss_node_id: string;
+  }> | null;
+  tss_node_ids?: Array<string> | null;
+  threshold?: number | null;
+  accept_overlap?: boolean | null;
+  policy?: {
+    creators?: {
+      KeyGen?: Array<"admin" | "operator" | "approver" | "robot">;
+      KeyGenFromKeyGroup?: Array<"admin" | "operator" | "approver" | "robot">;
+      Recovery?: Array<"admin" | "operator" | "approver" | "robot">;
+      Refresh?: Array<"admin" | "operator" | "approver" | "robot">;
+      Reshare?: Array<"admin" | "operator" | "approver" | "robot">;
+      Import?: Array<"admin" | "operator" | "approver" | "robot">;
+      Sign?: Array<"admin" | "operator" | "approver" | "robot">;
+      Export?: Array<"admin" | "operator" | "approver" | "robot">;
+      RoleChange?: Array<"admin" | "operator" | "approver" | "robot">;
+      PolicyChange?: Array<"admin" | "operator" | "approver" | "robot">;
+      Erase?: Array<"admin" | "operator" | "approver" | "robot">;
+    } | null;
+    request_lifetime?: number | null;
+    required_approvals?: number | null;
+    export_approvals?: number | null;
+    erase_grace?: number | null;
+    erase_after_backup?: boolean | null;
+    requester_votes?: boolean | null;
+    shared_nodes?: boolean | null;
+    book?: {
+      payees?: Array<{
+        name: string;
+        /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
+        chain: string;
+        address: string;
+        memo?: string | null;
+      }> | null;
+      tokens?: Array<{
+        /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
+        chain: string;
+        contract: string;
+        symbol: string;
+        decimals: number;
+      }> | null;
+      contracts?: Array<{
+        name: string;
+        /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
+        chain: string;
+        address: string;
+        descriptor?: unknown | null;
+        asset?: string | null;
+        files?: Record<string, unknown> | null;
+      }> | null;
+    } | null;
+    spending?: Array<{
+      above: Record<string, string>;
+      approvals: number;
+    }> | null;
+    calls?: Array<{
+      contract: string;
+      function: string;
+      arguments?: Record<string, unknown> | null;
+      payable?: boolean | null;
+      suffix?: boolean | null;
+    }> | null;
+  } | null;
+};
+
+export type NewBulkChangeResult = {
+  bulk_change_id: string;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  description: string;
+  external_id: string;
+  failed: number;
+  items: Array<BulkItem>;
+  open: number;
+  /** `Incomplete` has ended with a failed item */
+  state: "Open" | "Succeeded" | "Incomplete";
+  succeeded: number;
+  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange" | "Offboarding";
+  warnings: Array<string>;
+};
+
 export type NewKeyShareHolderGroup = {
   key_share_holder_group_type: "MainGroup" | "SigningGroup" | "RecoveryGroup";
   participants: number;
@@ -1408,6 +1591,13 @@ export type NewKeyShareHolderGroup = {
     type?: string | null;
     signer?: boolean | null;
   }>;
+};
+
+export type NewOffboarding = {
+  replacements?: Array<{
+    tss_node_id: string;
+    new_tss_node_id: string;
+  }> | null;
 };
 
 export type NewProject = {
@@ -1763,6 +1953,21 @@ export type Notice = {
   node_ids: Array<string>;
 };
 
+/** Everything that a member has, and the progress of their off-boarding. */
+export type Offboarding = {
+  /** The bulk changes that replace the member, newest first */
+  bulk_change_ids: Array<string>;
+  credentials: Array<LeaverCredential>;
+  member_id: string;
+  /** What keeps it open: `access`, `credentials`, `requests`, `replacements` and `erasures` */
+  missing: Record<string, number>;
+  shares: Array<LeaverShare>;
+  state: "NotStarted" | "Open" | "Finished";
+  tss_node_ids: Array<string>;
+  /** The open requests that the member made, or gets a share from */
+  tss_request_ids: Array<string>;
+};
+
 export type OutdatedNode = {
   name: string;
   /** The version that the node last reported; empty if it has reported none */
@@ -1922,6 +2127,11 @@ export type Queries = {
   };
   "/audit_events": {
     min_sequence?: number;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/bulk_changes": {
     limit?: number;
     after?: string;
     before?: string;

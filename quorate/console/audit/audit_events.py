@@ -18,6 +18,7 @@ from foundation.audit import display_names
 from foundation.audit.models import AuditRow
 from foundation.events.models import WebhookEndpoint
 from quorate.console.audit.audit_sentences import ENDPOINT_SWITCHED, FALLBACK, LAST_APPROVAL, RETRY, SENTENCES
+from quorate.dashboard.models import BulkChange
 from quorate.networks.reader import list_readers
 from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment
@@ -133,6 +134,10 @@ def _api_key_phrase(key: ApiKey) -> Phrase:
 # Each kind of label that has a page, with its rows and the function that names one of them.
 _LINKED: dict[str, tuple[QuerySet[Any], Callable[[Any], Phrase]]] = {
     "api_key": (ApiKey.objects.select_related("member"), _api_key_phrase),
+    "bulk_change": (
+        BulkChange.objects.only("type"),
+        lambda row: Phrase(f"the bulk change “{row}”", reverse("desk:bulk_change", args=[row.pk])),
+    ),
     "ceremony": (Ceremony.objects.select_related("request__vault"), lambda row: _request_phrase(row.request)),
     "group": (Group.objects.select_related("vault"), _group_phrase),
     "member": (Member.objects.all(), lambda row: Phrase(row.name, reverse("desk:person", args=[row.pk]))),
@@ -157,6 +162,7 @@ _LINKED: dict[str, tuple[QuerySet[Any], Callable[[Any], Phrase]]] = {
 }
 # These are the nouns for the other kinds of labels, and for labels whose row does not exist.
 _NOUNS = {
+    "bulk_change": "bulk change",
     "read_token": "read-only token",
     "tss_request": "request",
     "api_key": "API key",

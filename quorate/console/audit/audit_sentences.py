@@ -75,6 +75,9 @@ _NODES = {
     "node.denied": "{actor} sent data that the coordinator refused",
 }
 _VAULTS = {
+    "bulk_change.created": "{actor} started {subject}",
+    "bulk_change.cancelled": "{actor} cancelled the open requests of {subject}",
+    "bulk_change.retried": "{actor} retried the failed requests of {subject}",
     "vault.key_planned": "{actor} chose the holders of {subject}, with the threshold {threshold}",
     "vault.key_plan_cancelled": "{actor} cancelled the set-up of {subject}",
     "vault.labels_set": "{actor} changed the labels of {subject}",

@@ -27,6 +27,9 @@ class AdminPageLink(NamedTuple):
 _LINKS = (
     AdminPageLink("Members", "invite members, and manage their roles and logins", "people"),
     AdminPageLink("API keys", "create and revoke keys for API clients, and read-only tokens", "api_keys"),
+    AdminPageLink(
+        "Bulk changes", "create or change many vaults at once", "bulk_changes", "mpc_key_group.read"
+    ),
     AdminPageLink("Time zone", "choose the time zone of pages and statements", "time_zone"),
     AdminPageLink("Webhooks", "send events to your own systems", "webhooks", "webhook.read"),
     AdminPageLink(

@@ -14,6 +14,7 @@ from django.utils.html import format_html, format_html_join
 
 from foundation.audit.read_only_admin import ReadOnlyAdmin
 from quorate.console import selectors
+from quorate.console.bulk.request_links import find_bulk_position
 from quorate.console.payments.payment_status import prefetch_transfers, request_status
 from quorate.console.permissions import Viewer, get_viewer
 from quorate.console.requests import shown_words
@@ -191,6 +192,7 @@ class TssRequestAdmin(ReadOnlyAdmin):
             "status": self.status(row),
             "is_open": row.state in OPEN_STATES,
             "needs_own_vote": _needs_vote(viewer, row),
+            "bulk": find_bulk_position(viewer, row),
             "steps": _list_lifecycle(row),
             "groups": [(title, group) for title, group in groups.items() if group],
             "meters": vote_meters(viewer, row),

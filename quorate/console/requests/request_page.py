@@ -10,6 +10,7 @@ from django.core.paginator import Paginator
 from foundation.audit import display_names as audit_names
 from mpc.errors import MPCError
 from quorate.console import account_urls, actions
+from quorate.console.bulk.request_links import find_bulk_position
 from quorate.console.display import diagrams, fingerprints
 from quorate.console.payments import payment_status, transfer_details
 from quorate.console.permissions import Viewer
@@ -209,6 +210,7 @@ def context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
             sum(change.in_book for change in summary.changes) >= MAX_ADDRESS_BOOK_ROWS
             or has_unlisted_previews(summary.changes)
         ),
+        "bulk": find_bulk_position(viewer, request),
         "note": request.description,
         "note_warnings": sanitize_text(request.description).warnings,
         "asked": summary.intent.requester if summary else None,

@@ -170,12 +170,11 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     if node is None:
         raise Http404("node")
     ctx = require_member(request, node.organisation_id, "mpc_key_group.update")
-    positions = _load_positions(ctx, node)
+    positions = load_positions(ctx, node)
     vacant = [position for position in positions if position.holder.replacement is None]
     chosen = [position for position in positions if position.holder.replacement is not None]
     undoable = [position for position in chosen if position.open_request is None]
-    reasons = {key: text for position in reversed(vacant) for key, text in position.list_exclusions().items()}
-    offer = offer_nodes(ctx, lambda x: reasons.get(x.pk) or reasons.get(x.kind) or explain_old_software(x))
+    offer = offer_replacements(ctx, vacant)
     is_undo = request.POST.get("act") == "undo"
     form = forms.Form(ctx.post_data) if is_undo else ReplacementNodeForm(ctx.post_data, offer)
     if not is_undo:
@@ -207,7 +206,13 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     )
 
 
-def _load_positions(ctx: MemberContext, node: Node) -> list[Position]:
+def offer_replacements(ctx: MemberContext, positions: list[Position]) -> NodeOffer:
+    """Offer the nodes that can take all these positions."""
+    reasons = {key: text for each in reversed(positions) for key, text in each.list_exclusions().items()}
+    return offer_nodes(ctx, lambda x: reasons.get(x.pk) or reasons.get(x.kind) or explain_old_software(x))
+
+
+def load_positions(ctx: MemberContext, node: Node) -> list[Position]:
     held = groups_in_use().filter(holders__node=node).values("vault")
     vaults = Vault.objects.filter(organisation=ctx.organisation, pk__in=held).select_related("organisation")
     return [

@@ -80,7 +80,7 @@ def vault_list(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
         ],
         "more": more,
         "several_organisations": len({vault.organisation_id for vault in vaults}) > 1,
-        "acts": actions.new_vault_actions(viewer),
+        "acts": (*actions.new_vault_actions(viewer), *actions.bulk_change_actions(viewer)),
     }
 
 

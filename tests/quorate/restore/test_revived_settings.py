@@ -59,6 +59,7 @@ RECORDED = {
     "node.enrolled": "enrolment_code",
     "node.retired": "node.retired",
     "node.owner_assigned": "node.owner",
+    "bulk_change.cancelled": "bulk_change",
     "vault.key_plan_cancelled": "key_plan",
     "vault.reinstatement_ended": "group.reinstatement",
     "vault.coin_frozen": "coin",
@@ -84,7 +85,7 @@ NOT_RECORDED = {
         one_time_codes.begun user.created user.enabled upgrade.finished upgrade.reopened organisation.created
         organisation.backup_default_set organisation.time_zone_set organisation.cobo_values_set
         organisation.rates_saved organisation.rates_deleted member.added project.created project.updated
-        member.limit_lifted
+        member.limit_lifted bulk_change.created bulk_change.retried
         read_token.created api_key.granted api_key.response_key_set rpc_key.granted api.denied
         webhook_endpoint.created webhook_endpoint.resent webhook_event.test_sent audit.alarm
         enrolment_code.created node.enrolment_denied node.backed_up node.drilled node.denied vault.key_planned

@@ -9,6 +9,7 @@ from django.urls import URLPattern, URLResolver, get_resolver
 from django.utils import timezone
 
 from quorate.cobo.models import Entry, Wallet
+from quorate.dashboard.models import BulkChange
 from quorate.deposits.models import Deposit
 from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress
 from tests.quorate.deposits.sweeping import create_finished_sweep
@@ -33,6 +34,7 @@ UNKNOWN = {
     "member_id": "00000000-0000-4000-8000-00000000000b",
     "api_key_id": "00000000-0000-4000-8000-00000000000c",
     "token_id": "00000000-0000-4000-8000-00000000000d",
+    "bulk_change_id": "00000000-0000-4000-8000-0000000000b1",
     "address": "0x" + "22" * 20,
 }
 
@@ -98,6 +100,13 @@ def insert_wallet(user: Tenant, vault_id: str) -> dict[str, str]:
     return {"wallet_id": str(wallet.pk), "address": watched.address, "transaction_id": str(entry.pk)}
 
 
+def insert_bulk_change(organisation, vault_id) -> str:
+    """Store a bulk change that has ended without a request."""
+    change = BulkChange.objects.create(organisation=organisation, type="Refresh")
+    change.items.create(vault_id=vault_id, group_type="MainGroup", task="", problem="The group was busy.")
+    return str(change.pk)
+
+
 def ids_of(user: Tenant) -> dict[str, str]:
     vault_id = user.vault()
     group_id = user.group(vault_id)
@@ -108,6 +117,7 @@ def ids_of(user: Tenant) -> dict[str, str]:
         "member_id": str(member.pk),
         "api_key_id": str(user.api_key.pk),
         "token_id": str(create_read_token(actor=ACTOR, member=member, name="wall").token.pk),
+        "bulk_change_id": insert_bulk_change(user.organisation, vault_id),
         "deposit_id": insert_deposit(user, vault_id),
         "transfer_id": insert_transfer(user, vault_id, request_id),
         "sweep_id": str(create_finished_sweep(vault_id).pk),

@@ -187,6 +187,11 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
         # These are in tests/quorate/deposits/test_statements.py.
         "/rates",
         "/rates/delete",
+        # A repetition changes nothing even with a new signature: tests/quorate/bulk/.
+        "/bulk_changes",
+        "/bulk_changes/{bulk_change_id}/cancel",
+        "/bulk_changes/{bulk_change_id}/retry",
+        "/members/{member_id}/offboarding",
         # These are in tests/quorate/cobo/.
         "/wallets",
         "/wallets/{wallet_id}/addresses",

@@ -57,6 +57,8 @@ CALLS = {
         "POST /vaults/{vault_id}/transfers/estimate",
     ),
     "key_request.create": (
+        "POST /bulk_changes",
+        "POST /bulk_changes/{bulk_change_id}/retry",
         "POST /wallets/mpc/vaults/{vault_id}/key_share_holder_groups",
         "POST /wallets/mpc/vaults/{vault_id}/tss_requests",
     ),
@@ -64,6 +66,8 @@ CALLS = {
     "mpc_key_group.create": ("POST /requests/{tss_request_id}/retry", "POST /vaults/{vault_id}/requests"),
     "organisation.manage": (
         "PUT /vaults/{vault_id}/labels",
+        "GET /members/{member_id}/offboarding",
+        "POST /members/{member_id}/offboarding",
         *(f"{method} /{path}" for method in ("GET", "PUT") for path in PROVISIONED),
         "POST /members/{member_id}/invitation",
         "POST /members/{member_id}/invitation/revoke",
@@ -72,6 +76,8 @@ CALLS = {
     ),
     "audit.read": ("GET /audit_events",),
     "mpc_key_group.read": (
+        "GET /bulk_changes",
+        "GET /bulk_changes/{bulk_change_id}",
         "GET /deposits",
         "GET /deposits/{deposit_id}",
         "GET /vaults/{vault_id}/deposits",
@@ -117,6 +123,7 @@ CALLS = {
         f"POST {GROUP}/delete",
     ),
     "request.cancel": (
+        "POST /bulk_changes/{bulk_change_id}/cancel",
         "POST /requests/{tss_request_id}/cancel",
         "POST /wallets/mpc/vaults/{vault_id}/tss_requests/{tss_request_id}/cancel",
     ),

@@ -185,6 +185,20 @@ NAMED: dict[tuple[str, str], Callable[[Ids, Ids], Any]] = {
 # Only of a group that has a key: tests/tss/builders/test_reshare_requests.py; by the source group's own
 # roster; and whoever brings or gets a private key, who may be no node of this coordinator.
 OTHERWISE = {
+    # tests/quorate/bulk/test_bulk_changes.py and test_offboarding.py name foreign vaults and nodes.
+    *itertools.product(
+        ["POST /bulk_changes"],
+        (
+            "external_id",
+            "vault_ids",
+            "tss_node_ids",
+            *(f"{x}.tss_node_ids" for x in ("main", "signing", "recovery")),
+        ),
+    ),
+    *itertools.product(
+        ["POST /bulk_changes", "POST /members/{member_id}/offboarding"],
+        ("replacements[].tss_node_id", "replacements[].new_tss_node_id"),
+    ),
     # tests/vaults/test_limits.py and test_read_tokens.py name vaults that the client may not use.
     ("POST /webhooks/endpoints", "vault_ids"),
     ("PUT /webhooks/endpoints/{endpoint_id}", "vault_ids"),

@@ -18,6 +18,7 @@ from quorate.rpc.rpc_keys import create_key
 from tests.quorate.deposits.recorded import deposit
 from tests.quorate.deposits.sweeping import create_finished_sweep
 from tests.tss.simulation import SimulatedCoordinator
+from tests.vaults.api.endpoints import insert_bulk_change
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
 from vaults.services import create_read_token
@@ -46,6 +47,7 @@ def ids_of_objects(coordinator, request):
     ann = Member.objects.get(name="ann")
     return {
         "token_id": create_read_token(actor=coordinator.actor, member=ann, name="wall").token.pk,
+        "bulk_change_id": insert_bulk_change(coordinator.organisation, coordinator.vault.pk),
         "deposit_id": received.pk,
         "balance_id": AddressBalance.objects.get(Holding.of(received).select()).pk,
         "sweep_id": create_finished_sweep(coordinator.vault.pk).pk,

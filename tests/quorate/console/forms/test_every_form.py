@@ -45,6 +45,7 @@ from tests.tss.request_helpers import (
     replace_holder,
 )
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
+from tests.vaults.api.endpoints import insert_bulk_change
 from tss import services as tss
 from tss.api.key_import import KeyImportBody
 from tss.models import TssRequest
@@ -59,7 +60,7 @@ pytestmark = pytest.mark.paired
 
 # These URLs only show something. Two of them have a button, which computes a result and stores nothing.
 PAGES = {"home", "people", "api_keys", "api_key", "webhooks", "log_export", "payments", "payments_form"}
-PAGES |= {"sweep_progress", "coins", "book_export", "tools"}
+PAGES |= {"sweep_progress", "coins", "book_export", "tools", "bulk_changes"}
 COMPUTING = {"log", "book_descriptor"}
 # What Bob's old page does. It is refused, shows a new review, or adds another object, as Bob has asked.
 REFUSED, REVIEWED, ADDED = "refused", "reviewed", "added"
@@ -495,6 +496,26 @@ def unproved_vault(db):
 
 
 @pytest.mark.core
+@case("new_vaults")
+def _(world, ada):
+    return Case([ada.organisation_id], {"names": "One\nTwo", "main": node_ids_of(*world.coordinator.signers)})
+
+
+@case("change_vaults")
+def _(world, ada):
+    return Case([ada.organisation_id], {"vault_ids": [world.coordinator.vault.pk]}, outcome=ADDED)
+
+
+@case("bulk_change")
+def _(world, ada):
+    return Case([insert_bulk_change(ada.organisation, world.coordinator.vault.pk)], button="Retry")
+
+
+@case("offboard")
+def _(world, ada):
+    return Case([create_member(world.coordinator, "leaver").pk])
+
+
 def test_every_form_has_a_case():
     assert CASES.keys() | PAGES | COMPUTING == {each.name for each in urls.urlpatterns}
 

@@ -1,0 +1,1 @@
+"""The API of bulk changes and of off-boarding."""

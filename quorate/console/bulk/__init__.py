@@ -1,0 +1,1 @@
+"""The pages of bulk changes and of off-boarding."""
