@@ -33,4 +33,5 @@ urlpatterns = [
     path("node/v1/setup", http_views.make_threaded_view(setup_reports.handle_setup)),
     path("node/v1/stream", stream.stream_events),
     path("node/v1/sync", http_views.sync),
+    path("node/v1/vault-names", http_views.make_threaded_view(pairing.handle_vault_names)),
 ]

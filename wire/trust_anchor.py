@@ -50,3 +50,15 @@ class TrustAnchor(Record):
         Unlike the anchor's fingerprint, it is the same on all nodes for the whole life of the vault.
         """
         return vault_fingerprint_hash(self.organisation_id, self.vault_id, self.certificate_hash)
+
+
+@dataclass(frozen=True)
+class AnchorList(Record):
+    """The trust anchors of several vaults, for which people compare one fingerprint."""
+
+    NAME, VERSION, MAX_BYTES = "anchors", 1, 1 << 22
+
+    anchors: Annotated[tuple[TrustAnchor, ...], list_of(TrustAnchor, 4096)]
+
+    def fingerprint_hash(self) -> bytes:
+        return tagged_hash("quorate/anchor-list/v1", self.encode())

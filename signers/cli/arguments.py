@@ -28,6 +28,14 @@ def parse_path_option(ctx: click.Context, param: click.Parameter, value: str) ->
         raise click.BadParameter(f"{value}: {error.detail}", ctx, param) from None
 
 
+def require_vault_or_all(vault: str | None, all_vaults: bool) -> None:
+    if bool(vault) == all_vaults:
+        raise click.UsageError("Give either a VAULT or --all.")
+
+
+optional_vault_argument = click.argument(
+    "vault", required=False, callback=parse_id_argument, help="The ID of one vault."
+)
 vault_argument = click.argument("vault", callback=parse_id_argument, help="The ID of the vault.")
 ed25519_hex_option = click.option(
     "--ed25519-hex",

@@ -92,11 +92,9 @@ def _fetch_bulks(node: SignerNode) -> list[Bulk]:
     with suppress(TransportError):
         node.fetch_requests()
     store, bulks = node.store, bulk_decisions.list_bulks(node)
-    listed = {digest for each in bulks for digest in each.request_digests}
-    for record in store.requests.all():
-        if record.digest not in listed and request_status.waits_for_holder(store, record):
-            vault = store.vault_names.label(record.vault_id)
-            click.echo(sanitize(f"Request {record.request_id} in vault {vault} needs a decision of its own."))
+    for record in bulk_decisions.list_apart(store, bulks):
+        vault = store.vault_names.label(record.vault_id)
+        click.echo(sanitize(f"Request {record.request_id} in vault {vault} needs a decision of its own."))
     return bulks
 
 

@@ -7,7 +7,7 @@ import click
 
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
-from signers.workflow.holders.pairing import PairingRun, list_names
+from signers.workflow.holders.pairing import PairingRun, list_names, list_vaults
 from signers.workflow.node import SignerNode
 from wire.holders.pairing import PairingProposal
 
@@ -19,7 +19,8 @@ _POLL_S = 1.0
 def pair(context: CliContext) -> None:
     """Pin a whole group by comparing one code on a call.
 
-    All holders run this command, or open the pairing on their node's page, at the same time.
+    All holders run this command, or open the pairing on their node's page, at the same time. One call covers
+    all vaults in which the group is proposed.
     """
     with context.unlock_node() as node:
         proposal = next((each for each in node.transport.pairing_proposals() if _is_chosen(node, each)), None)
@@ -34,7 +35,11 @@ def pair(context: CliContext) -> None:
             time.sleep(_POLL_S)
             run.advance()
         click.echo(f'\nRead this out: "I am number {run.own_number}, and I see the code {run.code}."')
-        if run.vouches:
+        if proposal.more_vaults:
+            vault_name = f"all {len(proposal.vaults)} listed vaults"
+            if run.vouches:
+                click.echo(f'Also say: "My node vouches for {vault_name}."')
+        elif run.vouches:
             click.echo(f'Also say: "My node vouches for the vault {vault_name}."')
             if not node.store.vault_names.get(proposal.vault_id):
                 click.echo(f"The coordinator chose this name. First check that it means {proposal.vault_id}.")
@@ -49,9 +54,9 @@ def pair(context: CliContext) -> None:
             ):
                 raise run.stop(f"entry {number} of the list was not confirmed")
         question = f"The number of a current holder, known to you, who vouched for {vault_name} (0: nobody)"
-        voucher = click.prompt(question, type=int) if run.new_anchor else 0
+        voucher = click.prompt(question, type=int) if run.new_anchors else 0
         while not run.has_ended:
-            name = click.prompt("The vault's name on this node", vault_name)
+            name = "" if proposal.more_vaults else click.prompt("The vault's name on this node", vault_name)
             try:
                 run.confirm(run.others, voucher, name, getuser())
             except NodeError as error:
@@ -68,8 +73,13 @@ def _vault_name(node: SignerNode, proposal: PairingProposal) -> str:
 
 def _is_chosen(node: SignerNode, proposal: PairingProposal) -> bool:
     """Print a proposal, and return whether the holder starts its pairing."""
-    vault = f"{'existing' if proposal.vault_fingerprint else 'new'} vault {_vault_name(node, proposal)}"
-    click.echo(f"Vault {proposal.vault_id}")
+    age = "existing" if proposal.vault_fingerprint else "new"
+    if proposal.more_vaults:
+        vault = f"{len(proposal.vaults)} {age} vaults above, whose new names you confirm too"
+        click.echo("\n".join(f"Vault {line}" for line in list_vaults(node, proposal)))
+    else:
+        vault = f"{age} vault {_vault_name(node, proposal)}"
+        click.echo(f"Vault {proposal.vault_id}")
     click.echo(f"{proposal.role.capitalize()} group of the {vault}, with threshold {proposal.threshold}:")
     for number, entry in enumerate(proposal.entries, start=1):
         kind = "you" if entry.node_id == node.identity.node_id else "person" if entry.is_person else "service"

@@ -5,7 +5,7 @@ from contextlib import suppress
 import click
 
 from product import NODE_PAGE_PORT
-from signers.cli.arguments import vault_argument
+from signers.cli.arguments import optional_vault_argument, require_vault_or_all
 from signers.cli.context import CliContext, pass_context
 from signers.cli.request_list import REQUEST_HELP, find_request
 from signers.coordinator.transport import TransportError
@@ -72,32 +72,45 @@ def reject(context: CliContext, request: str, reason: str) -> None:
 
 
 @click.command()
-@vault_argument
+@optional_vault_argument
+@click.option("--all", "all_vaults", is_flag=True, help="Freeze every vault of this node.")
 @click.option("--reason", default="", help="The reason, which the other holders will see.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @pass_context
-def freeze(context: CliContext, vault: str, reason: str, yes: bool) -> None:
-    """Freeze VAULT, so that it stops signing.
+def freeze(context: CliContext, vault: str | None, all_vaults: bool, reason: str, yes: bool) -> None:
+    """Stop all signing in VAULT, or in all vaults.
 
     Every node that learns of the freeze refuses to sign, to export, and to add or erase a group. Requests
     that repair the vault still run. The Main group lifts the freeze with a PolicyChange that names it.
     """
+    require_vault_or_all(vault, all_vaults)
     with context.unlock_node() as node:
+        names, count = node.store.vault_names, len(node.store.anchors.vault_ids())
         if not yes:
-            name = node.store.vault_names.label(vault)
+            name = f"vault {names.label(vault)}" if vault else f"all {count} vaults"
             click.confirm(
-                f"Stop all signing in vault {name} until the Main group approves a policy change?", abort=True
+                f"Stop all signing in {name} until the Main group approves a policy change?", abort=True
             )
+        refusals = {} if vault else node.freeze_all(reason)
+        for vault_id, refusal in refusals.items():
+            click.echo(f"error: {refusal.code}: vault {names.label(vault_id)}: {refusal.message}", err=True)
+        frozen = "the vault" if vault else f"{count - len(refusals)} of {count} vaults"
         try:
-            node.freeze(vault, reason)
+            if vault:
+                node.freeze(vault, reason)
+            else:
+                node.send_freezes()
         except TransportError as error:
             click.echo(
-                f"This node has frozen the vault, but the other nodes have not been told ({error.message})."
+                f"This node has frozen {frozen}, but the other nodes have not been told ({error.message})."
                 " Call the other holders, and try again.",
                 err=True,
             )
             raise SystemExit(3) from None
-        click.echo("The vault is frozen. The coordinator relays the freeze to every holder's node.")
+    outcome = "The vault is frozen." if vault else f"This node has frozen {frozen}."
+    click.echo(f"{outcome} The coordinator relays the freeze to every holder's node.")
+    if refusals:
+        raise SystemExit(1)
 
 
 @click.command("confirm-page")

@@ -7,7 +7,7 @@ import click
 
 from signers.backups.saved_copy import SavedCopy
 from signers.checks.holders.holdings import describe_holders, describe_roles
-from signers.cli.arguments import vault_argument
+from signers.cli.arguments import optional_vault_argument, require_vault_or_all, vault_argument
 from signers.cli.context import CliContext, await_first_key, pass_context
 from signers.coordinator.responses import ListedPeer
 from signers.errors import NodeError, sanitize
@@ -19,7 +19,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import NODE_KINDS, HolderCard, identity_hash
-from wire.trust_anchor import TrustAnchor
+from wire.trust_anchor import AnchorList, TrustAnchor
 
 _INTRODUCTION_NOTICE = (
     "When a request adds a pinned node to one of your vaults, your node tells the other holders that you have"
@@ -190,16 +190,21 @@ def anchor() -> None:
 
 
 @anchor.command("export")
-@vault_argument
+@optional_vault_argument
+@click.option(
+    "--all", "all_vaults", is_flag=True, help="Print the anchors of all vaults, with one fingerprint."
+)
 @pass_context
-def export_anchor(context: CliContext, vault: str) -> None:
+def export_anchor(context: CliContext, vault: str | None, all_vaults: bool) -> None:
     """Print the trust anchor of VAULT for a joining node.
 
     The fingerprint to compare is printed on stderr.
     """
+    require_vault_or_all(vault, all_vaults)
     with context.unlock_node() as node:
-        await_first_key(node.store, vault)
-        vault_anchor = node.anchor(vault)
+        await_first_key(node.store, vault or "")
+        vault_ids = sorted(node.store.anchors.vault_ids())
+        vault_anchor = node.anchor(vault) if vault else AnchorList(tuple(map(node.anchor, vault_ids)))
     click.echo(vault_anchor.encode().decode())
     click.echo("Compare this anchor fingerprint with the holder who pins the trust anchor:", err=True)
     click.echo(format_fingerprint(vault_anchor.fingerprint_hash()), err=True)
@@ -244,16 +249,41 @@ def join_vault(context: CliContext, vault: str, checked_how: str | None) -> None
 def pin_anchor(context: CliContext, file: Path, checked_how: str) -> None:
     """Pin the trust anchor in FILE.
 
-    This lets the node join the vault's key. A holder of the vault creates FILE with `anchor export`.
+    This lets the node join the vault's key. A holder of the vault creates FILE with `anchor export`. In a
+    file from `anchor export --all`, the vaults that this node already knows are skipped.
     """
     try:
-        anchor = TrustAnchor.from_json(read_json(file))
+        value = read_json(file, AnchorList.MAX_BYTES)
+        is_list = isinstance(value, dict) and "anchors" in value
+        anchor = AnchorList.from_json(value) if is_list else TrustAnchor.from_json(value)
     except (CanonicalError, WireError) as error:
         raise NodeError("bad_anchor", f"{file.name}: {error}") from None
     with context.unlock_node() as node:
+        if isinstance(anchor, AnchorList):
+            count = node.pin_anchors(anchor.anchors, checked_how=checked_how, pinned_by=getuser())
+            click.echo(f"Pinned {count} new of the {len(anchor.anchors)} trust anchors in {file.name}.")
+            click.echo(format_fingerprint(anchor.fingerprint_hash()))
+            return
         node.pin_anchor(anchor, checked_how=checked_how, pinned_by=getuser())
     click.echo(f"Pinned the trust anchor of vault {anchor.vault_id}.")
     _print_anchor(anchor)
+
+
+@anchor.command("names")
+@pass_context
+def confirm_names(context: CliContext) -> None:
+    """Confirm the coordinator's names for all unnamed vaults.
+
+    A compromised coordinator could swap two names, so compare the list with another holder's `anchor list`.
+    """
+    with context.unlock_node() as node:
+        if not (names := node.suggest_vault_names()):
+            click.echo("The coordinator has no usable name for an unnamed vault.")
+            return
+        click.echo("\n".join(f'{vault_id} "{name}"' for vault_id, name in names.items()))
+        click.confirm(f"Use these {len(names)} names on this node?", abort=True)
+        node.store.vault_names.set_many(names)
+    click.echo("Saved the names.")
 
 
 @anchor.command("name")
@@ -263,7 +293,7 @@ def pin_anchor(context: CliContext, file: Path, checked_how: str) -> None:
 def name_vault(context: CliContext, vault: str, name: str) -> None:
     """Give VAULT the NAME that this node shows for it.
 
-    The node never takes a name from the coordinator. Check the vault's addresses or holders first.
+    The node takes no name from the coordinator by itself. Check the vault's addresses or holders first.
     """
     with context.unlock_node() as node:
         await_first_key(node.store, vault)

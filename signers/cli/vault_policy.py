@@ -3,11 +3,11 @@
 import click
 
 from signers.checks.governance import seen_policies
-from signers.cli.arguments import parse_id_argument, vault_argument
+from signers.cli.arguments import optional_vault_argument, require_vault_or_all
 from signers.cli.context import CliContext, await_first_key, pass_context
 from signers.errors import NodeError, sanitize
 from signers.store.store import NodeStore
-from signers.workflow.history.policy_description import PolicyDescription, describe_policy
+from signers.workflow.history.policy_description import PolicyDescription, describe_policy, group_unread
 
 
 @click.group("vault-policy")
@@ -16,7 +16,7 @@ def vault_policy() -> None:
 
 
 @vault_policy.command("show")
-@click.argument("vault", required=False, callback=parse_id_argument, help="The ID of one vault.")
+@optional_vault_argument
 @pass_context
 def show(context: CliContext, vault: str | None) -> None:
     """Show the policy of VAULT, or of every vault.
@@ -43,20 +43,28 @@ def show(context: CliContext, vault: str | None) -> None:
 
 
 @vault_policy.command("confirm")
-@vault_argument
+@optional_vault_argument
+@click.option(
+    "--all", "all_vaults", is_flag=True, help="Show each unread policy once, with all vaults that have it."
+)
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @pass_context
-def confirm(context: CliContext, vault: str, yes: bool) -> None:
+def confirm(context: CliContext, vault: str | None, all_vaults: bool, yes: bool) -> None:
     """Show the policy of VAULT, and confirm that you have read it.
 
     Your rules use only the address book entries that you have read.
     """
+    require_vault_or_all(vault, all_vaults)
     with context.unlock_node() as node:
-        await_first_key(node.store, vault)
-        _print(node.store, description := describe_policy(node.store, node.anchor(vault)))
-        if not yes:
-            click.confirm("Have you checked every address and every token's decimals?", abort=True)
-        seen_policies.record_read(node.store, description.policy, description.shown)
+        await_first_key(store := node.store, vault or "")
+        for equal in [[describe_policy(store, node.anchor(vault))]] if vault else group_unread(store):
+            _print(store, equal[0])
+            for each in equal[1:]:
+                click.echo(sanitize(f"  The same in vault {store.vault_names.with_id(each.policy.vault_id)}"))
+            if not yes:
+                click.confirm("Have you checked every address and every token's decimals?", abort=True)
+            for each in equal:
+                seen_policies.record_read(store, each.policy, each.shown)
     click.echo("Confirmed. Your rules can use the entries that you have read.")
 
 

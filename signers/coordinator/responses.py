@@ -25,6 +25,7 @@ from wire.node_api.node_api_limits import (
     MAX_LISTED_ENTRIES,
     MAX_NOTE,
     MAX_SAVED_STATEMENTS,
+    MAX_VAULT_NAMES,
 )
 from wire.node_api.node_request_signature import MAX_PEERS
 from wire.node_api.state_changes import BackupPosition
@@ -475,6 +476,12 @@ def parse_proposals(value: Json) -> list[PairingProposal]:
     """Parse the groups that the coordinator proposes for pairing. Raises WireError."""
     proposals = FieldReader(value, "answer").objects("proposals", max_length=MAX_PROPOSALS)
     return list(map(PairingProposal.from_fields, proposals))
+
+
+def parse_vault_names(value: Json) -> dict[str, str]:
+    """Parse the coordinator's names of vaults, by vault id. Raises WireError."""
+    vaults = FieldReader(value, "answer").objects("vaults", max_length=MAX_VAULT_NAMES)
+    return {each.identifier("vault_id"): each.text("name") for each in vaults}
 
 
 def parse_pairing_messages(value: Json) -> list[PairingMessage]:

@@ -31,6 +31,7 @@ from signers.coordinator.responses import (
     parse_not_frozen,
     parse_pairing_messages,
     parse_proposals,
+    parse_vault_names,
 )
 from signers.errors import NodeError
 from signers.outbound_http import is_loopback
@@ -52,7 +53,7 @@ INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies
 ITEMS_PATH, STREAM_PATH, SETUP_PATH = "/node/v1/items", "/node/v1/stream", "/node/v1/setup"
 ATTACHMENT_PATH, PROPOSALS_PATH, PAIR_PATH = "/node/v1/attachment", "/node/v1/proposals", "/node/v1/pair"
 PASSKEYS_PATH, NOT_FROZEN_PATH, ENTRIES_PATH = "/node/v1/passkeys", "/node/v1/not-frozen", "/node/v1/entries"
-SIGNED_PATH = "/node/v1/signed"
+SIGNED_PATH, VAULT_NAMES_PATH = "/node/v1/signed", "/node/v1/vault-names"
 # This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
 # response is dropped without being parsed.
 MAX_RESPONSE_BYTES = 52 << 20
@@ -136,6 +137,9 @@ class CoordinatorTransport(Protocol):
 
     def account_passkeys(self) -> tuple[bytes, ...]:
         """Fetch the fingerprints of the passkeys in the holder's account. Raises TransportError."""
+
+    def vault_names(self) -> dict[str, str]:
+        """Fetch the unverified names of this node's vaults, by vault id. Raises TransportError."""
 
     def pairing_proposals(self) -> list[PairingProposal]:
         """Fetch the unverified groups that this node can pair. Raises TransportError."""
@@ -316,6 +320,9 @@ class HttpTransport:
 
     def account_passkeys(self) -> tuple[bytes, ...]:
         return parse_response(self.call(PASSKEYS_PATH, {}, 0), parse_fingerprints)
+
+    def vault_names(self) -> dict[str, str]:
+        return parse_response(self.call(VAULT_NAMES_PATH, {}, 0), parse_vault_names)
 
     def pairing_proposals(self) -> list[PairingProposal]:
         return parse_response(self.call(PROPOSALS_PATH, {}, 0), parse_proposals)

@@ -12,6 +12,8 @@ from signers.errors import NodeError
 from signers.store.store import NodeStore, clock
 from signers.workflow.node import SignerNode
 
+_MAX_ALIKE = 3
+
 
 def is_clock_behind(store: NodeStore) -> bool:
     try:
@@ -24,7 +26,7 @@ def is_clock_behind(store: NodeStore) -> bool:
 def list_alerts(node: SignerNode) -> list[tuple[str, str, str]]:
     """Return the text of each banner, with the name and the path of its link."""
     alerts, store = [], node.store
-    for freeze in store.freezes.all_active():
+    for freeze in sorted(store.freezes.all_active(), key=store.freezes.is_unsent, reverse=True):
         text, link = f"FROZEN. {describe_freeze(freeze, store)}", ("How to lift the freeze", "/vaults")
         if store.freezes.is_unsent(freeze):
             text += (
@@ -32,6 +34,7 @@ def list_alerts(node: SignerNode) -> list[tuple[str, str, str]]:
             )
             link = "Send a new freeze", f"/freeze/{quote(freeze.vault_id, safe='')}"
         alerts.append((text, *link))
+    alerts = _shorten(alerts, "FROZEN. There are {} more freezes.")
     if is_clock_behind(store):
         alerts.append(
             ("Your node has stopped, because this computer's clock went back.", "Repairs", "/repairs")
@@ -48,15 +51,25 @@ def list_alerts(node: SignerNode) -> list[tuple[str, str, str]]:
         action = "Backup" if copy.missed else "Save a new recovery kit, or say where it is"
         alerts.append((warning, action, "/backup"))
     retired = list_retired(store)
-    for vault_id in sorted({each.record.vault_id for each in retired}):
-        if is_removed(store, vault_id):
-            alerts.append(
-                (f"Vault {store.vault_names.label(vault_id)}: {describe_removal(store)}", "Vaults", "/vaults")
-            )
-    for vault_id, text in map_alerts(store, retired).items():
-        alerts.append((text, "Old key shares", f"/erasures/{quote(vault_id, safe='')}"))
+    left = (each for each in sorted({x.record.vault_id for x in retired}) if is_removed(store, each))
+    removals = [
+        (f"Vault {store.vault_names.label(x)}: {describe_removal(store)}", "Vaults", "/vaults") for x in left
+    ]
+    alerts += _shorten(removals, "The same is true of {} more vaults.")
+    kept = [
+        (text, "Old key shares", f"/erasures/{quote(x, safe='')}")
+        for x, text in map_alerts(store, retired).items()
+    ]
+    alerts += _shorten(kept, "Old key shares need your attention in {} more vaults.")
     # One banner is enough for a node with many vaults. The next one follows when this policy is read.
     if vault_id := next(iterate_readable(store), ""):
         text = f"Your node has never shown you the policy of vault {store.vault_names.label(vault_id)}."
         alerts.append((text, "Read it", f"/policy/{quote(vault_id, safe='')}"))
     return alerts
+
+
+def _shorten(alerts: list[tuple[str, str, str]], more: str) -> list[tuple[str, str, str]]:
+    """Return a few banners of one kind and a count of the others, which would push the page out of sight."""
+    if len(alerts) <= _MAX_ALIKE:
+        return alerts
+    return [*alerts[: _MAX_ALIKE - 1], (more.format(len(alerts) - _MAX_ALIKE + 1), "Vaults", "/vaults")]

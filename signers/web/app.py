@@ -18,6 +18,7 @@ from signers.web.access_code import persistent_access_code
 from signers.web.alerts import list_alerts
 from signers.web.background_calls import NO_ANSWER_YET
 from signers.web.backup_pages import BackupPages
+from signers.web.bulk_pages import BulkPages
 from signers.web.delivery import PageDelivery
 from signers.web.form_routes import find_form, mac_subject
 from signers.web.forms import parse_form, stale_page_error
@@ -213,6 +214,7 @@ class PageApp:
             or BackupPages(self._node, renderer).respond(method, path, form)
             or RepairPages(self._node, renderer).respond(method, path, form)
             or RulePages(self._node, renderer).respond(method, path, form)
+            or BulkPages(self._node, renderer).respond(method, path, form)
             or RequestPages(self._node, renderer).respond(method, path, form)
         )
         if method == "POST" and response.status < 400:

@@ -7,7 +7,7 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.web.forms import stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow.holders.pairing import PairingRun, list_names
+from signers.workflow.holders.pairing import PairingRun, list_names, list_vaults
 from signers.workflow.node import SignerNode
 from wire.holders.pairing import PairingProposal
 
@@ -82,7 +82,7 @@ class PairingPages:
             code=run.code,
             own_number=run.own_number,
             vouches=run.vouches,
-            needs_voucher=run.new_anchor is not None,
+            needs_voucher=bool(run.new_anchors),
             run_id=run.commitment.hex(),
             problem=problem,
         )
@@ -109,6 +109,7 @@ class PairingPages:
         own_id, own_name = self._node.identity.node_id, store.vault_names.get(proposal.vault_id)
         names = list_names(self._node, proposal)
         vault_name = store.vault_names.suggest(proposal.vault_id, proposal.vault_name)
+        is_named = store.vault_names.all().keys() >= {vault.vault_id for vault in proposal.vaults}
         entries = [
             {
                 "number": number,
@@ -123,11 +124,12 @@ class PairingPages:
         return {
             "hash": proposal.hash().hex(),
             "vault_name": vault_name or f"with the id {proposal.vault_id}",
-            "taken_name": "" if vault_name else proposal.vault_name,
+            "vaults": list_vaults(self._node, proposal) if proposal.more_vaults else [],
+            "taken_name": "" if vault_name or proposal.more_vaults else proposal.vault_name,
             "unnamed_id": "" if own_name else proposal.vault_id,
             "has_key": bool(proposal.vault_fingerprint),
             "role": proposal.role.capitalize(),
             "threshold": proposal.threshold,
             "entries": entries,
-            "is_paired": own_name and all(each.node_id in (own_id, *pinned) for each in proposal.entries),
+            "is_paired": is_named and all(each.node_id in (own_id, *pinned) for each in proposal.entries),
         }

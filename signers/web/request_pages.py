@@ -18,7 +18,7 @@ from signers.web.forms import content_hash
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.node import SignerNode
 from signers.workflow.notifications.event_notices import current_text
-from signers.workflow.requests import request_status
+from signers.workflow.requests import bulk_decisions, request_status
 from signers.workflow.requests.approval_view import ApprovalView, load_approval_view
 from wire.intents.intent import NOTIFYING_TYPES, RECOVERY, Intent
 from wire.summaries.descriptor_previews import has_unlisted_previews
@@ -171,6 +171,7 @@ class RequestPages:
             "home.html",
             requests=self._list_rows(records[start:]),
             next_start=start + _PER_PAGE if records[start + _PER_PAGE :] else 0,
+            bulk_count=len(bulk_decisions.list_candidates(store)),
             is_needed=any(map(self._is_needed, records)),
             console_url=store.setting("coordinator"),
             pin_count=len(store.pins.all()),

@@ -171,7 +171,8 @@ class _PageRequestHandler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         length = self.headers.get("Content-Length", "")
-        fields = MAX_RULE_BYTES if split_session_path(self.path)[1].startswith("/rules/") else MAX_FORM_BYTES
+        is_long = split_session_path(self.path)[1].startswith(("/rules/", "/bulk/"))
+        fields = MAX_RULE_BYTES if is_long else MAX_FORM_BYTES
         limit = fields + (MAX_KIT_BYTES if self.path == self.server.upload_path else 0)
         if not (length.isascii() and length.isdigit() and len(length) < 12 and int(length) <= limit):
             self._send(PageResponse(413, "The request is too large."))

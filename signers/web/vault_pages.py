@@ -14,7 +14,7 @@ from signers.errors import NodeError, format_utc
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.history import governance_status
-from signers.workflow.history.policy_description import describe_policy
+from signers.workflow.history.policy_description import PolicyDescription, describe_policy, group_unread
 from signers.workflow.node import SignerNode
 from wire.address_list import AddressQuery, list_addresses
 from wire.codec.fields import WireError
@@ -43,6 +43,10 @@ class VaultPages:
             ("POST", "policy"): lambda: self._confirm_policy(vault_id, form),
             ("GET", "freeze"): lambda: self._freeze_page(vault_id),
             ("POST", "freeze"): lambda: self._freeze(vault_id, form),
+            ("GET", "freeze-all"): self._freeze_all_page,
+            ("POST", "freeze-all"): lambda: self._freeze_all(form),
+            ("GET", "names"): self._names_page,
+            ("POST", "names"): lambda: self._confirm_names(form),
             ("GET", "erasures"): lambda: self._erasures_page(vault_id),
             ("POST", "erasures"): lambda: self._change_erasures(vault_id, form),
             ("POST", "lift"): lambda: self._lift_restriction(form),
@@ -82,7 +86,7 @@ class VaultPages:
     def _policy_page(self, vault_id: str) -> PageResponse:
         anchor = self._node.anchor(vault_id)
         try:
-            description = describe_policy(self._node.store, anchor)
+            description, *others = equal = self._list_equal_policies(anchor)
         except NodeError as error:
             return self._renderer.message(
                 404, "No policy to show", f"Nothing is shown, because {error.message}."
@@ -93,19 +97,38 @@ class VaultPages:
             vault_name=self._node.store.vault_names.get(vault_id),
             sections=description.sections,
             is_read=description.is_read,
-            shown=description.key,
+            others=[self._node.store.vault_names.with_id(each.policy.vault_id) for each in others],
+            shown=content_hash(*(each.key for each in equal)),
         )
 
+    def _list_equal_policies(self, anchor: TrustAnchor) -> list[PolicyDescription]:
+        """Return the vault's policy and, if it is unread, the equal unread policies of other vaults."""
+        own = describe_policy(self._node.store, anchor)
+        groups = [] if own.is_read else group_unread(self._node.store)
+        return [own, *(each for equal in groups if own in equal for each in equal if each != own)]
+
     def _confirm_policy(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
-        description = describe_policy(self._node.store, self._node.anchor(vault_id))
-        if form.get("shown") != description.key:
+        equal = self._list_equal_policies(self._node.anchor(vault_id))
+        if form.get("shown") != content_hash(*(each.key for each in equal)):
             raise stale_page_error()
-        seen_policies.record_read(self._node.store, description.policy, description.shown)
+        for each in equal:
+            seen_policies.record_read(self._node.store, each.policy, each.shown)
         return self._renderer.redirect(f"/policy/{quote(vault_id, safe='')}")
 
     def _rename(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
         self._node.store.vault_names.set(self._node.anchor(vault_id).vault_id, form.get("name", ""))
         return self._renderer.redirect("/vaults")
+
+    def _names_page(self) -> PageResponse:
+        names = self._node.suggest_vault_names()
+        lines = [f'{vault_id} "{name}"' for vault_id, name in names.items()]
+        return self._renderer.render("vault_names.html", lines=lines, shown=content_hash(repr(names)))
+
+    def _confirm_names(self, form: Mapping[str, str]) -> PageResponse:
+        if form.get("shown") != content_hash(repr(names := self._node.suggest_vault_names())):
+            raise stale_page_error()
+        self._node.store.vault_names.set_many(names)
+        return self._renderer.redirect("/")
 
     def _lift_restriction(self, form: Mapping[str, str]) -> PageResponse:
         """Lift the restriction that an approved but unverified governance change puts on this node."""
@@ -129,6 +152,18 @@ class VaultPages:
             raise NodeError("revoked_node", "your node was replaced in this vault")
         with suppress(TransportError):  # The banner says so until the freeze is delivered.
             self._node.freeze(vault_id, form.get("reason", "").strip())
+        return self._renderer.redirect("/vaults")
+
+    def _freeze_all_page(self) -> PageResponse:
+        count = len(self._node.store.anchors.vault_ids())
+        return self._renderer.render("freeze_all.html", count=count, max_reason=MAX_REASON)
+
+    def _freeze_all(self, form: Mapping[str, str]) -> PageResponse:
+        """Store the freezes, which `PageDelivery` then sends."""
+        if refusals := self._node.freeze_all(form.get("reason", "").strip()):
+            label = self._node.store.vault_names.label
+            text = " ".join(f"Vault {label(each)}: {error.message}." for each, error in refusals.items())
+            return self._renderer.message(200, "Some vaults are not frozen", f"{text} All others are frozen.")
         return self._renderer.redirect("/vaults")
 
     def _erasures_page(self, vault_id: str) -> PageResponse:

@@ -2,7 +2,7 @@
 
 import logging
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -18,6 +18,7 @@ from signers.coordinator.transport import (
     CoordinatorTransport,
     HttpTransport,
     TransportError,
+    call_outside,
     check_url,
 )
 from signers.errors import NodeError, RefusalError, sanitize
@@ -216,6 +217,23 @@ class SignerNode:
             with suppress(NodeError):  # The running node asks again when it needs the first intent (R40).
                 self.fetch_anchor(anchor.vault_id)
 
+    def pin_anchors(self, anchors: Iterable[TrustAnchor], *, checked_how: str, pinned_by: str) -> int:
+        """Pin the anchors of the vaults that this node does not know, and return their number.
+
+        Raises NodeError anchor_known before it pins any, if a vault already has another key.
+        """
+        known = {each: self.anchor(each) for each in self.store.anchors.vault_ids()}
+        before = len(known)
+        for anchor in anchors:
+            if (
+                known.setdefault(anchor.vault_id, anchor).vault_fingerprint_hash()
+                != anchor.vault_fingerprint_hash()
+            ):
+                raise NodeError("anchor_known", f"there are two different keys for vault {anchor.vault_id}")
+        for anchor in [*known.values()][before:]:
+            self.pin_anchor(anchor, checked_how=checked_how, pinned_by=pinned_by)
+        return len(known) - before
+
     def fetch_anchor(self, vault_id: str) -> TrustAnchor:
         """Fetch a vault's initial trust anchor from the coordinator, for the operator to compare and pin
         (R6).
@@ -234,6 +252,12 @@ class SignerNode:
         if record is None:
             raise NodeError("no_anchor", f"this node has no trust anchor for vault {vault_id}")
         return record.anchor
+
+    def suggest_vault_names(self) -> dict[str, str]:
+        """Fetch the coordinator's names of this node's unnamed vaults. Raises TransportError."""
+        known = {*self.store.anchors.vault_ids(), *(record.vault_id for record in self.store.requests.all())}
+        claimed = sorted(self.transport.vault_names().items(), key=lambda item: item[1])
+        return self.store.vault_names.suggest_many({each: name for each, name in claimed if each in known})
 
     @property
     def can_introduce(self) -> bool:
@@ -303,8 +327,26 @@ class SignerNode:
         Raises RefusalError as `freeze_checks.verify_and_store_freeze` does. If it raises TransportError, the
         freeze is already in force on this node.
         """
+        freeze = self._store_freeze(vault_id, reason, self.store.latest_time())
+        self._send_freezes([freeze])
+        return freeze
+
+    def freeze_all(self, reason: str) -> dict[str, RefusalError]:
+        """Freeze every vault on this node, and return the refusals by vault id. Call `send_freezes` next.
+
+        The freezes have one date, so that the requests which lift them have the same effect (R41).
+        """
+        now, refusals = self.store.latest_time(), {}
+        for vault_id in self.store.anchors.vault_ids():
+            try:
+                self._store_freeze(vault_id, reason, now)
+            except RefusalError as refusal:
+                refusals[vault_id] = refusal
+        return refusals
+
+    def _store_freeze(self, vault_id: str, reason: str, now: int) -> SignedFreeze:
         with self.store.database.exclusive_transaction():
-            at = self.store.freezes.claim_time(vault_id, self.identity.node_id, self.store.latest_time())
+            at = self.store.freezes.claim_time(vault_id, self.identity.node_id, now)
             unsigned = SignedFreeze(vault_id, self.store.card(), at, sanitize(reason, MAX_REASON))
             try:
                 self.updates.accept_freeze(freeze := unsigned.signed_by(self.identity.sign))
@@ -312,20 +354,37 @@ class SignerNode:
                 advice = ". To keep your old share, run `erasures pause`" * bool(self.store.shares.retired())
                 raise RefusalError(refusal.code, refusal.message + advice) from None
             self.store.freezes.mark_unsent(freeze)
-        self._send_freeze(freeze)
         return freeze
 
     def send_freezes(self) -> None:
         """Repeat the undelivered freezes that the coordinator still accepts. Raises TransportError."""
-        for freeze in reversed(self.store.freezes.all_active()):
-            if self.store.freezes.is_unsent(freeze) and clock() < freeze.time + MAX_AHEAD_MS:
-                self._send_freeze(freeze)
+        unsent = filter(self.store.freezes.is_unsent, reversed(self.store.freezes.all_active()))
+        if due := [freeze for freeze in unsent if clock() < freeze.time + MAX_AHEAD_MS]:
+            self._send_freezes(due)
 
-    def _send_freeze(self, freeze: SignedFreeze) -> None:
-        HttpTransport(self.store.setting("coordinator"), self.identity.node_id, self.identity.sign).freeze(
-            freeze
+    def _send_freezes(self, freezes: Sequence[SignedFreeze]) -> None:
+        """Send the freezes, even if the coordinator refuses some. Raises the first TransportError."""
+        transport = HttpTransport(
+            self.store.setting("coordinator"), self.identity.node_id, self.identity.sign
         )
-        self.store.freezes.mark_sent(freeze)
+
+        def send_each() -> tuple[list[SignedFreeze], list[TransportError]]:
+            sent, errors = [], []
+            for freeze in freezes:
+                try:
+                    transport.freeze(freeze)
+                    sent.append(freeze)
+                except TransportError as error:
+                    errors.append(error)
+                    if not error.status:  # The coordinator cannot be reached.
+                        break
+            return sent, errors
+
+        sent, errors = call_outside("freezes", tuple(each.signature for each in freezes), send_each)
+        for freeze in sent:
+            self.store.freezes.mark_sent(freeze)
+        if errors:
+            raise errors[0]
 
     def keys(self) -> list[HeldKey]:
         """Return the keys of which this node holds certified shares, from its own store (R3)."""

@@ -126,6 +126,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST node/v1/peers": (401, 401, 401, 401, 401),
     "POST node/v1/policies": (401, 401, 401, 401, 401),
     "POST node/v1/proposals": (401, 401, 401, 401, 401),
+    "POST node/v1/vault-names": (401, 401, 401, 401, 401),
     "POST node/v1/setup": (401, 401, 401, 401, 401),
     "POST node/v1/signed": (401, 401, 401, 401, 401),
     "POST node/v1/stream": (401, 401, 401, 401, 401),

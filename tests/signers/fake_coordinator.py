@@ -207,6 +207,7 @@ class Mailbox:
     def __init__(self) -> None:
         self.account_passkeys: list[bytes] = []
         self.pairing = PairingRelay()
+        self.vault_names: dict[str, str] = {}
         self.setup_reports: dict[str, SetupReport] = {}
         self.requests: list[Request] = []
         self.groups: dict[str, Group] = {}
@@ -594,6 +595,9 @@ class MailboxTransport:
 
     def account_passkeys(self):
         return self._mailbox.account_passkeys
+
+    def vault_names(self):
+        return self._mailbox.vault_names
 
     def pairing_proposals(self):
         return [each for node_id, each in self._mailbox.pairing.shown.items() if node_id == self._node_id]

@@ -23,6 +23,7 @@ from signers.coordinator.responses import (
     parse_not_frozen,
     parse_pairing_messages,
     parse_proposals,
+    parse_vault_names,
 )
 from signers.coordinator.transport import (
     ANCHOR_PATH,
@@ -40,6 +41,7 @@ from signers.coordinator.transport import (
     SETUP_PATH,
     SIGNED_PATH,
     SYNC_PATH,
+    VAULT_NAMES_PATH,
     TransportError,
 )
 from signers.store.backup_records import BACKUP, record_backup_event
@@ -162,6 +164,9 @@ class InProcessTransport:
             return VaultOrigin.from_json(handlers.handle_anchor(call))
         except ServiceError as error:
             raise TransportError("refused_by_coordinator", error.message, error.status) from None
+
+    def vault_names(self) -> dict[str, str]:
+        return parse_vault_names(pairing.handle_vault_names(self._call(VAULT_NAMES_PATH, {})))
 
     def pairing_proposals(self) -> list[PairingProposal]:
         return parse_proposals(pairing.handle_proposals(self._call(PROPOSALS_PATH, {})))

@@ -4,33 +4,56 @@ Nodes trust none of this: their holders verify it by comparing a code.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import astuple
 from datetime import timedelta
+from itertools import batched, islice
 
+from django.contrib.postgres.expressions import ArraySubquery
 from django.db import transaction
+from django.db.models import OuterRef
 from django.utils import timezone
 
-from tss.models import OPEN_STATES, PairingSlot, ShareSet, TssRequest
+from tss.builders.node_versions import supports
+from tss.models import OPEN_STATES, PairingSlot, ShareSet, TssRequest, Voter
 from tss.nodes.handlers import NodeRequest, authenticate, authenticate_empty, read_body
 from vaults.models import Group, GroupStatus, Node, Vault
 from vaults.services import lock_vault
 from wire.codec.canonical_json import Json
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
-from wire.holders.pairing import MAX_PROPOSALS, PairingEntry, PairingMessage, PairingProposal
+from wire.holders.pairing import (
+    MAX_PAIRED_VAULTS,
+    MAX_PROPOSALS,
+    MORE_VAULTS_SINCE,
+    ListedVault,
+    PairingEntry,
+    PairingMessage,
+    PairingProposal,
+)
 from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
+from wire.node_api.node_api_limits import MAX_VAULT_NAMES
 from wire.policy.required_approvals import required_votes
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import vault_fingerprint_hash
 
 # A waiting node asks every few seconds, but browsers slow a background tab down to once a minute.
 _ABANDONED_AFTER = timedelta(minutes=2)
+# This leaves room for a Signing group, a Recovery group and a Reshare in each vault of a full proposal.
+_MAX_GROUPS = 3 * MAX_PAIRED_VAULTS
 
 
 def handle_proposals(request: NodeRequest) -> dict[str, Json]:
     """Return the groups that the node can pair. Raises ServiceError like `handlers.handle_sync`."""
     node = authenticate_empty(request)
     return {"proposals": [proposal.to_json() for proposal in _list_proposals(node)]}
+
+
+def handle_vault_names(request: NodeRequest) -> dict[str, Json]:
+    """Return the names of the node's vaults, for its holder to confirm. Raises like `handle_proposals`."""
+    vaults = Vault.objects.filter(groups__holders__node=authenticate_empty(request)).distinct()
+    rows = vaults.order_by("-created_at").values_list("pk", "name")[:MAX_VAULT_NAMES]
+    return {"vaults": [{"vault_id": str(vault_id), "name": name} for vault_id, name in rows]}
 
 
 def handle_pair(request: NodeRequest) -> dict[str, Json]:
@@ -71,11 +94,18 @@ def _store_message(node: Node, proposal: PairingProposal, message: PairingMessag
 
 
 def _list_proposals(node: Node) -> list[PairingProposal]:
-    """Return the proposals in which the node is one of several people."""
-    proposals = []
-    for vault, manifest, dealers in _list_proposed_groups(node):
+    """Return the proposals in which the node is one of several people.
+
+    Equal groups of several vaults are one proposal, if the nodes of all these people can read that.
+    """
+    groups = list(_list_proposed_groups(node))
+    nodes = Node.objects.in_bulk(
+        {card.node_id for _, x, dealers in groups for card in (*x.holders, *dealers)}
+    )
+    fingerprints = _load_vault_fingerprints({vault for vault, _, _ in groups})
+    merged: dict[tuple[str, int, tuple[PairingEntry, ...], object], set[ListedVault]] = {}
+    for vault, manifest, dealers in groups:
         cards = [*manifest.holders, *dealers]
-        nodes = Node.objects.in_bulk([card.node_id for card in cards])
         people = [nodes[card.node_id] for card in cards if card.kind != "service"]
         if node in people and len(people) > 1 and len(cards) <= MAX_PARTICIPANTS:
             names = _distinct_names([nodes[card.node_id].name for card in cards])
@@ -83,9 +113,20 @@ def _list_proposals(node: Node) -> list[PairingProposal]:
                 PairingEntry(name, card.signing_key, card.encryption_key, card.kind, card not in dealers)
                 for name, card in zip(names, cards, strict=True)
             )
-            identity = str(vault.pk), vault.name, _load_vault_fingerprint(vault)
-            proposals.append(PairingProposal(*identity, manifest.role, manifest.threshold, entries))
-    return proposals[:MAX_PROPOSALS]
+            can_merge = all(supports(person, MORE_VAULTS_SINCE) for person in people)
+            key = manifest.role, manifest.threshold, entries, vault in fingerprints if can_merge else vault
+            listed = ListedVault(str(vault.pk), vault.name, fingerprints.get(vault, b""))
+            merged.setdefault(key, set()).add(listed)
+    proposals = (
+        PairingProposal(*astuple(first), role, threshold, entries, tuple(more))
+        for (role, threshold, entries, _), vaults in merged.items()
+        for first, *more in batched(sorted(vaults, key=_order_of), MAX_PAIRED_VAULTS, strict=False)
+    )
+    return list(islice(proposals, MAX_PROPOSALS))
+
+
+def _order_of(vault: ListedVault) -> tuple[str, str]:
+    return vault.vault_name, vault.vault_id
 
 
 def _list_proposed_groups(node: Node) -> Iterator[tuple[Vault, Manifest, list[HolderCard]]]:
@@ -93,30 +134,32 @@ def _list_proposed_groups(node: Node) -> Iterator[tuple[Vault, Manifest, list[Ho
 
     A vault's first group pairs before its KeyGen exists. For a later group, only a request names the dealers.
     """
+    staying = Voter.objects.filter(request=OuterRef("pk"), counts_as_source=True, target=True)
     requests = TssRequest.objects.filter(
         organisation=node.organisation_id,
         state__in=OPEN_STATES,
         type__in=(KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE),
         voters__node=node,
-    )
-    for request in requests.select_related("vault").order_by("-created_at")[:MAX_PROPOSALS]:
+    ).annotate(staying=ArraySubquery(staying.values("node")))
+    for request in requests.select_related("vault").order_by("-created_at")[:_MAX_GROUPS]:
         manifest = Manifest.parse(request.manifest.encode())
-        yield request.vault, manifest, _list_further_dealers(request, manifest)
+        yield request.vault, manifest, _list_further_dealers(request, manifest, len(request.staying))
     groups = Group.objects.filter(
         holders__node=node, status=GroupStatus.NEW, retired_at=None, vault__root_keys=None
     )
-    for group in groups.select_related("vault").order_by("-created_at")[:MAX_PROPOSALS]:
+    for group in groups.select_related("vault").order_by("-created_at")[:_MAX_GROUPS]:
         yield group.vault, Manifest.parse(group.manifest.encode()), []
 
 
-def _list_further_dealers(request: TssRequest, manifest: Manifest) -> list[HolderCard]:
+def _list_further_dealers(request: TssRequest, manifest: Manifest, staying: int) -> list[HolderCard]:
     """Return the people who may deal but get no share, unless the request can succeed without them.
 
-    A holder who is being removed could otherwise block the pairing by staying away.
+    A holder who is being removed could otherwise block the pairing by staying away. `staying` is the number
+    of source voters who get a share.
     """
     intent, policy = Intent.parse(request.intent.encode()), VaultPolicy.parse(request.policy.encode())
     vote = required_votes(intent, manifest, policy)[0]
-    if request.voters.filter(counts_as_source=True, target=True).count() >= vote.needed:
+    if staying >= vote.needed:
         return []
     source = Manifest.parse(request.source_manifest.encode())
     cards = [source.card_of(node_id) for node_id in vote.node_ids if node_id not in manifest.node_ids]
@@ -129,9 +172,14 @@ def _distinct_names(names: Sequence[str]) -> list[str]:
     return [name if counts[name] == 1 else f"{name} ({number})" for number, name in enumerate(names, start=1)]
 
 
-def _load_vault_fingerprint(vault: Vault) -> bytes:
-    first_sets = ShareSet.objects.filter(group__vault=vault, previous_hash="")
-    certificate_hash = first_sets.values_list("certificate_hash", flat=True).first()
-    if certificate_hash is None:
-        return b""
-    return vault_fingerprint_hash(str(vault.organisation_id), str(vault.pk), bytes.fromhex(certificate_hash))
+def _load_vault_fingerprints(vaults: Collection[Vault]) -> dict[Vault, bytes]:
+    """Return the fingerprints of those vaults that have a key."""
+    first_sets = ShareSet.objects.filter(group__vault__in=vaults, previous_hash="")
+    hashes = dict(first_sets.order_by("-pk").values_list("group__vault", "certificate_hash"))
+    return {
+        vault: vault_fingerprint_hash(
+            str(vault.organisation_id), str(vault.pk), bytes.fromhex(hashes[vault.pk])
+        )
+        for vault in vaults
+        if vault.pk in hashes
+    }

@@ -5,7 +5,7 @@ any number of parties. docs/specification/protocol.md has the rounds and the sec
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
 from mpc.encoding import tagged_hash
@@ -18,6 +18,9 @@ from wire.holders.manifest import MAX_PARTICIPANTS, ROLES
 CODE_DIGITS = 12
 MAX_PROPOSALS = 20
 MAX_VAULT_NAME = 30
+MAX_PAIRED_VAULTS = 500
+# This is the first release that reads `more_vaults`.
+MORE_VAULTS_SINCE = "0.8.0"
 
 
 @dataclass(frozen=True)
@@ -40,10 +43,23 @@ class PairingEntry(Record):
 
 
 @dataclass(frozen=True)
+class ListedVault(Record):
+    """A vault and the coordinator's name for it. The fingerprint is empty if the vault has no key yet."""
+
+    vault_id: Id
+    vault_name: Annotated[str, text(max_length=MAX_VAULT_NAME)]
+    vault_fingerprint: OptionalHash
+
+
+_MORE_VAULTS = replace(list_of(ListedVault, MAX_PAIRED_VAULTS - 1), sparse=True)
+
+
+@dataclass(frozen=True)
 class PairingProposal(Record):
     """A proposed group with its dealers, as the coordinator shows it to one node.
 
     `vault_fingerprint` identifies the vault's trust anchor, and is empty if the vault has no key yet.
+    `more_vaults` has the other vaults in which the same group is proposed.
     """
 
     NAME, VERSION = "proposal", 1
@@ -54,6 +70,11 @@ class PairingProposal(Record):
     role: Annotated[str, text(choices=ROLES)]
     threshold: Annotated[int, integer(low=2)]
     entries: Annotated[tuple[PairingEntry, ...], list_of(PairingEntry, MAX_PARTICIPANTS)]
+    more_vaults: Annotated[tuple[ListedVault, ...], _MORE_VAULTS] = ()
+
+    @property
+    def vaults(self) -> tuple[ListedVault, ...]:
+        return ListedVault(self.vault_id, self.vault_name, self.vault_fingerprint), *self.more_vaults
 
     @property
     def people(self) -> tuple[PairingEntry, ...]:
@@ -74,6 +95,10 @@ class PairingProposal(Record):
         return " ".join(digits[start : start + 4] for start in range(0, CODE_DIGITS, 4))
 
     def check(self, fields: FieldReader) -> None:
+        if len({vault.vault_id for vault in self.vaults}) != len(self.vaults):
+            raise WireError(fields.path("more_vaults"), "must not have the same vault twice")
+        if len({bool(vault.vault_fingerprint) for vault in self.vaults}) > 1:
+            raise WireError(fields.path("more_vaults"), "must not mix new and existing vaults")
         for name in ("name", "signing_key", "encryption_key"):
             if len({getattr(entry, name) for entry in self.entries}) != len(self.entries):
                 raise WireError(fields.path("entries"), f"must not have the same {name} twice")

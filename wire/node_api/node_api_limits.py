@@ -28,6 +28,8 @@ MAX_PUSHED_ROUND_BYTES = 3 << 16
 # The numbers of groups whose latest epoch a node reports, and of share sets in a backup.
 MAX_EPOCHS = 256
 MAX_BACKED_UP = 256
+# The number of vaults in a `vault-names` response.
+MAX_VAULT_NAMES = 4096
 # The number of signed statements about the audit log.
 MAX_WITNESS_STATEMENTS = 16
 # The lengths of the code and the reason with which a node refuses a request, in characters.

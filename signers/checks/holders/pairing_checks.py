@@ -15,10 +15,14 @@ def check_proposal(store: NodeStore, data_key: DataKey, proposal: PairingProposa
         raise NodeError("pairing_refused", "the list has no other person: compare fingerprints instead")
     if len(proposal.entries) - len(proposal.people) >= proposal.threshold:  # R1
         raise NodeError("service_has_threshold", "the service signers in the list could use the key alone")
-    record = store.anchors.get(proposal.vault_id, data_key)
-    if record is not None and record.anchor.vault_fingerprint_hash() != proposal.vault_fingerprint:
-        raise NodeError("anchor_known", "the coordinator shows another key for a vault that this node knows")
-    barred = store.anchors.revoked(proposal.vault_id) | store.pins.removed()
+    barred = set(store.pins.removed())
+    for vault in proposal.vaults:
+        record = store.anchors.get(vault.vault_id, data_key)
+        if record is not None and record.anchor.vault_fingerprint_hash() != vault.vault_fingerprint:
+            raise NodeError(
+                "anchor_known", "the coordinator shows another key for a vault that this node knows"
+            )
+        barred |= store.anchors.revoked(vault.vault_id)
     for entry in proposal.entries:
         pin = store.pins.get(entry.node_id, data_key)
         # A node that was replaced in another vault keeps the pin that it has, but never gets a new one.
@@ -30,8 +34,8 @@ def check_proposal(store: NodeStore, data_key: DataKey, proposal: PairingProposa
 
 
 def can_vouch(store: NodeStore, proposal: PairingProposal) -> bool:
-    """Return whether this node vouches for the trust anchor of a proposal that passed `check_proposal`.
+    """Return whether this node vouches for all trust anchors of a proposal that passed `check_proposal`.
 
     A node that has only pinned the anchor does not vouch, because it knows the anchor from hearsay.
     """
-    return bool(store.shares.active(proposal.vault_id))
+    return all(store.shares.active(vault.vault_id) for vault in proposal.vaults)

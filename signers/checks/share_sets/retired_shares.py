@@ -106,9 +106,11 @@ def list_possibly_stolen(store: NodeStore, vault_id: str) -> frozenset[str]:
 
 
 def record_not_stolen(store: NodeStore, vault_id: str) -> None:
-    """End the alert about the nodes that were replaced so far. No erasure depends on this."""
-    for node_id in list_possibly_stolen(store, vault_id):
-        store.facts.add(Fact(f"not stolen {vault_id}", node_id, "", 0))
+    """End the alerts of all vaults about this vault's replaced nodes. No erasure depends on this."""
+    cleared = list_possibly_stolen(store, vault_id)
+    for each in store.anchors.vault_ids():
+        for node_id in cleared & list_possibly_stolen(store, each):
+            store.facts.add(Fact(f"not stolen {each}", node_id, "", 0))
 
 
 def is_paused(store: NodeStore, vault_id: str) -> bool:

@@ -1,5 +1,7 @@
 """The names that this node's holder has confirmed for vaults. The coordinator cannot change them."""
 
+from collections.abc import Mapping
+
 from chains.confusables import mixes_alphabets
 from signers.errors import NodeError, sanitize
 from signers.store.engine.rows import Table, upsert
@@ -30,13 +32,27 @@ class VaultNames(Table):
         """Return the vault's name, or else the coordinator's claim, or "" if another vault has that name."""
         return self.get(vault_id) or ("" if self._is_taken(vault_id, claimed) else sanitize(claimed))
 
+    def suggest_many(self, claimed: Mapping[str, str]) -> dict[str, str]:
+        """Return the coordinator's names for unnamed vaults by id, without invalid and taken names."""
+        known, suggested = self.all(), {}
+        taken = TakenNames(known.values())
+        for vault_id, text in claimed.items():
+            if vault_id not in known and (name := _normalize(text)) and name not in taken:
+                suggested[vault_id] = taken.take(name, 0)
+        return suggested
+
+    def set_many(self, confirmed: Mapping[str, str]) -> None:
+        """Store the names from `suggest_many` that the holder has confirmed. No vault is renamed."""
+        with self._database.transaction():
+            for vault_id, name in self.suggest_many(confirmed).items():
+                upsert(self._database, "vault_names", "vault_id", {"vault_id": vault_id, "name": name})
+
     def _is_taken(self, vault_id: str, name: str) -> bool:
         return name in TakenNames(used for other, used in self.all().items() if other != vault_id)
 
     def set(self, vault_id: str, typed: str) -> None:
         """Store a name that no other vault has. Raises NodeError bad_vault_name."""
-        name = sanitize(" ".join(typed.split()))
-        if not 0 < len(name) <= MAX_VAULT_NAME or any(map(mixes_alphabets, name.split())):
+        if not (name := _normalize(typed)):
             raise NodeError(
                 "bad_vault_name",
                 f"type a name of 1 to {MAX_VAULT_NAME} characters, in which no word mixes alphabets",
@@ -48,3 +64,9 @@ class VaultNames(Table):
                 " another name",
             )
         upsert(self._database, "vault_names", "vault_id", {"vault_id": vault_id, "name": name})
+
+
+def _normalize(text: str) -> str:
+    """Return a name as it is stored, or "" if it is invalid."""
+    name = sanitize(" ".join(text.split()))
+    return "" if len(name) > MAX_VAULT_NAME or any(map(mixes_alphabets, name.split())) else name

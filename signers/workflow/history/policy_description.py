@@ -1,5 +1,7 @@
 """The description of a vault's policy and address book, for the node's page and the command line (R12)."""
 
+from contextlib import suppress
+from dataclasses import replace
 from typing import NamedTuple
 
 from signers.checks.governance import seen_policies
@@ -56,10 +58,23 @@ def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
         ),
         "Settings": describe_settings(policy),
     }
-    is_read = not unread and anchor.vault_id not in seen_policies.list_unread_vaults(store)
+    is_read = not unread and (
+        store.card().kind == "service" or not seen_policies.is_unread(store, policy.vault_id)
+    )
     return PolicyDescription(
         policy, shown, {title: rows for title, rows in sections.items() if rows}, is_read
     )
+
+
+def group_unread(store: NodeStore) -> list[list[PolicyDescription]]:
+    """Return the policies that the holder has not fully read, in lists that one description covers."""
+    groups: dict[tuple[bytes, str], list[PolicyDescription]] = {}
+    for record in store.anchors.all():
+        with suppress(NodeError):
+            if not (each := describe_policy(store, record.anchor)).is_read:
+                content = replace(each.policy, vault_id="any", predecessor=b"").encode()
+                groups.setdefault((content, repr(each.sections)), []).append(each)
+    return list(groups.values())
 
 
 def describe_names(store: NodeStore, vault_id: str, rule: SpendingLimits, book: AddressBook) -> list[str]:

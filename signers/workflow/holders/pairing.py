@@ -4,8 +4,10 @@ import secrets
 from collections.abc import Collection, Sequence
 
 from signers.checks.holders import pairing_checks
+from signers.coordinator.transport import call_outside
 from signers.errors import NodeError, sanitize
 from signers.store.tables.pins import Pin
+from signers.workflow.history.anchor_fetch import anchor_from_origin
 from signers.workflow.node import SignerNode
 from wire.holders.pairing import PairingEntry, PairingMessage, PairingProposal
 from wire.trust_anchor import TrustAnchor
@@ -27,11 +29,29 @@ def list_names(node: SignerNode, proposal: PairingProposal) -> dict[str, str]:
     }
 
 
+def list_vaults(node: SignerNode, proposal: PairingProposal) -> list[str]:
+    """Return a line for each vault of a proposal, with its id and the name that it has after the pairing."""
+    known, new, lines = node.store.vault_names.all(), _suggest_vault_names(node, proposal), []
+    for vault in proposal.vaults:
+        name = f'"{new[vault.vault_id]}" (new name)' if vault.vault_id in new else "has no usable name"
+        if own := known.get(vault.vault_id):
+            is_same = own.split() == vault.vault_name.split()
+            name = f'"{own}"' + f' (TELL THE OTHERS: the coordinator calls it "{vault.vault_name}")' * (
+                not is_same
+            )
+        lines.append(sanitize(f"{vault.vault_id} {name}"))
+    return lines
+
+
+def _suggest_vault_names(node: SignerNode, proposal: PairingProposal) -> dict[str, str]:
+    return node.store.vault_names.suggest_many({each.vault_id: each.vault_name for each in proposal.vaults})
+
+
 class PairingRun:
     """A run, which only the holder may start. It lives in memory, so a crash cannot lead to a second try.
 
     `code` is "" until all nonces have arrived, and `missing` has the people for whom the run waits.
-    `new_anchor` is the trust anchor that the run would pin. Entries are numbered from 1. Raises NodeError.
+    `new_anchors` has the trust anchors that the run would pin. Entries are numbered from 1. Raises NodeError.
     """
 
     def __init__(self, node: SignerNode, proposal: PairingProposal) -> None:
@@ -42,7 +62,8 @@ class PairingRun:
         self.others = dict(enumerate(proposal.entries, start=1))
         del self.others[self.own_number]
         self.vouches = pairing_checks.can_vouch(node.store, proposal)
-        self.new_anchor = self._fetch_new_anchor()
+        self.new_anchors = self._fetch_new_anchors()
+        self._new_names = _suggest_vault_names(node, proposal)
         self._nonce = secrets.token_bytes(32)
         self.commitment = proposal.commitment(node.identity.node_id, self._nonce)
         self._commitments: list[bytes] = []
@@ -71,30 +92,35 @@ class PairingRun:
                 self.code = self.proposal.code(nonces)
 
     def confirm(self, ticked: Collection[int], voucher: int, vault_name: str, pinned_by: str) -> None:
-        """Store all new pins, the new anchor and the vault's name, or nothing. Raises NodeError.
+        """Store all new pins, the new anchors and the vaults' names, or nothing. Raises NodeError.
 
         `ticked` has the entries that a person claimed, or that the holder accepts as a service signer.
-        `voucher` is the entry of the current holder who vouched for the anchor, or 0.
+        `voucher` is the entry of the current holder who vouched for the anchors, or 0. With several vaults,
+        `vault_name` is not used, and the names are those of `list_vaults`.
         """
         self._check_open()
         if not self.code or set(ticked) != set(self.others):
             raise self.stop("not every entry of the list was claimed")
-        if self.new_anchor and not (voucher in self.others and self.others[voucher].is_person):
+        if self.new_anchors and not (voucher in self.others and self.others[voucher].is_person):
             raise self.stop("no current holder vouched for the vault")
         node, store = self._node, self._node.store
         with store.database.exclusive_transaction():
             # The holder may have unpinned a node, or pinned an anchor, during the call.
             pairing_checks.check_proposal(store, node.data_key, self.proposal)
-            store.vault_names.set(self.proposal.vault_id, vault_name)
+            if self.proposal.more_vaults:
+                store.vault_names.set_many(self._new_names)
+            else:
+                store.vault_names.set(self.proposal.vault_id, vault_name)
             names = list_names(node, self.proposal)
             for entry in self.others.values():
                 if store.pins.get(entry.node_id, node.data_key) is None:
                     identity = entry.node_id, entry.signing_key, entry.encryption_key, entry.kind
                     pin = Pin(*identity, names[entry.node_id], _CHECKED_HOW, pinned_by, store.now())
                     store.pins.add(pin, node.data_key)
-            if self.new_anchor and store.anchors.get(self.proposal.vault_id, node.data_key) is None:
-                how = f"{_CHECKED_HOW}, vouched for by {names[self.others[voucher].node_id]}"
-                node.pin_anchor(self.new_anchor, checked_how=how, pinned_by=pinned_by)
+            for anchor in self.new_anchors:
+                if store.anchors.get(anchor.vault_id, node.data_key) is None:
+                    how = f"{_CHECKED_HOW}, vouched for by {names[self.others[voucher].node_id]}"
+                    node.pin_anchor(anchor, checked_how=how, pinned_by=pinned_by)
             store.log("paired", " ".join(entry.node_id for entry in self.others.values()))
         self.has_ended = True
         node.setup_reporter.send_if_changed(node.transport)
@@ -121,14 +147,22 @@ class PairingRun:
             )
         return recent
 
-    def _fetch_new_anchor(self) -> TrustAnchor | None:
-        node, vault_id = self._node, self.proposal.vault_id
-        if not self.proposal.vault_fingerprint or node.store.anchors.get(vault_id, node.data_key):
-            return None
-        anchor = node.fetch_anchor(vault_id)
-        if anchor.vault_fingerprint_hash() != self.proposal.vault_fingerprint:
+    def _fetch_new_anchors(self) -> list[TrustAnchor]:
+        node, transport = self._node, self._node.transport
+        listed = {
+            vault.vault_id: vault.vault_fingerprint
+            for vault in self.proposal.vaults
+            if vault.vault_fingerprint and not node.store.anchors.get(vault.vault_id, node.data_key)
+        }
+        if not listed:
+            return []
+        origins = call_outside(
+            "origins", (*listed,), lambda: {x: transport.fetch_vault_origin(x) for x in listed}
+        )
+        anchors = [anchor_from_origin(node.store, vault_id, origin) for vault_id, origin in origins.items()]
+        if any(anchor.vault_fingerprint_hash() != listed[anchor.vault_id] for anchor in anchors):
             raise NodeError("bad_anchor", "the coordinator sent another key than the one in the list")
-        return anchor
+        return anchors
 
     def _exchange(self, nonce: bytes) -> Sequence[PairingMessage]:
         messages = self._node.transport.pair(self.proposal.hash(), PairingMessage(self.commitment, nonce))

@@ -40,12 +40,12 @@ def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView 
             shown = request_status.load_shown_request(store, record)
             note = _note_fact(shown.intent) if shown.intent.sign and shown.intent.description else None
             details = tuple(fact for fact in _list_details(store, record, shown) if fact != note)
-            return ApprovalView(_summarize(store, shown), details, note)
+            return ApprovalView(summarize_shown(store, shown), details, note)
     except RefusalError:
         return None
 
 
-def _summarize(store: NodeStore, shown: ShownRequest) -> ApprovalSummary:
+def summarize_shown(store: NodeStore, shown: ShownRequest) -> ApprovalSummary:
     """Return the summary that the web console shows too, with the warnings that only this node can give."""
     intent = shown.intent
     requester = _requester_fact(intent, payment_memory.examine(store, intent).requester)

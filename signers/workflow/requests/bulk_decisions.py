@@ -57,8 +57,13 @@ class Bulk:
 
 def list_candidates(store: NodeStore) -> list[RequestRecord]:
     """Return the requests that wait for the holder and whose type can be grouped, oldest first."""
-    waiting = (each for each in store.requests.all() if request_status.waits_for_holder(store, each))
-    return [each for each in waiting if Intent.parse(each.intent.encode()).type not in _NEVER_GROUPED]
+    candidates = []
+    for record in store.requests.all():
+        with suppress(RefusalError), refuse_on_error():
+            is_waiting = request_status.waits_for_holder(store, record)
+            if is_waiting and Intent.parse(record.intent.encode()).type not in _NEVER_GROUPED:
+                candidates.append(record)
+    return candidates
 
 
 def list_bulks(node: SignerNode) -> list[Bulk]:
@@ -75,6 +80,13 @@ def list_bulks(node: SignerNode) -> list[Bulk]:
         if len(records := tuple(record for _, record in equal if counts[record.vault_id] == 1)) > 1:
             bulks.append(Bulk(effect, equal[0][0], records))
     return bulks
+
+
+def list_apart(store: NodeStore, bulks: Iterable[Bulk]) -> list[RequestRecord]:
+    """Return the waiting requests that are in none of the `bulks`."""
+    listed = {digest for each in bulks for digest in each.request_digests}
+    others = (record for record in store.requests.all() if record.digest not in listed)
+    return [record for record in others if request_status.waits_for_holder(store, record)]
 
 
 def approve_listed(node: SignerNode, effect: str, digests: Iterable[str]) -> dict[str, NodeError]:

@@ -5,6 +5,7 @@ from unittest.mock import patch
 from chains.evm_networks import EvmNetwork
 from signers.checks import decision_facts, intent_checks, request_warnings, verdict
 from signers.checks.governance import freeze_checks, pending_restrictions, policy_enforcement
+from signers.checks.holders import pairing_checks
 from signers.checks.payments import repetition_rules, sweeps
 from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import LocalPolicy
@@ -14,6 +15,7 @@ from signers.store.tables.request_ids import RequestIdBindings
 from signers.store.tables.signed_requests import SignedRequestRecord, SignedRequestStore
 from signers.store.tables.unique_names import TakenNames
 from signers.workflow.holders.pairing import PairingRun
+from signers.workflow.requests import bulk_decisions
 from tests.signers.hostile.search import Fix
 from wire.signing import signed_request
 from wire.signing.bitcoin_request import BitcoinTransferRequest
@@ -39,7 +41,7 @@ def _confirm_under_the_old_policy(self, *arguments):
 
 
 def _fetch_any_anchor(self):
-    return None if self.vouches else self._node.fetch_anchor(self.proposal.vault_id)
+    return [] if self.vouches else [self._node.fetch_anchor(self.proposal.vault_id)]
 
 
 FIXES = {
@@ -69,7 +71,11 @@ FIXES = {
     "pairing limit": Fix([(PairingRun, "_check_run_limit", _returns([]))], "unlimited_runs", "pairing"),
     "pairing of unpinned nodes": Fix([(PinStore, "removed", _returns(frozenset()))], "false_pin", "pairing"),
     "pairing names": Fix([(TakenNames, "__contains__", _returns(False))], "same_name", "pairing"),
-    "pairing anchor": Fix([(PairingRun, "_fetch_new_anchor", _fetch_any_anchor)], "false_anchor", "pairing"),
+    "pairing anchor": Fix([(PairingRun, "_fetch_new_anchors", _fetch_any_anchor)], "false_anchor", "pairing"),
+    "vouching for every vault": Fix(
+        [(pairing_checks, "can_vouch", _returns(True))], "false_anchor", "many vaults"
+    ),
+    "bulk effects": Fix([(bulk_decisions, "_generalize", _returns(None))], "unseen_request", "many vaults"),
     "silent nodes": Fix([(verdict, "_find_silent_nodes", _returns(()))], "withheld_freeze", "emergency stop"),
     "silence when frozen": Fix(
         [(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze", "emergency stop"

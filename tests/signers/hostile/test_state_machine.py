@@ -24,6 +24,7 @@ from tests.signers.hostile.steps import (
     cobo,
     delivery,
     governance,
+    many_vaults,
     pairing,
     rule_bounds,
     shares,
@@ -132,6 +133,26 @@ def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
             (fix := FIXES[f"Bitcoin's {name}"]).take_out(broken)
             with pytest.raises(Violation, match=fix.violation):
                 count_shares(*arguments)
+
+
+@pytest.mark.parametrize(
+    ("fix", "step", "arguments"),
+    [
+        *(("bulk effects", many_vaults.hide_among_equals, (x, 7)) for x in ("roster", "policy", "threshold")),
+        ("vouching for every vault", many_vaults.pair_for_two_vaults, (True, "an")),
+    ],
+)
+def test_r41_nothing_hides_among_many_vaults(
+    standing: StandingVault, monkeypatch, fix, step, arguments
+) -> None:
+    def play():
+        with closing(Scene(standing, RULES_FILES["ask"], Counter(), "")) as scene:
+            step(scene, *arguments)
+
+    play()
+    FIXES[fix].take_out(monkeypatch)
+    with pytest.raises(Violation, match=FIXES[fix].violation):
+        play()
 
 
 def test_a_claimed_restore_gets_only_what_was_signed(standing: StandingVault) -> None:

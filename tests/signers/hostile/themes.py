@@ -2,7 +2,7 @@
 
 Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
 meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
-theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps,
+theme "everything" draws all steps with equal odds, except those with nodes of their own, and sweeps,
 Cobo's bodies, Bitcoin and the steps for versions 6 and 7, whose models assume that the rules stay the same.
 """
 
@@ -19,6 +19,7 @@ from tests.signers.hostile.steps import (
     emergency_stop,
     governance,
     holders,
+    many_vaults,
     pairing,
     payments,
     rule_bounds,
@@ -193,6 +194,12 @@ THEMES = {
     ),
     # A call is cheap, so this theme has large batches, although Hypothesis then repeats some choices.
     "pairing": Theme(("ask",), [_CALLS], ends_honestly=False, examples=18),
+    "many vaults": Theme(
+        ("ask",),
+        [{many_vaults.hide_among_equals: 1, many_vaults.pair_for_two_vaults: 1}],
+        ends_honestly=False,
+        examples=9,
+    ),
     "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),
     "sweeps": Theme(
         ("sweeps", "sweeps", "any sweep", "any sweep", "client", "anybody"),

@@ -32,6 +32,7 @@ from tests.signers.holder_actions import (
     list_payroll,
     write_policies,
 )
+from tests.signers.many_vaults import open_key_gen
 from tests.signers.pairing_relay import entry_of, origin_of, stranger
 from tests.signers.sign_requests import request_payment
 from tests.signers.web.page_client import LIMIT
@@ -50,7 +51,7 @@ class Scene:
         self.patch, self.make_world, self.outside = monkeypatch.setattr, make_world, []
         self.peers = [ListedPeer("Dora", NodeIdentity.generate().card("api"))]
         self.patch(self.node, "unpinned_peers", lambda: self.peers)
-        self.patch(self.node, "_send_freeze", lambda freeze: None)
+        self.patch(self.node, "_send_freezes", lambda freezes: None)
         self.patch(notification_transport, "make_sender", lambda address: self.outside.append)
         self.visitor = Visitor(LinkedPage(self.node))
 
@@ -91,6 +92,15 @@ class Scene:
         if approvers:
             self.world.approve(request, *approvers)
         return self.get(f"/request/{request.digest}")
+
+    def bulk(self):
+        for number in range(2):
+            open_key_gen(self.world, number)
+        self.world.sync("a")
+        return self.get("/bulk")
+
+    def suggest_name(self, name="Payroll"):
+        self.world.mailbox.vault_names = {VAULT: name}
 
     def refresh(self):
         self.world.run(self.world.ask.refresh())
@@ -204,6 +214,10 @@ CASES = {
     "/request/*/approve": Case(Scene.request, change=lambda s: s.world.approve(s.other, "a")),
     "/request/*/reject": Case(Scene.request, {"reason": TYPED}),
     "/request/*/withdraw": Case(lambda s: s.request("a")),
+    "/bulk/approve": Case(
+        Scene.bulk, change=lambda s: write_policies(s.world, ASK_POLICY.replace('"ask"', '"node"'))
+    ),
+    "/bulk/reject": Case(Scene.bulk, {"reason": TYPED}),
     "/holders": Case(
         lambda s: s.get("/holders"),
         {"how": "by video"},
@@ -239,10 +253,12 @@ CASES = {
     "/name/*": Case(
         lambda s: s.get("/vaults"), {"name": TYPED}, lambda s: s.store.vault_names.set(VAULT, "X")
     ),
+    "/names": Case(lambda s: s.after(s.suggest_name, "/names"), change=lambda s: s.suggest_name("Other")),
     "/policy/*": Case(
         lambda s: s.after(s.unread_policy, f"/policy/{VAULT}"), change=lambda s: list_payroll(s.world)
     ),
     "/freeze/*": Case(lambda s: s.get(f"/freeze/{VAULT}"), {"reason": TYPED}),
+    "/freeze-all": Case(lambda s: s.get("/freeze-all"), {"reason": TYPED}),
     "/erasures/*": Case(
         lambda s: s.after(
             lambda: s.visitor.post(f"/erasures/{VAULT}", confirmed="pause"), f"/erasures/{VAULT}"

@@ -23,12 +23,13 @@ from tests.quorate.webhooks.receiver import Receiver
 from tests.signers.desktop.pages import visit_desktop_pages
 from tests.signers.holder_actions import approve_and_withhold, change_policy, write_policies
 from tests.signers.http_server import peers, server
+from tests.signers.many_vaults import open_key_gen, vault_id
 from tests.signers.pairing_relay import entry_of, origin_of, stranger
 from tests.signers.sign_requests import request_payment
 from tests.signers.web.page_client import LIMIT, Browser, hidden_fields
 from tests.signers.world import ASK_POLICY, VAULT
 from tests.wire.builders import many_recipients
-from wire.holders.pairing import PairingProposal
+from wire.holders.pairing import ListedVault, PairingProposal
 from wire.policy.address_book import AddressBook
 from wire.votes.freeze import SignedFreeze
 
@@ -104,6 +105,26 @@ def visit_join_page(world, browser, other_world):
     return browser.get(f"/vault/{VAULT}")[1]
 
 
+def visit_pages_for_many_vaults(world, browser):
+    requests = [open_key_gen(world, number, threshold=2 + number // 2) for number in range(3)]
+    world.sync("a")
+    world.mailbox.vault_names = {vault_id(0): "Payroll"}
+    for path in ("/names", "/freeze-all"):
+        browser.get(path)
+    form = browser.hidden("/bulk", "/bulk/approve")
+    world.nodes["a"].decisions.reject(requests[0].digest, "no")
+    browser.post("/bulk/approve", **form)
+    entries, more = (
+        (entry_of("a", world.card("a")), stranger("Dora")),
+        (ListedVault(vault_id(1), "Two", b""),),
+    )
+    world.mailbox.pairing.shown = {
+        world.node_id("a"): PairingProposal("v", "One", b"", "main", 2, entries, more)
+    }
+    browser.post("/pairing", **browser.hidden("/pairing"))
+    browser.get("/pairing")
+
+
 def visit_pairing_pages(world, browser, name):
     relay, other = world.mailbox.pairing, stranger(name)
     entries = entry_of("a", world.card("a")), other, stranger(f"{name}2", "service")
@@ -131,10 +152,13 @@ def test_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypatch)
     with closing(Browser(keyed)) as browser:
         visit_every_page(keyed, browser, "Dora")
         visit_join_page(keyed, browser, make_world("p", "q"))
+    with closing(Browser(world := make_world())) as browser:
+        browser.open()
+        visit_pages_for_many_vaults(world, browser)
     visit_desktop_pages(make_world("a", "b"))
     templates = {template for template, _ in rendered}
     # These are parts of pages. tests/tss/nodes/test_contracts_in_policy.py renders a hostile descriptor.
-    templates |= {"desktop/top.html", "desktop/bottom.html", "kit_forms.html"}
+    templates |= {"desktop/top.html", "desktop/bottom.html", "kit_forms.html", "summary.html"}
     assert templates == set(TEMPLATES.list_templates()) - {"base.html", "macros.html", "descriptions.html"}
     desktop = describe_step("key") | {"notices": [""]}
     for template, context in rendered:

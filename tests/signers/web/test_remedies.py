@@ -12,6 +12,7 @@ from signers.cli import commands
 from signers.store.store import HIGH_WATER, RESTORED_UNTIL
 from signers.store.tables.shares import Quarantine
 from tests.signers.holder_actions import approve_and_withhold, change_policy
+from tests.signers.many_vaults import open_key_gen
 from tests.signers.sign_requests import text_to_sign
 from tests.signers.web.page_client import hidden_fields, holder, words
 from tests.signers.world import DAY, VAULT, now_ms
@@ -66,6 +67,8 @@ def troubled(keyed):
     store = keyed.store("a")
     keyed.approve(text_to_sign(keyed), "a")
     text_to_sign(keyed, "another")
+    for number in range(2):
+        open_key_gen(keyed, number)
     change = approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a")
     store.shares.set_quarantine(Quarantine(VAULT, "main", 2, "behind", "a set is missing", 1))
     store.set_setting(RESTORED_UNTIL, str(now_ms() + DAY))

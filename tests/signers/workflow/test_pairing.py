@@ -280,7 +280,7 @@ def test_r6_only_a_node_with_a_share_vouches_for_the_anchor(keyed, newcomer, key
     run_to_code(newcomer, DORA, key=key).confirm([2], 2, "Treasury", "ann")
     assert newcomer.nodes["a"].anchor(VAULT) == keyed.nodes["a"].anchor(VAULT)
     again = run_to_code(newcomer, DORA, key=key)
-    assert (again.vouches, again.new_anchor) == (False, None)
+    assert (again.vouches, again.new_anchors) == (False, [])
 
 
 @pytest.mark.parametrize("voucher", [0, 1, 3, 4], ids=["nobody", "itself", "service signer", "no entry"])

@@ -10,13 +10,15 @@ from foundation.audit import throttle
 from signers.coordinator.transport import PEERS_PATH
 from signers.errors import NodeError
 from signers.workflow.holders.pairing import PairingRun
+from signers.workflow.requests.bulk_decisions import approve_listed, list_bulks
+from tests.signers.world import ASK_POLICY
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
 from tss.models import NodeSetup, PairingSlot
 from tss.nodes import handlers, pairing
 from vaults import services
 from vaults.errors import ServiceError
-from vaults.models import Group, Node
+from vaults.models import Group, Node, Vault
 from vaults.services import HolderChoice
 from wire.holders.pairing import PairingMessage
 
@@ -181,3 +183,73 @@ def test_only_a_new_message_locks_the_vault(new, monkeypatch):
     agree([alice, start(new, "Bob"), start(new, "Carol")])
     # Each node has sent a commitment and a nonce.
     assert lock.call_count == 6
+
+
+def add_vaults(coordinator, count):
+    for number in range(count):
+        coordinator.vault = services.create_vault(
+            actor=SYSTEM, organisation=coordinator.organisation, name=f"Unit {number}", type="Org-Controlled"
+        )
+        coordinator.group(*NAMES)
+
+
+def ask_in_each_vault(coordinator, ask):
+    requests = []
+    for coordinator.vault in Vault.objects.all():
+        requests.append(ask(Group.objects.get(vault=coordinator.vault, type="MainGroup")))
+    return requests
+
+
+def approve_once(coordinator, requests, *names):
+    """Let each of these holders take one decision, which must be enough for all requests."""
+    for node in map(coordinator.nodes.get, names):
+        node.policy_path.write_text(ASK_POLICY)
+        node.sync_once(0)
+        node.fetch_requests()
+    for node in map(coordinator.nodes.get, names):
+        [bulk] = list_bulks(node)
+        assert sorted(bulk.request_digests) == sorted(request.digest for request in requests)
+        assert approve_listed(node, bulk.effect, bulk.request_digests) == {}
+    assert {coordinator.run(request).state for request in requests} == {"Succeeded"}
+    coordinator.step(requests[0])
+
+
+def test_r37_r41_one_call_and_one_decision_cover_each_change_of_all_vaults(new):
+    add_vaults(new, 2)
+    names = {str(vault.pk): vault.name for vault in Vault.objects.all()}
+    pair(new, *NAMES)
+    approve_once(new, ask_in_each_vault(new, lambda main: new.ask("KeyGen", main)), *NAMES)
+    for name in ("Dave", "Erin", "Frank"):
+        new.join(name, pinned=False)
+        new.nodes[name].policy_path.write_text(ASK_POLICY)
+    dealers = {"source_node_ids": [node_id(new, name) for name in ("Alice", "Bob")]}
+
+    def add_group(main):
+        group = new.group("Dave", "Erin", type="SigningGroup")
+        return new.ask("KeyGenFromKeyGroup", group, source_group_id=str(main.pk), **dealers)
+
+    requests = ask_in_each_vault(new, add_group)
+    pair(new, "Alice", "Bob", "Dave", "Erin")
+    approve_once(new, requests, "Alice", "Bob", "Dave", "Erin")
+    holders = [HolderChoice(node_id(new, name)) for name in ("Alice", "Bob", "Frank")]
+    requests = ask_in_each_vault(new, lambda main: new.ask("Reshare", main, holders=holders, threshold=2))
+    pair(new, "Alice", "Bob", "Frank")
+    approve_once(new, requests, "Alice", "Bob", "Frank")
+    assert [node.store.vault_names.all() for node in new.nodes.values()] == [names] * 6
+    assert new.nodes["Frank"].transport.vault_names() == names
+
+
+def test_a_group_with_an_older_node_pairs_vault_by_vault(new):
+    add_vaults(new, 24)
+    [proposal] = new.nodes["Alice"].transport.pairing_proposals()
+    assert len(proposal.vaults) == 25
+    Node.objects.filter(name="Carol").update(software="0.7.0")
+    proposals = new.nodes["Alice"].transport.pairing_proposals()
+    assert ["more_vaults" in each.to_json() for each in proposals] == [False] * 20
+    assert proposals == new.nodes["Carol"].transport.pairing_proposals()
+
+
+def test_a_node_learns_only_the_names_of_its_own_vaults(new):
+    new.join("Mallory", pinned=False)
+    assert new.nodes["Alice"].transport.vault_names() == {str(new.vault.pk): "Treasury"}
+    assert new.nodes["Mallory"].transport.vault_names() == {}

@@ -81,7 +81,7 @@ def test_a_freeze_keeps_the_share_that_matches_the_only_backup(coordinator, monk
     refresh_after_bobs_backup(coordinator)
     lose_two_nodes_and_restore_bob(coordinator)
     alice = coordinator.nodes["Alice"]
-    monkeypatch.setattr(alice, "_send_freeze", alice.transport.freeze)
+    monkeypatch.setattr("signers.workflow.node.HttpTransport.freeze", staticmethod(alice.transport.freeze))
     alice.freeze(str(coordinator.vault.pk), "Two laptops are lost.")
     move_clock(monkeypatch, DAY + 5000)
     assert epochs(coordinator, "Alice") & epochs(coordinator, "Bob") == {1}
