@@ -7,7 +7,7 @@ from django.urls import path
 
 from quorate.console import views
 from quorate.console.address_book import contract_form, draft_page, entry_forms, table_pages
-from quorate.console.audit import audit_log
+from quorate.console.audit import audit_log, key_report
 from quorate.console.bulk import bulk_forms, bulk_pages, offboarding_page
 from quorate.console.deposits import address_forms, deposit_page, rescan_forms, settlement_forms, sweep_form
 from quorate.console.exports import export_form, payments_csv, verification_files
@@ -130,6 +130,8 @@ urlpatterns = [
     path("webhook/<id:endpoint_id>/delete/", webhooks.delete_webhook, name="delete_webhook"),
     path("webhook/<id:endpoint_id>/rotate/", webhooks.rotate_webhook_secret, name="rotate_webhook_secret"),
     path("webhook/<id:endpoint_id>/event/<id:event_id>/", webhooks.webhook_event, name="webhook_event"),
+    path(f"{_ORGANISATION}key-report/", key_report.show, name="key_report"),
+    path(f"{_ORGANISATION}key-report/file/", key_report.download, name="key_report_file"),
     path(f"{_ORGANISATION}log/", audit_log.log, name="log"),
     path(f"{_ORGANISATION}log/export/", audit_log.export, name="log_export"),
     path(f"{_ORGANISATION}payments/", payments_csv.export_payments, name="payments"),

@@ -38,6 +38,9 @@ _LINKS = (
         "payments_form",
         "mpc_key_group.read",
     ),
+    AdminPageLink(
+        "Key report", "see who could use which key in a period", "key_report", "mpc_key_group.read"
+    ),
     AdminPageLink("Audit log", "search, export and verify audit events", "log", "api_key.read"),
 )
 

@@ -239,7 +239,7 @@ def populated_server() -> Iterator[PopulatedServer]:
             f"desk-{name}": address
             for name, address in urls_of_forms(coordinator, made["PolicyChange"]).items()
         }
-        for name in ("desk-log_export", "desk-payments", "desk-book_export"):
+        for name in ("desk-log_export", "desk-payments", "desk-book_export", "desk-key_report_file"):
             del jobs[name]  # These are downloads, not pages.
         for name in ("desk-prove_history", "desk-settle_conflict"):
             del jobs[name]  # These need another state of the vault, and have their own test.

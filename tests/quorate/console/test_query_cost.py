@@ -92,7 +92,7 @@ def test_every_page_makes_as_many_queries_with_10_000_requests_as_with_a_few(key
     forms = urls_of_forms(keyed, request)
     urls = [
         # Exports are downloads of all rows, which they read in chunks.
-        *(url for name, url in forms.items() if name not in ("log_export", "payments")),
+        *(url for name, url in forms.items() if name not in ("log_export", "payments", "key_report_file")),
         *(reverse(f"admin:{name}") for name in (*PLAIN, "tss_tssrequest_changelist")),
         *(reverse(f"admin:{name}", args=[request.id]) for name in OF_A_REQUEST),
         *(reverse(f"admin:{name}", args=[keyed.vault.id]) for name in OF_A_VAULT),

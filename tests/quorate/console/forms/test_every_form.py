@@ -60,7 +60,7 @@ pytestmark = pytest.mark.paired
 
 # These URLs only show something. Two of them have a button, which computes a result and stores nothing.
 PAGES = {"home", "people", "api_keys", "api_key", "webhooks", "log_export", "payments", "payments_form"}
-PAGES |= {"sweep_progress", "coins", "book_export", "tools", "bulk_changes"}
+PAGES |= {"sweep_progress", "coins", "book_export", "tools", "bulk_changes", "key_report", "key_report_file"}
 COMPUTING = {"log", "book_descriptor"}
 # What Bob's old page does. It is refused, shows a new review, or adds another object, as Bob has asked.
 REFUSED, REVIEWED, ADDED = "refused", "reviewed", "added"

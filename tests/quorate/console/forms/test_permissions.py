@@ -40,6 +40,7 @@ ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_fre
 ADMINISTRATORS |= {"undelete_group", "lost_vaults"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
 READERS |= {"book_descriptor", "payments_form", "sweep_progress", "restore", "webhook_event", "coins"}
+READERS |= {"key_report", "key_report_file"}
 
 
 @pytest.mark.story

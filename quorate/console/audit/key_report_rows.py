@@ -1,0 +1,236 @@
+"""The rows of the key report: who held which share in a period, and what happened to the keys.
+
+Each row says whether nodes have signed its fact. Times and people's names are always the coordinator's word.
+"""
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import datetime
+from itertools import batched
+from typing import Any, NamedTuple
+
+from django.db.models import Exists, OuterRef, Q, QuerySet
+
+from foundation.audit.models import AuditRow
+from foundation.audit.sequencer import current_rows
+from quorate.console.audit.audit_events import describe_events
+from quorate.console.exports.csv_writer import read_by_id
+from quorate.console.forms.date_range import in_period
+from tss.documents import parse_intent, parse_manifest
+from tss.models import (
+    Approval,
+    HistoryEntry,
+    Participant,
+    RequestType,
+    SetStatement,
+    ShareSet,
+    SignedBy,
+    State,
+    TssRequest,
+)
+from tss.reports.labels import group_name, label_for, request_title
+from vaults.models import Group, Node, Organisation, Vault
+
+SIGNED, RECORDED = "signed by nodes", "recorded by the coordinator"
+_CHUNK = 200
+_KEY_TYPES = [each for each in RequestType if each != RequestType.SIGN]
+_DECISIONS = {"approve": "Approved", "reject": "Rejected", "withdraw": "Withdrew the approval of"}
+_BACKUP_ACTS = {"node.backed_up": "Saved a backup of its share", "node.drilled": "Passed a restore test"}
+_VAULT_ACTS = """
+    group.deleted group.undeleted group.holder_changed vault.frozen vault.labels_set vault.policy_changed
+    vault.restored vault.group_reinstated
+"""
+_ACCESS_ACTS = """
+    member.added member.role_changed member.limited member.limit_lifted user.disabled user.enabled
+    api_key.granted api_key.revoked rpc_key.granted rpc_key.revoked node.enrolled node.owner_assigned
+    node.retired
+"""
+
+
+class Row(NamedTuple):
+    """One fact. `until` is the end of a holding, and `reference` leads to the evidence."""
+
+    time: datetime
+    until: datetime | None
+    vault: str
+    who: str
+    what: str
+    evidence: str
+    reference: str
+
+
+class KeyReport:
+    """The report on an organisation's vaults, for the cleaned values of an `ExportForm`."""
+
+    def __init__(self, organisation: Organisation, filters: Mapping[str, Any]) -> None:
+        self._organisation, self._filters = organisation, filters
+        self._in_vaults: Q = filters["in_vaults"]
+        self._groups = Group.objects.filter(self._in_vaults, vault__organisation=organisation)
+        self._requests = TssRequest.objects.filter(
+            self._in_vaults, organisation=organisation, type__in=_KEY_TYPES
+        )
+        self._before_end, self._from_start = filters | {"since": None}, filters | {"until": None}
+        nodes = Node.objects.filter(Q(organisation=organisation) | Q(organisation=None)).select_related(
+            "owner"
+        )
+        self._names = {
+            each.pk: f"{each.name} (owner: {each.owner.name})" if each.owner else each.name for each in nodes
+        }
+
+    @property
+    def sections(self) -> dict[str, Callable[[], Iterator[Row]]]:
+        return {
+            "Who held a share": self._list_holdings,
+            "Who had a whole private key": self._list_whole_keys,
+            "Changes of keys and policies": self._list_requests,
+            "Approvals of these changes": self._list_approvals,
+            "Backups and restore tests": self._list_backups,
+            "Erasures": self._list_erasures,
+            "Changes without a vote": self._list_other_changes,
+        }
+
+    def _list_holdings(self) -> Iterator[Row]:
+        """Yield each share until its erasure, because enough old shares can still sign together."""
+        early = SetStatement.objects.filter(state="erased").exclude(
+            in_period("received_at", self._from_start)
+        )
+        early = early if self._filters["since"] else early.none()
+        keeping = Participant.objects.filter(ceremony=OuterRef("ceremony")).exclude(
+            Exists(early.filter(ceremony=OuterRef("ceremony"), node=OuterRef("node")))
+        )
+        sets = self._select_sets().filter(in_period("created_at", self._before_end), Exists(keeping))
+        for chunk in batched(read_by_id(sets.prefetch_related("backups")), _CHUNK, strict=False):
+            ceremonies = [each.ceremony_id for each in chunk]
+            gone = set(early.filter(ceremony__in=ceremonies).values_list("ceremony", "node"))
+            statements = SetStatement.objects.filter(state="erased", ceremony__in=ceremonies)
+            erased = {
+                (x, node): at for x, node, at in statements.values_list("ceremony", "node", "received_at")
+            }
+            for share_set in chunk:
+                for node_id in parse_manifest(share_set.manifest).node_ids:
+                    if (key := (share_set.ceremony_id, node_id)) not in gone:
+                        yield self._describe_holding(share_set, node_id, erased.get(key))
+
+    def _describe_holding(self, share_set: ShareSet, node_id: str, erased_at: datetime | None) -> Row:
+        roster = parse_manifest(share_set.manifest)
+        tested = next((x.drilled_at for x in share_set.backups.all() if x.node_id == node_id), None)
+        if share_set.active:
+            test = f"a restore test on {tested:%Y-%m-%d}" if tested else "no restore test"
+            state = f"The coordinator has recorded {test}."
+        else:
+            state = "It was erased." if erased_at else "It is out of use, but has not been erased."
+        what = (
+            f"A share of {_name_set(share_set)}, of which {roster.threshold} of {roster.participants} sign."
+        )
+        vault, who = share_set.group.vault.name, self._name(node_id)
+        return Row(
+            share_set.created_at, erased_at, vault, who, f"{what} {state}", SIGNED, share_set.certificate_hash
+        )
+
+    def _list_whole_keys(self) -> Iterator[Row]:
+        """Yield every export and import up to the period's end, because nobody can take such a key back."""
+        rows = self._requests.filter(type__in=(RequestType.EXPORT, RequestType.IMPORT), state=State.SUCCEEDED)
+        for request in read_by_id(
+            rows.filter(in_period("updated_at", self._before_end)).select_related("vault")
+        ):
+            intent = parse_intent(request.intent)
+            party: Any = intent.export or intent.importer
+            what = "Received the exported private key." if intent.export else "Imported the private key."
+            yield Row(
+                request.updated_at,
+                None,
+                request.vault.name,
+                self._name(party.node_id),
+                what,
+                SIGNED,
+                request.pk,
+            )
+
+    def _list_requests(self) -> Iterator[Row]:
+        has_proof = Exists(HistoryEntry.objects.filter(digest=OuterRef("digest"))) | Exists(
+            ShareSet.objects.filter(ceremony__request=OuterRef("pk"))
+        )
+        rows = self._requests.filter(
+            in_period("created_at", self._before_end), in_period("updated_at", self._from_start)
+        )
+        for request in read_by_id(
+            rows.annotate(has_proof=has_proof).select_related("vault", "requester_member")
+        ):
+            who = request.requester_name or str(request.requester_member or "")
+            what = f"Requested “{request_title(request)}”. Its state is: {label_for(request.state)}."
+            evidence = SIGNED if request.has_proof else RECORDED
+            yield Row(request.created_at, None, request.vault.name, who, what, evidence, request.pk)
+
+    def _list_approvals(self) -> Iterator[Row]:
+        rows = Approval.objects.filter(in_period("received_at", self._filters), request__in=self._requests)
+        for row in read_by_id(rows.defer("signed").select_related("request__vault")):
+            means = " with a passkey" if row.kind == SignedBy.PASSKEY else ""
+            what = f"{_DECISIONS[row.decision]} “{request_title(row.request)}”{means}."
+            who = self._name(row.node_id)
+            yield Row(row.received_at, None, row.request.vault.name, who, what, SIGNED, row.request_id)
+
+    def _list_backups(self) -> Iterator[Row]:
+        for chunk in batched(read_by_id(self._select_events(_BACKUP_ACTS)), _CHUNK, strict=False):
+            hashes = {row: json.loads(row.detail)["sets"] for row in chunk}
+            wanted = {each for listed in hashes.values() for each in listed}
+            sets = self._select_sets().in_bulk(wanted, field_name="certificate_hash")
+            for row, event in zip(chunk, describe_events(chunk), strict=True):
+                for share_set in filter(None, map(sets.get, hashes[row])):
+                    who, what = self._name(row.subject.removeprefix("node:")), _BACKUP_ACTS[row.act]
+                    what += f" of {_name_set(share_set)}."
+                    vault = share_set.group.vault.name
+                    yield Row(event.time, None, vault, who, what, RECORDED, f"audit event {row.sequence}")
+
+    def _list_erasures(self) -> Iterator[Row]:
+        rows = SetStatement.objects.filter(
+            in_period("received_at", self._filters),
+            state="erased",
+            ceremony__share_set__group__in=self._groups,
+        )
+        loaded = rows.select_related("ceremony__share_set__group__vault").defer(
+            "ceremony__share_set__certificate"
+        )
+        for row in read_by_id(loaded):
+            share_set = row.ceremony.share_set
+            who, what = self._name(row.node_id), f"Stated that it erased its share of {_name_set(share_set)}."
+            yield Row(
+                row.received_at,
+                None,
+                share_set.group.vault.name,
+                who,
+                what,
+                SIGNED,
+                share_set.certificate_hash,
+            )
+
+    def _list_other_changes(self) -> Iterator[Row]:
+        """Yield changes of vaults and groups and, in a report on all vaults, those of people's access."""
+        vaults = Vault.objects.filter(pk__in=self._groups.values("vault")).values_list("pk", "name")
+        names = {f"vault:{key}": name for key, name in vaults}
+        names |= {f"group:{key}": name for key, name in self._groups.values_list("pk", "vault__name")}
+        acts = _VAULT_ACTS.split() + ([] if self._in_vaults else _ACCESS_ACTS.split())
+        rows = self._select_events(acts).filter(Q(subject__in=names) if self._in_vaults else Q())
+        for chunk in batched(read_by_id(rows), _CHUNK, strict=False):
+            for row, event in zip(chunk, describe_events(chunk), strict=True):
+                vault, reference = names.get(row.subject, ""), f"audit event {row.sequence}"
+                yield Row(
+                    event.time, None, vault, event.phrases[0].text, f"{event.sentence}.", RECORDED, reference
+                )
+
+    def _select_sets(self) -> QuerySet[ShareSet]:
+        return (
+            ShareSet.objects.filter(group__in=self._groups)
+            .select_related("group__vault")
+            .defer("certificate")
+        )
+
+    def _select_events(self, acts: Iterable[str]) -> QuerySet[AuditRow]:
+        period = in_period("time", self._filters, lambda bound: int(bound.timestamp()) * 1000)
+        return current_rows().filter(period, organisation_id=str(self._organisation.pk), act__in=list(acts))
+
+    def _name(self, node_id: str) -> str:
+        return self._names.get(node_id, node_id)
+
+
+def _name_set(share_set: ShareSet) -> str:
+    return f"the {group_name(share_set.group)} (epoch {share_set.epoch})"
