@@ -69,7 +69,7 @@ class KeyReport:
         self._requests = TssRequest.objects.filter(
             self._in_vaults, organisation=organisation, type__in=_KEY_TYPES
         )
-        self._before_end, self._from_start = filters | {"since": None}, filters | {"until": None}
+        self._before_end, self._from_start = {**filters, "since": None}, {**filters, "until": None}
         nodes = Node.objects.filter(Q(organisation=organisation) | Q(organisation=None)).select_related(
             "owner"
         )

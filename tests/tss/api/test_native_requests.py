@@ -373,8 +373,8 @@ def test_request_endpoints_need_the_matching_api_key_scope(
     assert call(keyed_api, made["tss_request_id"], Client(key.secret)).status == status
 
 
-def test_a_request_list_takes_three_queries_regardless_of_its_length(keyed_api: KeyedApi) -> None:
-    """Three queries: the requests, their approvals, their voters."""
+def test_a_request_list_takes_four_queries_regardless_of_its_length(keyed_api: KeyedApi) -> None:
+    """They read the requests, their approvals, their voters and their vaults."""
 
     class Query:
         @staticmethod
@@ -402,7 +402,7 @@ def test_a_request_list_takes_three_queries_regardless_of_its_length(keyed_api: 
             target, type="KeyGenFromKeyGroup", source_group_id=str(keyed_api.coordinator.group.id)
         )
         keyed_api.coordinator.signers[0].decide(request)
-    assert queries() == before == 3
+    assert queries() == before == 4
 
 
 # Sign
