@@ -106,25 +106,15 @@ nav:
       - holders/troubleshooting.md
   - Using the API:
       - api/key-requests.md
-      - api/python-client.md
-      - api/typescript-client.md
-      - api/deposits-guide.md
+      - api/clients.md
       - api/transfers.md
       - api/deposits.md
-      - api/bitcoin-transfers.md
-      - api/bitcoin-coins.md
-      - api/sweeps.md
-      - api/statements.md
+      - api/wallet-software.md
+      - api/wallets.md
+      - api/wallet-reference.md
       - api/moving-from-cobo.md
-      - api/ethereum.md
-      - api/solana.md
-      - api/bitcoin.md
       - api/webhooks.md
       - api/dashboards.md
-      - api/wallets.md
-      - api/browser-wallet.md
-      - api/wallet-frameworks.md
-      - api/wallet-rules.md
   - Reference:
       - reference/settings.md
       - reference/limits.md

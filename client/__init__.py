@@ -1,5 +1,5 @@
 """The Python client for Quorate's API, installed as the separate package `quorate_client`
-(docs/api/python-client.md).
+(docs/api/clients.md).
 
 The package imports nothing else from the project. It uses relative imports, because it is called `client` in
 the repository and `quorate_client` when it is installed.

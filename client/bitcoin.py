@@ -1,5 +1,5 @@
 """The `quorate-bitcoin` command, which has a vault sign the PSBTs of Bitcoin wallets
-(docs/api/bitcoin.md).
+(docs/api/wallet-software.md).
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""A vault's coins on a Bitcoin network (docs/api/bitcoin-transfers.md), for both Python clients."""
+"""A vault's coins on a Bitcoin network (docs/api/transfers.md), for both Python clients."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

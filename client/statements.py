@@ -1,4 +1,4 @@
-"""Statements and daily rates (docs/api/statements.md), for the synchronous and asyncio clients."""
+"""Statements and daily rates (docs/api/deposits.md), for the synchronous and asyncio clients."""
 
 from collections.abc import Iterable
 from datetime import date

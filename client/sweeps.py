@@ -1,4 +1,4 @@
-"""Sweeps (docs/api/sweeps.md), for the synchronous and asyncio clients."""
+"""Sweeps (docs/api/deposits.md), for the synchronous and asyncio clients."""
 
 from dataclasses import dataclass
 from decimal import Decimal

@@ -1,7 +1,7 @@
 """The rules by which an eth_sendTransaction joins an earlier transfer instead of paying again.
 
 JSON-RPC has no payment id, so a repeated request can only be recognised by its content, its nonce, and what
-the client has learned about the earlier one. docs/api/ethereum.md lists the rules for users.
+the client has learned about the earlier one. docs/api/wallet-software.md lists the rules for users.
 """
 
 from typing import Any

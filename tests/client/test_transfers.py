@@ -54,7 +54,7 @@ def verify_like_a_node(request):
 
 @pytest.mark.core
 def test_the_manuals_example_pays_usdc_once_when_it_is_run_twice(world, vault, pipeline, capsys):
-    section = Path("docs/api/python-client.md").read_text().partition("## Sending USDC from Python")[2]
+    section = Path("docs/api/clients.md").read_text().partition("## Sending a transfer")[2]
     example = re.search(r"```python\n(.*?)```", section, re.S)[1]
 
     def pay(respond):

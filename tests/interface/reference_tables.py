@@ -27,7 +27,7 @@ A task only wakes a worker, and the database records which work is due. Every ta
 be lost. See [monitoring](../operators/monitoring.md) to find out whether the worker and beat are running.
 
 The task names appear in logs, and are [public](public-interface.md). The functions are internal. A name that
-ends in `.sweep` means a search for due work, and not a [sweep of deposits](../api/sweeps.md).
+ends in `.sweep` means a search for due work, and not a [sweep of deposits](../api/deposits.md#sweeps).
 
 ## Kinds of jobs
 

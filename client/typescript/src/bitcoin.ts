@@ -1,4 +1,4 @@
-/** A vault's coins on a Bitcoin network (docs/api/bitcoin-transfers.md). */
+/** A vault's coins on a Bitcoin network (docs/api/transfers.md). */
 
 import type { Connection, Filters, Query } from "./connection.js";
 import { type Addresses, requireOwner, requireXpub } from "./derivation.js";

@@ -1,4 +1,4 @@
-/** The TypeScript client for Quorate's API, for Node.js (docs/api/typescript-client.md). */
+/** The TypeScript client for Quorate's API, for Node.js (docs/api/clients.md). */
 
 export type { BitcoinAccount, BitcoinNetwork, BitcoinTransfer } from "./bitcoin.js";
 export { Quorate } from "./client.js";

@@ -1,4 +1,4 @@
-/** The one error type that the wallet's callers see. docs/api/browser-wallet.md explains each code. */
+/** The one error type that the wallet's callers see. docs/api/wallet-reference.md explains each code. */
 import { MpcError, ProtocolAbort } from "./mpc/errors.js";
 
 export type WalletErrorCode =

@@ -1,1 +1,1 @@
-"""Sweeps, which fund and empty many addresses in batches (docs/api/sweeps.md)."""
+"""Sweeps, which fund and empty many addresses in batches (docs/api/deposits.md)."""

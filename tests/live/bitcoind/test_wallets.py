@@ -1,4 +1,4 @@
-"""The commands of docs/api/bitcoin.md with a real bitcoind, on a vault whose nodes have spending limits."""
+"""The commands of docs/api/wallet-software.md with a real bitcoind, on a vault with spending limits."""
 
 import secrets
 from base64 import b64decode

@@ -68,7 +68,7 @@ def example(tmp_path_factory):
 @pytest.fixture(scope="module")
 def snippet(vite_project):
     """The manual's first example with its prompts, as modules of the project."""
-    page = (ROOT / "docs/api/browser-wallet.md").read_text()
+    page = (ROOT / "docs/api/wallets.md").read_text()
     source, prompts = re.findall(r"```typescript\n(.*?)```", page, re.S)[:2]
     (vite_project.folder / "src" / "manual.ts").write_text(source)
     (vite_project.folder / "src" / "ask.ts").write_text(prompts)

@@ -1,4 +1,4 @@
-"""The files of docs/api/wallet-frameworks.md, in a project into which npm has installed the wallet."""
+"""The files of docs/api/wallets.md, in a project into which npm has installed the wallet."""
 
 import re
 from pathlib import Path
@@ -15,7 +15,7 @@ def install(folder):
     for file in Path(__file__).with_name("frameworks").iterdir():
         (folder / file.name).write_bytes(file.read_bytes())
     run_npm(folder, "install", "--ignore-scripts", build(folder, WALLET))
-    page = (ROOT / "docs/api/wallet-frameworks.md").read_text()
+    page = (ROOT / "docs/api/wallets.md").read_text()
     for name, source in re.findall(r"```javascript\n// (\S+)\n(.*?)```", page, re.S):
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(source)

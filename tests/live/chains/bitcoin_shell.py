@@ -1,4 +1,4 @@
-"""The examples of docs/api/bitcoin.md, and a shell in which they run."""
+"""The examples of docs/api/wallet-software.md, and a shell in which they run."""
 
 import os
 import re
@@ -13,7 +13,7 @@ import pytest
 from quickstart.processes import ROOT
 from tests.live.chains.conftest import LiveVault
 
-PAGE = (ROOT / "docs" / "api/bitcoin.md").read_text()
+PAGE = (ROOT / "docs" / "api/wallet-software.md").read_text()
 
 
 def docs_example(of: str) -> str:

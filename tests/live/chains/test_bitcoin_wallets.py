@@ -1,4 +1,6 @@
-"""The commands of docs/api/bitcoin.md: a wallet builds payments, the vault signs them, and they are mined."""
+"""The commands of docs/api/wallet-software.md: a wallet builds payments, the vault signs them, and
+they are mined.
+"""
 
 import json
 from base64 import b64decode

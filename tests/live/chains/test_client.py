@@ -1,4 +1,4 @@
-"""The examples of docs/api/python-client.md, unchanged except for addresses, produce transactions that the
+"""The examples of docs/api/clients.md, unchanged except for addresses, produce transactions that the
 chains accept. tests/client/test_transfers.py runs the example of a transfer.
 """
 
@@ -31,12 +31,12 @@ class DocsExamples:
             "52ab...": vault.stack.response_key,
             '"Treasury"': f'"{vault.id}"',
         }
-        self._examples = docs_code_blocks("api/python-client.md", "python", real)
+        self._examples = docs_code_blocks("api/clients.md", "python", real)
         self.names: dict[str, Any] = {"SECRET_HEX": vault.stack.setup["api_secret"]}
 
     def run(self, of: str) -> None:
         (example,) = [each for each in self._examples if of in each]
-        code = compile(example, "docs/api/python-client.md", "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+        code = compile(example, "docs/api/clients.md", "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
         if iscoroutine(waiting := eval(code, self.names)):  # noqa: S307
             asyncio.run(waiting)
 

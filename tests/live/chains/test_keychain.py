@@ -1,5 +1,5 @@
-"""The examples of docs/api/solana.md: solana-keychain signs through the vault, holders approve, and Solana
-executes.
+"""The examples of docs/api/wallet-software.md: solana-keychain signs through the vault, holders approve,
+and Solana executes.
 """
 
 from base64 import b64decode
@@ -74,13 +74,14 @@ def test_a_durable_nonce_payment_executes_after_its_blockhash_has_expired(
         '"NONCE_ACCOUNT"': f'"{account.nonce}"',
         '"PAYEE"': f'"{payee}"',
     }
-    (example,) = docs_code_blocks("api/solana.md", language, real)
+    examples = docs_code_blocks("api/wallet-software.md", language, real)
+    (example,) = [each for each in examples if "VaultSigner" in each]
 
     def sign() -> str:
         if language == "js":
             return run(NODE, "--input-type=module", "-", given=example)
         try:
-            exec(compile(example, "docs/api/solana.md", "exec"), {})  # noqa: S102
+            exec(compile(example, "docs/api/wallet-software.md", "exec"), {})  # noqa: S102
         except Exception as error:
             # It keeps what it was told to itself.
             raise AssertionError(getattr(error, "_detail", "")) from error

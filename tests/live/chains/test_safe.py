@@ -1,4 +1,4 @@
-"""The unchanged script of docs/api/ethereum.md: a Safe executes a payment that its owning vault signed."""
+"""The unchanged script of docs/api/wallet-software.md: a Safe executes a payment that its owner signed."""
 
 import sys
 
@@ -45,9 +45,10 @@ def test_a_safe_executes_a_payment_that_the_vault_signed_as_its_owner(
         "52ab...": vault.stack.response_key,
         '"Treasury"': f'"{vault.id}"',
     }
-    (example,) = docs_code_blocks("api/ethereum.md", "python", real)
+    examples = docs_code_blocks("api/wallet-software.md", "python", real)
+    (example,) = [each for each in examples if "safe_eth" in each]
     before = ethereum.balance(PAYEE)
     names = {"SECRET_HEX": vault.stack.setup["api_secret"], "SAFE": safe}
-    exec(compile(example, "docs/api/ethereum.md", "exec"), names)  # noqa: S102
+    exec(compile(example, "docs/api/wallet-software.md", "exec"), names)  # noqa: S102
     assert ethereum.wait_for_success(capsys.readouterr().out.strip())["to"] == safe.lower()
     assert ethereum.balance(PAYEE) - before == 10**16

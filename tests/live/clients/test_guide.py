@@ -1,4 +1,4 @@
-"""The guide docs/api/deposits-guide.md, and the Python client's other calls, on real processes and anvil."""
+"""The guide docs/api/deposits.md, and the Python client's other calls, on real processes and anvil."""
 
 import asyncio
 import os
@@ -26,7 +26,7 @@ def test_r35_the_guide_receives_sweeps_and_pays_under_rules_with_requesters(
     exchange.require_requester()
     stack, chain, port = exchange.stack, exchange.chain, free_port()
     source = "\n".join(
-        docs_code_blocks("api/deposits-guide.md", language, {"-42": f"-{language}", "8080": str(port)})
+        docs_code_blocks("api/deposits.md", language, {"-42": f"-{language}", "8080": str(port)})
     )
     if language == "python":
         (tmp_path / "quorate_client").symlink_to(ROOT / "client")

@@ -40,7 +40,7 @@ def test_the_manuals_examples_sign_and_pay(project, exchange):
         exchange.deposit_ether(evm_address(exchange.xpub, index), 10**18)
     exchange.deposit_tokens(evm_address(exchange.xpub, 0), 250_500_000)
     ether, tokens = exchange.chain.balance(PAYEE), exchange.token_balance(PAYEE)
-    source = "\n".join(docs_code_blocks("api/typescript-client.md", "typescript", {}))
+    source = "\n".join(docs_code_blocks("api/clients.md", "typescript", {}))
     printed = run(*project.add_script("manual.ts", source), folder=project.folder, **exchange.environment)
     exchange.chain.wait_for_success(printed.split()[-1])
     assert exchange.chain.balance(PAYEE) - ether == 10**16

@@ -1,4 +1,4 @@
-/** The browser features that the package needs. docs/api/browser-wallet.md lists the versions that have them. */
+/** The browser features that the package needs. docs/api/wallets.md lists the versions that have them. */
 import { requireArgument, WalletError } from "../errors.js";
 import { field } from "../wire/json.js";
 

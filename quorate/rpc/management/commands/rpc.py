@@ -44,7 +44,7 @@ def _parse_evm_chain(text: str) -> int:
 class Command(QuorateCommand):
     help = (
         "Manage the RPC keys with which Ethereum and Solana clients request signatures from a vault"
-        " (docs/api/ethereum.md, docs/api/solana.md)."
+        " (docs/api/wallet-software.md)."
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
