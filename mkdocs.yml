@@ -54,8 +54,7 @@ nav:
       - operators/admin.md
       - operators/network.md
       - operators/high-availability.md
-      - operators/deposit-scan.md
-      - operators/bitcoin.md
+      - operators/providers.md
       - operators/monitoring.md
       - operators/retention.md
       - operators/wallet-signer.md

@@ -244,7 +244,7 @@ def test_each_url_gets_its_own_header_and_no_secret_is_stored_or_logged(network,
 
 
 def test_the_manuals_example_of_a_header_works_in_the_settings_file(monkeypatch):
-    manual = (Path(__file__).parents[3] / "docs/operators/install.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/operators/providers.md").read_text()
     (line,) = re.findall("`([^`]*#X-Api-Key=[^`]*)`", manual)
     monkeypatch.setenv("ETHEREUM_NODES", environment_file.parse(line, "site.env")["ETHEREUM_NODES"])
     assert read_rpc_providers("ETHEREUM_NODES") == {1: "https://node.example.com#X-Api-Key=KEY"}
