@@ -39,12 +39,9 @@ nav:
       - concepts/trust-model.md
       - concepts/alternatives.md
   - Running a coordinator:
-      - operators/requirements.md
+      - operators/install.md
       - operators/small-teams.md
       - operators/capacity.md
-      - operators/workers.md
-      - operators/install.md
-      - operators/packages.md
       - operators/containers.md
       - operators/kubernetes.md
       - operators/email.md

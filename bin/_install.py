@@ -206,7 +206,7 @@ def _find_environment(command: Path) -> Path:
     if (folder.exists() and not is_managed) or (command.exists() and not command.is_symlink()):
         raise BootstrapError(
             f"{command if command.exists() else folder} was not created by bin/install or pipx. Upgrade it"
-            " with pip (docs/operators/packages.md), remove it, or choose another --prefix."
+            " with pip (docs/operators/install.md#pinned-dependencies), remove it, or choose another --prefix."
         )
     if any(each.exists() and each.stat().st_uid != os.geteuid() for each in (folder, _beside(folder, "old"))):
         raise BootstrapError(
@@ -238,7 +238,7 @@ def _warn_about_other_installations(command: Path) -> None:
         match = pattern.search(text)
         if match and os.path.realpath(match[1]) != os.path.realpath(command):
             print_progress(
-                f"Warning: {unit} runs {match[1]}, which was not upgraded. See docs/operators/packages.md."
+                f"Warning: {unit} runs {match[1]}, which was not upgraded. See docs/operators/install.md."
             )
 
 

@@ -23,5 +23,5 @@ def describe_differences(lock: str) -> str:
         return ""
     return (
         f"these versions differ from the lock file, and are not tested: {', '.join(differences)}. For real"
-        " keys, install with bin/install (docs/operators/packages.md)."
+        " keys, install with bin/install (docs/operators/install.md#installing-the-packages)."
     )

@@ -1,4 +1,4 @@
-"""What Quorate needs from Postgres and Redis (docs/operators/requirements.md).
+"""What Quorate needs from Postgres and Redis (docs/operators/install.md).
 
 `quorate setup`, `migrate` and /readyz run these checks. No sentence names a host or a user.
 """

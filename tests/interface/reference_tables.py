@@ -21,7 +21,8 @@ JOBS = """\
 
 In production, `quorate beat` schedules the periodic tasks, and `quorate worker` runs all tasks from the queue
 `coordinator`. With the embedded settings, both are threads of the web process. A task or a job with a queue
-in the tables below moves there if that queue has [its own workers](../operators/workers.md).
+in the tables below moves there if that queue has
+[its own workers](../operators/install.md#workers-and-queues).
 
 A task only wakes a worker, and the database records which work is due. Every task may therefore run twice or
 be lost. See [monitoring](../operators/monitoring.md) to find out whether the worker and beat are running.
