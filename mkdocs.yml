@@ -43,7 +43,6 @@ nav:
       - operators/small-teams.md
       - operators/capacity.md
       - operators/containers.md
-      - operators/kubernetes.md
       - operators/email.md
       - operators/login.md
       - operators/members.md

@@ -1,4 +1,4 @@
-"""The steps of docs/operators/kubernetes.md: a coordinator and signer nodes, each in its own namespace."""
+"""The steps of docs/operators/containers.md: a coordinator and signer nodes, each in its own namespace."""
 
 import json
 import secrets

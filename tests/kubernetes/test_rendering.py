@@ -121,7 +121,7 @@ def test_the_ingress_has_the_public_paths_and_no_catch_all(helm):
 
 
 def test_the_values_in_the_guide_are_accepted(helm):
-    guide = (ROOT / "docs/operators/kubernetes.md").read_text()
+    guide = (ROOT / "docs/operators/containers.md").read_text()
     coordinator, settings, node = map(yaml.safe_load, re.findall(r"^```yaml\n(.*?)^```", guide, re.M | re.S))
     objects = helm.render(COORDINATOR, coordinator | settings, "quorate")
     assert "quorate-web" in of_kind(objects, "Deployment")

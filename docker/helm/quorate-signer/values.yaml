@@ -1,4 +1,4 @@
-# The values of one signer node. The guide is docs/operators/kubernetes.md.
+# The values of one signer node. The guide is docs/operators/containers.md.
 
 image:
   # Required. Build docker/Dockerfile yourself. Whoever controls the image controls the node's shares.

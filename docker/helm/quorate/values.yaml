@@ -1,4 +1,4 @@
-# The values of the coordinator's chart. The guide is docs/operators/kubernetes.md.
+# The values of the coordinator's chart. The guide is docs/operators/containers.md.
 
 image:
   # Required. There is no public image: build docker/Dockerfile, and push it to your own registry.
