@@ -41,7 +41,6 @@ nav:
   - Running a coordinator:
       - operators/install.md
       - operators/small-teams.md
-      - operators/capacity.md
       - operators/containers.md
       - operators/email.md
       - operators/login.md
@@ -52,7 +51,6 @@ nav:
       - operators/high-availability.md
       - operators/providers.md
       - operators/monitoring.md
-      - operators/retention.md
       - operators/wallet-signer.md
       - operators/upgrading.md
       - operators/unproved-vaults.md

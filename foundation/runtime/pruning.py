@@ -1,4 +1,4 @@
-"""Deletion of expired rows in small batches, within a time limit (docs/operators/retention.md)."""
+"""Deletion of expired rows in small batches, within a time limit (docs/operators/monitoring.md)."""
 
 import time
 from collections import deque
