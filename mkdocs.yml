@@ -63,7 +63,6 @@ nav:
       - operators/replacing-a-node.md
       - operators/backups.md
       - operators/restore.md
-      - operators/after-a-restore.md
       - operators/compromised-coordinator.md
   - Using the web console:
       - console/setup.md
