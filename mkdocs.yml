@@ -57,13 +57,11 @@ nav:
       - operators/rolling-upgrades.md
       - operators/rollback.md
   - Runbooks:
-      - operators/troubleshooting.md
+      - operators/incidents.md
       - operators/alerts.md
-      - operators/failures.md
       - operators/replacing-a-node.md
       - operators/backups.md
       - operators/restore.md
-      - operators/compromised-coordinator.md
   - Using the web console:
       - console/setup.md
       - console/balances.md

@@ -74,7 +74,7 @@ def _assert_succeeds(stack: Stack, vault_id: str, request_id: str) -> None:
 
 def _documented_commands(first: str) -> str:
     """Return the manual's shell block that contains `first`, without its systemd and settings lines."""
-    page = "".join((ROOT / "docs/operators" / name).read_text() for name in ("failures.md", "restore.md"))
+    page = (ROOT / "docs/operators/restore.md").read_text()
     [block] = [each for each in re.findall(r"```sh\n(.*?)```", page, re.S) if first in each]
     return "\n".join(line for line in block.splitlines() if not line.startswith(("systemctl", "set -a")))
 

@@ -46,10 +46,9 @@ def list_advice():
         "holders/*.md",
         "concepts/*.md",
         "console/*.md",
-        "**/failures.md",
-        "**/*restore.md",
+        "**/incidents.md",
+        "**/restore.md",
         "**/security.md",
-        "**/compromised-coordinator.md",
         "**/replacing-a-node.md",
         "**/unproved-vaults.md",
     ):
