@@ -53,9 +53,6 @@ nav:
       - operators/monitoring.md
       - operators/wallet-signer.md
       - operators/upgrading.md
-      - operators/unproved-vaults.md
-      - operators/rolling-upgrades.md
-      - operators/rollback.md
   - Runbooks:
       - operators/incidents.md
       - operators/alerts.md

@@ -237,35 +237,28 @@ def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists(
     assert not silent
 
 
-MAY_NAME_OLD_RELEASES = (
-    "specification/",
-    "development/",
-    "operators/upgrading.md",
-    "operators/rolling-upgrades.md",
-    "operators/rollback.md",
-    "operators/unproved-vaults.md",
-)
+MAY_NAME_OLD_RELEASES = ("specification/", "development/", "operators/upgrading.md")
 # A setting's default is a value of the current release, and swtpm is another product.
 VERSIONS_AS_VALUES = r"swtpm [\d.]+|\| `MIN_SOFTWARE` \| `[\d.]+`"
 SAFETY_STEPS = {
-    "operators/unproved-vaults.md": ["Compare `changes list` among the holders"],
     "operators/upgrading.md": [
         "Run `quorate manage upgrade finish`",
         "`quorate manage restored enter`",
-        "unproved-vaults.md",
+        "(#switching-an-unproved-vault)",
+        "Compare `changes list` among the holders",
         "write `version = 7`",
+        "`version = 2`",
+        "the upgrade steps of each later release",
+    ],
+    "../CHANGELOG.md": [
         "read the policy",
         "set up the second store",
-        "`version = 2`",
         "move their funds to new wallets",
         "may have been paid twice",
         "credit deposits by [`creditable`]",
         "Remove empty filters",
         "needs a new `external_id`",
         "as 64-bit integers",
-        "the upgrade steps of each later release",
-    ],
-    "../CHANGELOG.md": [
         "negative unexplained balance",
         "the new `quorate_verify.py`",
         "If your settings replace `TEMPLATES`",

@@ -2,7 +2,7 @@
 
 The delivery flag is a column of the row itself, so it is written and deleted with the row (R23). Release
 0.1.0 reads and sets the same flags, so whichever release runs next delivers what is waiting
-(docs/operators/rollback.md).
+(docs/operators/upgrading.md).
 """
 
 from collections.abc import Iterable

@@ -50,9 +50,10 @@ def list_advice():
         "**/restore.md",
         "**/security.md",
         "**/replacing-a-node.md",
-        "**/unproved-vaults.md",
     ):
         yield from (path.read_text("utf-8") for path in (ROOT / "docs").glob(pattern))
+    upgrading = (ROOT / "docs/operators/upgrading.md").read_text("utf-8")
+    yield upgrading.split("\n## Switching an unproved vault\n")[1].partition("\n## ")[0]
     for folder in ("workflow", "checks", "store"):
         for path in (ROOT / "signers" / folder).rglob("*.py"):
             nodes = list(ast.walk(ast.parse(path.read_text("utf-8"))))
