@@ -206,7 +206,8 @@ def _find_environment(command: Path) -> Path:
     if (folder.exists() and not is_managed) or (command.exists() and not command.is_symlink()):
         raise BootstrapError(
             f"{command if command.exists() else folder} was not created by bin/install or pipx. Upgrade it"
-            " with pip (docs/operators/install.md#pinned-dependencies), remove it, or choose another --prefix."
+            " with pip (docs/operators/install.md#pinned-dependencies), remove it, or choose another"
+            " --prefix."
         )
     if any(each.exists() and each.stat().st_uid != os.geteuid() for each in (folder, _beside(folder, "old"))):
         raise BootstrapError(
