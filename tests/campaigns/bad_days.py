@@ -23,6 +23,7 @@ COORDINATOR_PROCESSES = ("site", "worker", "sweeper")
 HOLDERS = ["alice", "bob", "carol"]
 # An idle node polls again after 25 s, and a node whose request failed waits up to 30 s.
 _PATIENCE_S = 180.0
+_DOCUMENTED_FILE = "/var/lib/quorate-backups/FILE"
 
 
 def restore_older_dump(stack: Stack) -> str:
@@ -38,7 +39,9 @@ def restore_older_dump(stack: Stack) -> str:
 
     for name in COORDINATOR_PROCESSES:
         stack.kill(name)
-    stack.shell(_documented_commands("restored load quorate.dump\n"))
+    commands = _documented_commands(f"restored load {_DOCUMENTED_FILE}\n")
+    stack.shell(commands.replace(_DOCUMENTED_FILE, "quorate.dump"))
+    stack.shell("quorate manage restored access --reviewed")
     assert stack.sql("SELECT count(*) FROM tss_shareset") == [(1,)]
     began = time.monotonic()
     for name in ("worker", "sweeper", "site"):
