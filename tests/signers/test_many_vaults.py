@@ -139,8 +139,8 @@ def test_a_list_with_a_repeated_vault_or_with_new_and_existing_vaults_is_malform
 
 
 def test_r37_pairing_renames_no_vault_and_gives_no_name_twice(many):
-    many.store("a").vault_names.set(IDS[0], "Treasury")
-    claims = ("Payroll", "TREASURY", "Unit", "unit")
+    many.store("a").vault_names.set(IDS[1], "Treasury")
+    claims = ("TREASURY", "Payroll", "Unit", "unit")
     vaults = [replace(each, vault_name=name) for each, name in zip(listed(many), claims, strict=True)]
     run = PairingRun(many.nodes["a"], propose(many, vaults))
     assert [line.partition(" ")[2] for line in list_vaults(many.nodes["a"], run.proposal)] == [
@@ -151,7 +151,7 @@ def test_r37_pairing_renames_no_vault_and_gives_no_name_twice(many):
     ]
     run.advance()
     run.confirm([2], 0, "", "ann")
-    assert many.store("a").vault_names.all() == {IDS[0]: "Treasury", IDS[2]: "Unit"}
+    assert many.store("a").vault_names.all() == {IDS[1]: "Treasury", IDS[2]: "Unit"}
 
 
 def test_one_confirmation_names_the_unnamed_vaults_that_the_node_knows(many, monkeypatch):

@@ -12,7 +12,7 @@ from itertools import starmap
 from typing import Any
 
 from django.db import IntegrityError, transaction
-from django.db.models import Q
+from django.db.models import Count, Q
 
 from foundation.app_settings import app_settings
 from foundation.db import Batched, CompiledQuery, gather, run_batched
@@ -53,6 +53,10 @@ _DRIVER = Actor.system("driver")
 _WAIT_S = 5
 # A request may wait for an offline node for days. That node's return triggers an earlier check.
 _OFFLINE_WAIT_S = 30
+# A node ignores a start beyond its 48 ceremonies that create shares, which would then time out. Half of
+# that leaves room for workers that start requests at the same time, and for sessions that are not closed yet.
+MAX_SHARE_CEREMONIES = 24
+_FULL_NODE_WAIT_S = 15
 _RELATED_CEREMONIES = CompiledQuery(
     lambda request, vault: Ceremony.objects.filter(
         Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
@@ -175,7 +179,7 @@ def _start_if_approved(request: TssRequest) -> datetime | None:
 
 
 def _start_attempt(start: StartContext, rivals: Sequence[Stall]) -> datetime | None:
-    """Open the next ceremony or mark the request Unsatisfiable. Return a retry time if a node is offline."""
+    """Open the next ceremony or mark the request Unsatisfiable. Return a retry time if it must wait."""
     request, earlier, now = start.request, start.earlier, start.vault.now
     early = None if earlier or request.excluded_nodes else find_early_round(request)
     lineup = (
@@ -189,6 +193,8 @@ def _start_attempt(start: StartContext, rivals: Sequence[Stall]) -> datetime | N
         _mark_unsatisfiable(request, f"the request has used all of its {MAX_ATTEMPTS} attempts")
     elif lineup.awaited:
         return now + timedelta(seconds=_OFFLINE_WAIT_S)
+    elif parse_intent(request.intent).makes_shares and _needs_full_node(request, lineup.dealers):
+        return now + timedelta(seconds=_FULL_NODE_WAIT_S)
     else:
         if last >= request.attempt:
             request.attempt = last + 1
@@ -196,6 +202,14 @@ def _start_attempt(start: StartContext, rivals: Sequence[Stall]) -> datetime | N
         _close_stalled(rivals, request)
         _open_ceremony(start, lineup.dealers, early)
     return None
+
+
+def _needs_full_node(request: TssRequest, dealers: Sequence[str]) -> bool:
+    """Return whether a dealer or a receiver has no room for another ceremony that creates shares."""
+    receivers = (node_id for node_id, voter in get_voters(request).items() if voter.target)
+    running = Ceremony.objects.filter(state=CeremonyState.OPEN, changes_shares=True)
+    places = Participant.objects.filter(ceremony__in=running, node__in=[*dealers, *receivers])
+    return places.values("node").annotate(count=Count("pk")).filter(count__gte=MAX_SHARE_CEREMONIES).exists()
 
 
 def _open_ceremony(start: StartContext, dealers: tuple[str, ...], early: FirstRound | None) -> None:

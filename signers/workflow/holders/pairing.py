@@ -17,6 +17,7 @@ RUN_LIFETIME_MS = 3_600_000
 _DAY_MS = 86_400_000
 # This setting holds the times at which the node revealed a nonce, separated by spaces.
 _REVEALED_AT = "pairing_runs"
+_RENAMED = "TELL THE OTHERS: the coordinator calls it"
 _CHECKED_HOW = "on a pairing call"
 
 
@@ -30,17 +31,15 @@ def list_names(node: SignerNode, proposal: PairingProposal) -> dict[str, str]:
 
 
 def list_vaults(node: SignerNode, proposal: PairingProposal) -> list[str]:
-    """Return a line for each vault of a proposal, with its id and the name that it has after the pairing."""
+    """Return each vault's id and its name after the pairing. Vaults with disputed names come first."""
     known, new, lines = node.store.vault_names.all(), _suggest_vault_names(node, proposal), []
     for vault in proposal.vaults:
         name = f'"{new[vault.vault_id]}" (new name)' if vault.vault_id in new else "has no usable name"
         if own := known.get(vault.vault_id):
             is_same = own.split() == vault.vault_name.split()
-            name = f'"{own}"' + f' (TELL THE OTHERS: the coordinator calls it "{vault.vault_name}")' * (
-                not is_same
-            )
+            name = f'"{own}"' + f' ({_RENAMED} "{vault.vault_name}")' * (not is_same)
         lines.append(sanitize(f"{vault.vault_id} {name}"))
-    return lines
+    return sorted(lines, key=lambda line: _RENAMED not in line)
 
 
 def _suggest_vault_names(node: SignerNode, proposal: PairingProposal) -> dict[str, str]:

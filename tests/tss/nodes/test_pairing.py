@@ -9,12 +9,14 @@ from django.utils import timezone
 from foundation.audit import throttle
 from signers.coordinator.transport import PEERS_PATH
 from signers.errors import NodeError
+from signers.store.tables.sessions import MAX_SESSIONS
 from signers.workflow.holders.pairing import PairingRun
 from signers.workflow.requests.bulk_decisions import approve_listed, list_bulks
 from tests.signers.world import ASK_POLICY
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
-from tss.models import NodeSetup, PairingSlot
+from tss.ceremonies import startup
+from tss.models import NodeSetup, PairingSlot, TssRequest
 from tss.nodes import handlers, pairing
 from vaults import services
 from vaults.errors import ServiceError
@@ -237,6 +239,18 @@ def test_r37_r41_one_call_and_one_decision_cover_each_change_of_all_vaults(new):
     approve_once(new, requests, "Alice", "Bob", "Frank")
     assert [node.store.vault_names.all() for node in new.nodes.values()] == [names] * 6
     assert new.nodes["Frank"].transport.vault_names() == names
+
+
+def test_approved_requests_wait_until_their_nodes_have_room_for_another_ceremony(new, monkeypatch):
+    assert 2 * startup.MAX_SHARE_CEREMONIES <= MAX_SESSIONS
+    monkeypatch.setattr(startup, "MAX_SHARE_CEREMONIES", 2)
+    add_vaults(new, 2)
+    pair(new, *NAMES)
+    requests = ask_in_each_vault(new, lambda main: new.ask("KeyGen", main))
+    for _ in range(2):
+        new.step(requests[0])
+    assert sorted(TssRequest.objects.values_list("state", flat=True)) == ["Approved", "Running", "Running"]
+    assert {new.run(request).state for request in requests} == {"Succeeded"}
 
 
 def test_a_group_with_an_older_node_pairs_vault_by_vault(new):
