@@ -1,1 +1,1 @@
-"""Deposits: their models, and what all networks share (docs/development/deposits.md)."""
+"""Deposits: their models, and what all networks share."""

@@ -1,7 +1,7 @@
 """A JSON-RPC client for the EVM providers that the operator configured. API clients cannot choose the URL.
 
 web3.py is not used: the coordinator's package also runs the service signer, where every further dependency
-could steal a key share (docs/development/payments.md).
+could steal a key share (docs/development/decisions.md).
 """
 
 import re
