@@ -5,7 +5,6 @@ Nodes trust none of this: their holders verify it by comparing a code.
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import astuple
 from datetime import timedelta
 from itertools import batched, islice
 
@@ -118,9 +117,9 @@ def _list_proposals(node: Node) -> list[PairingProposal]:
             listed = ListedVault(str(vault.pk), vault.name, fingerprints.get(vault, b""))
             merged.setdefault(key, set()).add(listed)
     proposals = (
-        PairingProposal(*astuple(first), role, threshold, entries, tuple(more))
+        PairingProposal(x.vault_id, x.vault_name, x.vault_fingerprint, role, threshold, entries, tuple(more))
         for (role, threshold, entries, _), vaults in merged.items()
-        for first, *more in batched(sorted(vaults, key=_order_of), MAX_PAIRED_VAULTS, strict=False)
+        for x, *more in batched(sorted(vaults, key=_order_of), MAX_PAIRED_VAULTS, strict=False)
     )
     return list(islice(proposals, MAX_PROPOSALS))
 
