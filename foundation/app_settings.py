@@ -84,7 +84,7 @@ class AppSettings:
     SITE_URL: str = "http://localhost:8700"
     # Whether e-mails are sent to approvers.
     LETTERS: bool = True
-    # Approvers get a reminder this long before a request expires.
+    # Approvers get their last reminder this long before a request expires.
     REMIND_BEFORE_S: int = 4 * 3600
     # The command that runs a node, as shown to holders. In the demo it is this machine's own command.
     SIGNER_COMMAND: str = product.command("signer")

@@ -15,6 +15,8 @@ register_table(
 register_table(
     models.Approval, "request__organisation", ("request", "node", "kind", "decision", "received_at")
 )
+register_table(models.Comment, "request__organisation", ("request", "actor", "created_at"))
+register_table(models.Reminder, "request__organisation", ("request", "kind", "number", "actor", "created_at"))
 register_table(models.Objection, "request__organisation", ("request", "name", "node", "received_at"))
 register_table(models.Refusal, "request__organisation", ("request", "node", "code", "message", "received_at"))
 register_table(

@@ -80,6 +80,21 @@ def serialize_request(request: TssRequest) -> TSSRequest:
     }
 
 
+def describe_request(request: TssRequest) -> dict[str, object]:
+    """Return the fields by which a comment's or a reminder's event names its request."""
+    whole: Mapping[str, object] = serialize_request(request)
+    names = (
+        "tss_request_id",
+        "vault_id",
+        "vault_name",
+        "requester_name",
+        "missing",
+        "expires_timestamp",
+        "url",
+    )
+    return {name: whole[name] for name in names}
+
+
 def serialize_objection(row: Objection) -> HolderObjection:
     return {
         "tss_node_id": row.node_id,

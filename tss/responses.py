@@ -274,6 +274,12 @@ class TimelineEntry(TypedDict):
     detail: dict[str, Any]
 
 
+class Comment(TypedDict):
+    comment_id: str
+    text: str
+    time: Timestamp
+
+
 class Timeline(TypedDict):
     tss_request_id: RequestId
     state: StateName

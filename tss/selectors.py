@@ -6,6 +6,7 @@ from typing import Any
 from django.db import connection
 from django.db.models import BooleanField, Exists, F, Func, OuterRef, Q, QuerySet, Value
 from django.db.models.functions import StrIndex, Upper
+from django.utils import timezone
 
 from foundation.db import Batched, CompiledQuery, run_batched
 from tss import approval_cache
@@ -154,6 +155,11 @@ def _extract_digit_runs(text: str) -> list[int]:
     """Return every run of five digits in the text, as the SQL function `five_digits` does."""
     runs = (text[at : at + 5] for at in range(len(text) - 4))
     return [int(run) for run in runs if run.isascii() and run.isdecimal()]
+
+
+def select_awaiting() -> QuerySet[TssRequest]:
+    """Select the requests of all organisations that can still be approved."""
+    return TssRequest.objects.filter(state=State.AWAITING_APPROVAL, expires_at__gt=timezone.now())
 
 
 def open_votes() -> QuerySet[Voter]:

@@ -14,6 +14,10 @@ from django.utils import timezone
 
 from foundation.runtime.models import VaultLimited
 
+REMINDER_FIELDS = ("remind_after_hours", "remind_every_hours", "escalate_after_hours")
+# No request is open for longer.
+MAX_REMINDER_HOURS = 7 * 24
+
 
 class Organisation(models.Model):
     """A tenant. No data of one organisation is visible to another."""
@@ -25,6 +29,11 @@ class Organisation(models.Model):
     # Only release 0.7.0 uses this column, which can go when that release no longer runs on this schema.
     erase_after_backup = models.BooleanField(null=True, blank=True)
     time_zone = models.CharField(max_length=64, default="UTC", db_default="UTC")  # only for web pages
+    # These say when holders are first reminded of a waiting request, how often again, and when the
+    # administrators are told. 0 means never.
+    remind_after_hours = models.PositiveSmallIntegerField(default=4, db_default=4)
+    remind_every_hours = models.PositiveSmallIntegerField(default=24, db_default=24)
+    escalate_after_hours = models.PositiveSmallIntegerField(default=24, db_default=24)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     def __str__(self) -> str:

@@ -191,6 +191,12 @@ class Policy(TypedDict):
     ]
 
 
+class ReminderSchedule(TypedDict):
+    remind_after_hours: Annotated[Count, doc("When holders are first reminded of a request. 0 means never")]
+    remind_every_hours: Annotated[Count, doc("The time between further reminders. 0 means none")]
+    escalate_after_hours: Annotated[Count, doc("When the administrators are told. 0 means never")]
+
+
 class VaultLabels(TypedDict):
     labels: list[str]
 

@@ -5,6 +5,7 @@ from vaults.models import ApiKey, Role
 # A sweep moves money only within its vault.
 SWEEP_SCOPE = "sweep.create"
 PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE = "payment.create", "request.cancel", "key_request.create"
+COMMENT_SCOPE = "request.comment"
 # No key gets these two by default. Only an administrator's key or a service account can use the first.
 MANAGE_SCOPE, AUDIT_SCOPE = "organisation.manage", "audit.read"
 # Each of these scopes is a part of the scopes that it maps to.
@@ -12,6 +13,7 @@ _INCLUDED_IN = {
     PAY_SCOPE: ("mpc_key_group.create",),
     KEY_CHANGE_SCOPE: ("mpc_key_group.create",),
     SWEEP_SCOPE: ("mpc_key_group.create", PAY_SCOPE),
+    COMMENT_SCOPE: ("mpc_key_group.create", PAY_SCOPE, KEY_CHANGE_SCOPE),
     CANCEL_SCOPE: ("mpc_key_group.delete",),
 }
 # A key gets these scopes by default.
@@ -43,7 +45,7 @@ ALL_SCOPES = (
     "callback.resend",
     SWEEP_SCOPE,
 )
-_OPERATOR_SCOPES = (*ALL_SCOPES, PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE, AUDIT_SCOPE)
+_OPERATOR_SCOPES = (*ALL_SCOPES, PAY_SCOPE, CANCEL_SCOPE, KEY_CHANGE_SCOPE, COMMENT_SCOPE, AUDIT_SCOPE)
 KNOWN_SCOPES = (*_OPERATOR_SCOPES, MANAGE_SCOPE)
 READ_SCOPES = tuple(scope for scope in ALL_SCOPES if scope.endswith(".read"))
 # A key with these scopes can request signatures only through the endpoints that ask the callback.
@@ -58,7 +60,7 @@ _SCOPES_BY_ROLE: dict[str, tuple[str, ...]] = {
     Role.ADMIN: KNOWN_SCOPES,
     Role.OPERATOR: _OPERATOR_SCOPES,
     # Approvers vote with their nodes and passkeys, not through the API.
-    Role.APPROVER: (*READ_SCOPES, AUDIT_SCOPE),
+    Role.APPROVER: (*READ_SCOPES, AUDIT_SCOPE, COMMENT_SCOPE),
     Role.AUDITOR: (*READ_SCOPES, AUDIT_SCOPE),
 }
 

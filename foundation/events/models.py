@@ -88,6 +88,11 @@ class EndpointStatus(models.TextChoices):
     INACTIVE = "STATUS_INACTIVE"
 
 
+class EndpointFormat(models.TextChoices):
+    JSON = "json", "Signed JSON events, for your own program"
+    CHAT = "chat", "Messages for an incoming webhook of Slack or Mattermost"
+
+
 class WebhookEndpoint(Leased, VaultLimited):
     """A URL that receives an organisation's events. Only one worker at a time delivers to it.
 
@@ -103,6 +108,8 @@ class WebhookEndpoint(Leased, VaultLimited):
     url = models.CharField(max_length=500)
     description = models.CharField(max_length=500, blank=True)
     subscribed_events = models.JSONField(default=list)
+    # The URL of a chat endpoint is a secret. It is encrypted here, and `url` has only its origin.
+    sealed_url = models.TextField(blank=True, default="", db_default="", editable=False)
     sealed_headers = models.JSONField(default=dict, db_default={}, editable=False)
     status = models.CharField(max_length=16, choices=EndpointStatus.choices, default=EndpointStatus.ACTIVE)
     secret_generation = models.PositiveIntegerField(default=1)
@@ -124,6 +131,10 @@ class WebhookEndpoint(Leased, VaultLimited):
 
     def __str__(self) -> str:
         return str(self.id)
+
+    @property
+    def format(self) -> EndpointFormat:
+        return EndpointFormat.CHAT if self.sealed_url else EndpointFormat.JSON
 
 
 class DeliveryStatus(models.TextChoices):

@@ -40,7 +40,7 @@ class ActionLink:
 def request_actions(
     viewer: Viewer, request: TssRequest, *, unfinished: bool, retry_helps: bool
 ) -> tuple[ActionLink, ...]:
-    """Return the action that the viewer can take on a request: retry, resubmit, speed up or cancel it.
+    """Return the viewer's actions on a request: retry, resubmit, speed up, remind or cancel.
 
     `unfinished` is true if the signed PSBT needs further signatures, which take another request. A
     request that was repeated has only a link to its repetition, which every viewer gets.
@@ -74,7 +74,9 @@ def request_actions(
             links.append(ActionLink("Delete the unused group", url, quiet=True))
         return tuple(links)
     if request.state in CANCELLABLE_STATES and not is_past_commit_point(request):
-        return (ActionLink("Cancel this request", reverse("desk:cancel", args=[request.id]), quiet=True),)
+        cancel = ActionLink("Cancel this request", reverse("desk:cancel", args=[request.id]), quiet=True)
+        remind = ActionLink("Remind the holders", reverse("desk:remind", args=[request.id]), quiet=True)
+        return (remind, cancel) if request.state == State.AWAITING_APPROVAL else (cancel,)
     return ()
 
 

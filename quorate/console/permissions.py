@@ -11,7 +11,7 @@ from django.http import HttpRequest
 
 from vaults import limits
 from vaults.models import Member, Node, Organisation, Role, Vault
-from vaults.scopes import KEY_CHANGE_SCOPE, role_allows
+from vaults.scopes import COMMENT_SCOPE, KEY_CHANGE_SCOPE, role_allows
 
 _CACHE_ATTRIBUTE = "quorate_viewer"
 
@@ -25,6 +25,7 @@ class Viewer:
     * `administers` are those that the user administers without a limit. The user's inbox also shows their
       requests that wait for other members.
     * `works_in` are those in which the user may create and cancel requests without a limit.
+    * `comments_in` are those in which the user may comment without a limit.
     * `limited` has the vaults that the user sees in each organisation where they have a limit.
     * `managed` has the user's role in each vault that such a limit covers.
     * `time_zones` are those of the organisations that the user sees.
@@ -38,11 +39,16 @@ class Viewer:
     time_zones: frozenset[str] = frozenset()
     limited: Mapping[uuid.UUID, limits.VaultIds] = field(default_factory=dict)
     managed: Mapping[uuid.UUID, str] = field(default_factory=dict)
+    comments_in: frozenset[uuid.UUID] = frozenset()
 
     def may_work_on(self, row: Any) -> bool:
         """Return whether the viewer may create and cancel requests in a vault, or in that of a row."""
         role = self.managed.get(_get_vault_id(row))
         return row.organisation_id in self.works_in or bool(role and role_allows(role, KEY_CHANGE_SCOPE))
+
+    def may_comment_on(self, row: Any) -> bool:
+        role = self.managed.get(_get_vault_id(row))
+        return row.organisation_id in self.comments_in or bool(role and role_allows(role, COMMENT_SCOPE))
 
     def may_administer(self, row: Any) -> bool:
         """Return whether the viewer administers a vault, or that of a row."""
@@ -116,4 +122,5 @@ def _load_viewer(request: HttpRequest) -> Viewer | None:
         frozenset(zones),
         {each.organisation_id: limits.find_visible(each) for each in members},
         {key: each.role for each in members for key in limits.find_managed(each) or ()},
+        frozenset(key for key, role in unlimited.items() if role_allows(role, COMMENT_SCOPE)),
     )

@@ -104,7 +104,17 @@ def request_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonR
     """Return the current HTML of the changing parts of a request's page, for live.js."""
     row = get_request_or_404(viewer, request_id)
     context = requests.live_context(viewer, row)
-    parts = ("flags", "decide", "status", "messages", "meters", "timeline", "progress", "api_details")
+    parts = (
+        "flags",
+        "decide",
+        "status",
+        "messages",
+        "meters",
+        "timeline",
+        "comments",
+        "progress",
+        "api_details",
+    )
     return live_update_response(request, row.state, context["say"], context, parts)
 
 

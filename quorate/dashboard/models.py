@@ -19,6 +19,7 @@ class LetterKind(models.TextChoices):
 
     WAITING = "waiting", "a request waits for your vote"
     REMINDER = "reminder", "a request that waits for your vote ends soon"
+    OVERDUE = "overdue", "a request in your organisation has waited too long"
     OFFLINE = "offline", "an approved request waits for a node that is offline"
     NOTICE = "notice", "you can object to a request"
     OBJECTED = "objected", "a holder objects to a request on which you vote"

@@ -13,6 +13,8 @@ from quorate.dashboard.models import KeyPlan
 from quorate.emails import approver_emails, invitation_emails
 from quorate.search import index
 from quorate.vault_setup import key_plans
+from tss.selectors import select_awaiting
+from tss.services.reminders import send_due_reminders
 from vaults import upgrades
 
 # Importing a job registers it.
@@ -25,9 +27,9 @@ INDEX_TASK = "dashboard.tasks.index_requests"
 
 @shared_task(name="dashboard.tasks.write_letters")
 def queue_due_emails() -> None:
-    """Queue the e-mails that are due, and begin to send them."""
-    if app_settings.LETTERS:
-        polling.poll({_queue_and_send: approver_emails.select_subjects()})
+    """Record the reminders that are due, queue the e-mails that are due, and begin to send them."""
+    subjects = approver_emails.select_subjects() if app_settings.LETTERS else []
+    polling.poll({send_due_reminders: [select_awaiting()], _queue_and_send: subjects})
 
 
 def _queue_and_send() -> None:

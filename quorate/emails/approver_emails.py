@@ -1,4 +1,4 @@
-"""E-mails to approvers: a notification when a request needs their vote, and a reminder before it expires.
+"""E-mails to approvers: a notification when a request needs their vote, and the reminders that follow.
 
 A periodic sweep over the open requests queues the e-mails as `Letter` rows, and workers send these rows. A
 dead worker therefore loses nothing, and a mail server outage only causes a delay. An e-mail describes the
@@ -12,6 +12,7 @@ from typing import Any
 from uuid import UUID
 
 from django.core.mail import EmailMessage
+from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
 from django.utils import timezone
 
@@ -19,18 +20,30 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease
 from quorate.dashboard.models import DeletionLetter, FreezeLetter, Letter, LetterKind
-from quorate.emails import alert_emails, bulk_emails, offline_emails
+from quorate.emails import alert_emails, bulk_emails, offline_emails, waiting_requests
 from quorate.emails.sending import email_job, retry_delay
 from quorate.status.node_setup import may_get_code, node_page_url
 from quorate.webhooks import smtp_errors
-from tss.models import OPEN_STATES, Ceremony, CeremonyState, Freeze, Refusal, State, TssRequest, Voter
+from tss.models import (
+    OPEN_STATES,
+    Ceremony,
+    CeremonyState,
+    Freeze,
+    Refusal,
+    Reminder,
+    ReminderKind,
+    State,
+    TssRequest,
+    Voter,
+)
 from tss.reports.advice import advise, get_code, load_current_refusals
 from tss.reports.advice_table import DECIDE_ON_NODE
 from tss.reports.labels import request_title
 from tss.reports.summaries import summary_sentence
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
-from tss.selectors import open_votes
+from tss.selectors import open_votes, select_awaiting
+from vaults import upgrades
 from vaults.models import Node
 from vaults.untrusted_text import reveal
 from wire.codec.canonical_json import CanonicalError
@@ -55,27 +68,30 @@ def queue_due_emails() -> int:
 
     Concurrent sweeps create no duplicates.
     """
-    now = timezone.now()
-    reminder_window = timedelta(seconds=app_settings.REMIND_BEFORE_S)
-    unnotified = _voters_without_email(LetterKind.WAITING)
-    notified = Letter.objects.filter(
-        request=OuterRef("request"),
-        member=OuterRef("node__owner"),
-        kind=LetterKind.WAITING,
-        # An approver who was notified only a short time ago needs no reminder.
-        sent_at__lt=now - reminder_window / 4,
-    )
-    expiring = (
-        _voters_without_email(LetterKind.REMINDER)
-        .filter(request__expires_at__lt=now + reminder_window)
-        .filter(Exists(notified))
-    )
     return (
-        _queue_emails(LetterKind.WAITING, _list_owners(unnotified))
-        + _queue_emails(LetterKind.REMINDER, _list_owners(expiring))
+        _queue_emails(LetterKind.WAITING, _list_owners(_select_unnotified()[:_BATCH]))
+        + _queue_reminders()
         + _queue_emails(LetterKind.OFFLINE, offline_emails.list_due())
         + _queue_alerts()
     )
+
+
+@transaction.atomic
+def _queue_reminders() -> int:
+    """Queue the e-mails of new reminders. A letter replaces the sent letter of the previous reminder."""
+    new = Reminder.objects.filter(has_emails=False, request__in=select_awaiting())
+    reminders = list(new.select_for_update(of=("self",)).order_by("pk")[:_BATCH])
+    if not reminders:
+        return 0
+    Reminder.objects.filter(pk__in=[each.pk for each in reminders]).update(has_emails=True)
+    reminded = {each.request_id for each in reminders if each.kind == ReminderKind.HOLDERS}
+    overdue = {each.request_id for each in reminders if each.kind == ReminderKind.ADMINISTRATORS}
+    # Until then, a sent letter may be the same reminder from a worker of 0.7.0.
+    if upgrades.is_finished("0.8.0"):
+        Letter.objects.filter(request__in=reminded, kind=LetterKind.REMINDER, sent_at__isnull=False).delete()
+    holders = _list_owners(_select_reachable().filter(request__in=reminded))
+    administrators = waiting_requests.list_administrators(TssRequest.objects.filter(pk__in=overdue))
+    return _queue_emails(LetterKind.REMINDER, holders) + _queue_emails(LetterKind.OVERDUE, administrators)
 
 
 def _queue_alerts() -> int:
@@ -103,20 +119,22 @@ def _wanted_votes() -> QuerySet[Voter]:
     return open_votes().exclude(Exists(unable))
 
 
-def _voters_without_email(kind: LetterKind) -> QuerySet[Voter]:
-    """Return the open votes whose owner has an e-mail address but no e-mail of this kind yet."""
-    existing = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
+def _select_reachable() -> QuerySet[Voter]:
+    """Select the open votes whose owner has an e-mail address."""
     rows = _wanted_votes().filter(
         request__state=State.AWAITING_APPROVAL, request__expires_at__gt=timezone.now()
     )
-    return rows.filter(node__owner__user__is_active=True, node__owner__user__email__gt="").exclude(
-        Exists(existing)
-    )
+    return rows.filter(node__owner__user__is_active=True, node__owner__user__email__gt="")
+
+
+def _select_unnotified() -> QuerySet[Voter]:
+    letters = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"))
+    return _select_reachable().exclude(Exists(letters.filter(kind=LetterKind.WAITING)))
 
 
 def _list_owners(voters: QuerySet[Voter]) -> set[tuple[str, UUID]]:
     # Queue one e-mail per member and request, even if the member owns several of the voting nodes.
-    return set(voters.values_list("request", "node__owner")[:_BATCH])
+    return set(voters.values_list("request", "node__owner"))
 
 
 def _queue_emails(kind: LetterKind, recipients: set[tuple[str, UUID]]) -> int:
@@ -132,9 +150,21 @@ def _send(lease: Lease[Any]) -> timedelta | None:
     If a worker dies while sending, the e-mail is sent again with the same Message-ID after the lease expires.
     """
     email, leased_row = lease.row, lease.fenced_row()
-    message = _build_message(email)
+    is_listing = isinstance(email, Letter) and email.kind in waiting_requests.KINDS
+    letters = waiting_requests.list_covered(email) if is_listing else []
+    needed = _list_needed(letters) if letters else set()
+    others = Letter.objects.filter(pk__in=[each.pk for each in letters[1:]], sent_at=None)
+    # If a deleted notification is needed again, the sweep queues a new one.
+    others.exclude(request__in=needed).delete()
+    if letters and email.request_id not in needed:
+        leased_row.delete()
+        return None
+    if letters and (pause := waiting_requests.find_pause([x for x in letters if x.request_id in needed])):
+        # The pause is no attempt, which would lengthen the delay after an error.
+        leased_row.update(attempts=email.attempts - 1)
+        return pause
+    message = _build_message(email, needed)
     if message is None:
-        # If it is needed again, the sweep queues a new e-mail.
         leased_row.delete()
         return None
     if stage := bulk_emails.find_stage_email(email):
@@ -150,23 +180,30 @@ def _send(lease: Lease[Any]) -> timedelta | None:
         message.send()
     except smtp_errors.SEND_ERRORS as error:
         return retry_delay(f"E-mail {email.pk}", email.attempts, error)
-    leased_row.update(sent_at=timezone.now())
+    with transaction.atomic():
+        if leased_row.update(sent_at=(now := timezone.now())):
+            others.update(sent_at=now)
     return None
 
 
-JOB = email_job("request_emails", Letter.objects.filter(sent_at=None), _send)
+JOB = email_job("request_emails", waiting_requests.select_sendable(), _send)
 FREEZE_JOB = email_job("freeze_emails", FreezeLetter.objects.filter(sent_at=None), _send)
 DELETION_JOB = email_job("deletion_emails", DeletionLetter.objects.filter(sent_at=None), _send)
 
 
-def _vote_is_open(email: Letter) -> bool:
-    """Return whether the request is still waiting for the vote of the e-mail's recipient."""
-    if email.request.state != State.AWAITING_APPROVAL or email.request.expires_at <= timezone.now():
-        return False
-    return _wanted_votes().filter(request=email.request, node__owner=email.member).exists()
+def _list_needed(letters: list[Letter]) -> set[str]:
+    """Return the ids of the letters' requests about which their recipient still needs an e-mail."""
+    first, requests = letters[0], select_awaiting().filter(pk__in=[each.request_id for each in letters])
+    if first.kind == LetterKind.OVERDUE:
+        pairs = waiting_requests.list_administrators(requests)
+    else:
+        pairs = _list_owners(_select_reachable().filter(request__in=requests, node__owner=first.member_id))
+    return {request for request, member in pairs if member == first.member_id}
 
 
-def _build_message(email: Letter | FreezeLetter | DeletionLetter) -> EmailMessage | None:
+def _build_message(
+    email: Letter | FreezeLetter | DeletionLetter, request_ids: set[str]
+) -> EmailMessage | None:
     """Build the message, or return None if its recipient no longer needs it."""
     if isinstance(email, FreezeLetter):
         text = alert_emails.compose_for_freeze(email)
@@ -176,8 +213,10 @@ def _build_message(email: Letter | FreezeLetter | DeletionLetter) -> EmailMessag
         text = alert_emails.compose(email)
     elif email.kind == LetterKind.OFFLINE:
         text = offline_emails.compose(email.request, email.member)
+    elif email.kind == LetterKind.OVERDUE or len(request_ids) > 1:
+        text = waiting_requests.compose(email, request_ids)
     else:
-        text = _compose_call_to_vote(email) if _vote_is_open(email) else None
+        text = _compose_call_to_vote(email)
     if not text:
         return None
     headers = {"Message-ID": f"<{email.message_id}>", "Auto-Submitted": "auto-generated"}
@@ -195,9 +234,10 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
         sentence = "The stored documents of this request are corrupt. Do not approve it."
         node_link = node_page_url("/")
     expiry = request.expires_at.strftime("%Y-%m-%d %H:%M UTC")
-    subject_suffix = (
-        "request expires soon" if email.kind == LetterKind.REMINDER else "your approval is needed"
-    )
+    subject_suffix = "your approval is needed"
+    if email.kind == LetterKind.REMINDER:
+        ends_soon = request.expires_at < timezone.now() + timedelta(seconds=app_settings.REMIND_BEFORE_S)
+        subject_suffix = "request expires soon" if ends_soon else "your approval is still needed"
     obstacles, takes_code = _advise_recipient(email)
     in_console = (
         "With a confirmation code from your node, you can use" if takes_code else "You can follow it in"

@@ -13,6 +13,8 @@ from quorate.dashboard.models import BulkItem, BulkTask, Letter, LetterKind
 from tss.models import Voter
 
 PAUSE = timedelta(seconds=5)
+# Each objection has its own reason, and a reminder lists all that waits (`waiting_requests`).
+_NOT_BY_STAGE = (LetterKind.OBJECTED, LetterKind.REMINDER, LetterKind.OVERDUE)
 
 
 class StageEmail:
@@ -50,8 +52,7 @@ class StageEmail:
 
 
 def find_stage_email(email: object) -> StageEmail | None:
-    # Each objection has its own reason.
-    if not isinstance(email, Letter) or email.kind == LetterKind.OBJECTED:
+    if not isinstance(email, Letter) or email.kind in _NOT_BY_STAGE:
         return None
     item = BulkItem.objects.filter(request=email.request_id).first()
     return StageEmail(email, item) if item else None

@@ -19,6 +19,7 @@ from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request, retry_request
+from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
@@ -165,7 +166,7 @@ def find_cancellable_request(transfer: BaseTransfer) -> TssRequest | None:
     return request
 
 
-def cancel_unsigned(transfer: BaseTransfer, request: TssRequest, actor: Actor) -> TssRequest:
+def cancel_unsigned(transfer: BaseTransfer, request: TssRequest, actor: Actor, note: str = "") -> TssRequest:
     """Cancel a transfer together with its only request. Raises ServiceError 2029 if it has started."""
     if (
         get_driver(transfer)
@@ -176,7 +177,9 @@ def cancel_unsigned(transfer: BaseTransfer, request: TssRequest, actor: Actor) -
         lifecycle.change_transfer(transfer, to=TransferState.CANCELLED, reason=reason)
         get_driver(transfer).wake(transfer)
         return request
-    cancelled = cancel_request(actor=actor, request=request)
+    # Release 0.7.0 accepts a note without storing it, so the note must not stop a cancellation.
+    comment = note.strip() if note and upgrades.is_finished("0.8.0") else ""
+    cancelled = cancel_request(actor=actor, request=request, comment=comment)
     if not cancelled.ceremonies.exists():
         get_driver(transfer).attempts.filter(transfer=transfer).update(state=AttemptState.VOID)
         reason = f"Request {request.pk} was cancelled before it was signed."

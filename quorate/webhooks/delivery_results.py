@@ -52,9 +52,9 @@ def record_attempts(lease: Lease[WebhookEndpoint], attempts: list[AttemptResult]
     now = db_clock.now()
     with transaction.atomic():
         lease.renew()
-        endpoint, sent_to = lease.row, lease.row.url
+        endpoint, sent_to, sealed_url = lease.row, lease.row.url, lease.row.sealed_url
         # The row is locked from here until the commit, so the status that is read now cannot change.
-        endpoint.refresh_from_db(fields=["status", "failing_since", "url"])
+        endpoint.refresh_from_db(fields=["status", "failing_since", "url", "sealed_url"])
         delivered_ids = [attempt.delivery.pk for attempt in attempts if attempt.success]
         Delivery.objects.filter(pk__in=delivered_ids).update(
             status=DeliveryStatus.SUCCESS, next_attempt_at=None, tries=F("tries") + 1
@@ -65,7 +65,7 @@ def record_attempts(lease: Lease[WebhookEndpoint], attempts: list[AttemptResult]
             lease.fenced_row().update(failing_since=None)
             endpoint.failing_since = None
         # If the URL has changed meanwhile, the delivery stays due, and goes to the new URL.
-        if not last.success and endpoint.url == sent_to:
+        if not last.success and (endpoint.url, endpoint.sealed_url) == (sent_to, sealed_url):
             _handle_failure(lease, last, now)
 
 

@@ -10,6 +10,7 @@ import json
 import threading
 import time
 import uuid
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 
@@ -20,12 +21,12 @@ from django.utils import timezone
 from nacl.exceptions import CryptoError
 
 from foundation.app_settings import app_settings
-from foundation.events.models import Delivery, EndpointStatus, WebhookEndpoint
+from foundation.events.models import Delivery, EndpointFormat, EndpointStatus, OutboxEvent, WebhookEndpoint
 from foundation.runtime import db_clock
 from foundation.runtime.jobs import Job
 from foundation.runtime.leases import Lease
 from foundation.runtime.task_queue import Queue
-from quorate.webhooks import custom_headers, representation
+from quorate.webhooks import chat, custom_headers, representation, secret_urls
 from quorate.webhooks.delivery_results import AttemptResult, record_attempts
 from quorate.webhooks.http_client import WebhookClient, WebhookResponse, add_underscores
 from quorate.webhooks.signing import WebhookSigner, build_signer
@@ -45,6 +46,7 @@ _SLOW_MS = 2000
 _IDLE_S = 30.0
 # This many characters of a response body are stored in the attempt log.
 _MAX_LOGGED_CHARACTERS = 2048
+_UNREADABLE_URL = "not sent: SECRET_KEY has changed, so enter the endpoint's URL and any headers again"
 _UNREADABLE_HEADERS = "not sent: SECRET_KEY has changed, so enter the values of the endpoint's headers again"
 
 
@@ -75,8 +77,9 @@ def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
         batch = list(due_deliveries(endpoint.pk)[:_BATCH])
         if not batch or endpoint.status != EndpointStatus.ACTIVE:
             return
+        payloads = _build_payloads(endpoint, [each.event for each in batch])
         connection.close()
-        attempts = _send_batch(endpoint, batch)
+        attempts = _send_batch(endpoint, batch, payloads)
         if endpoint.gets_both_spellings and attempts[-1].response.status and not attempts[-1].success:
             lease.fenced_row().update(gets_both_spellings=False)
         record_attempts(lease, attempts)
@@ -95,7 +98,15 @@ JOB = Job(
 )
 
 
-def _send_batch(endpoint: WebhookEndpoint, batch: list[Delivery]) -> list[AttemptResult]:
+def _build_payloads(endpoint: WebhookEndpoint, events: list[OutboxEvent]) -> Sequence[object]:
+    if endpoint.format == EndpointFormat.CHAT:
+        return chat.build_messages(endpoint, events)
+    return [representation.payload(each, endpoint.url) for each in events]
+
+
+def _send_batch(
+    endpoint: WebhookEndpoint, batch: list[Delivery], payloads: Sequence[object]
+) -> list[AttemptResult]:
     """Send deliveries in order until one fails or the batch's time is up, and return the attempts."""
     signer = build_signer(endpoint, timezone.now())
     end = time.monotonic() + _BATCH_S
@@ -104,12 +115,13 @@ def _send_batch(endpoint: WebhookEndpoint, batch: list[Delivery]) -> list[Attemp
         own_headers = custom_headers.unseal(endpoint)
         client = _client_pool.acquire(endpoint)
     except CryptoError:
-        return [AttemptResult(batch[0], {}, WebhookResponse(None, failure=_UNREADABLE_HEADERS))]
+        failure = _UNREADABLE_URL if endpoint.sealed_url else _UNREADABLE_HEADERS
+        return [AttemptResult(batch[0], {}, WebhookResponse(None, failure=failure))]
     except ForbiddenUrlError as error:
         return [AttemptResult(batch[0], {}, WebhookResponse(None, failure=f"not sent: the URL {error}"))]
-    echoes = custom_headers.EchoMask(own_headers.values())
-    for delivery in batch:
-        headers, response = _post_delivery(client, signer, endpoint, delivery, own_headers)
+    echoes = custom_headers.EchoMask([*own_headers.values(), *secret_urls.list_secrets(endpoint)])
+    for delivery, payload in zip(batch, payloads, strict=True):
+        headers, response = _post_delivery(client, signer, endpoint, delivery, payload, own_headers)
         body = echoes.apply(signer.mask_secrets(response.body), _MAX_LOGGED_CHARACTERS)
         attempts.append(AttemptResult(delivery, headers | custom_headers.masked(own_headers), response, body))
         if not attempts[-1].success or time.monotonic() >= end:
@@ -123,10 +135,10 @@ def _post_delivery(
     signer: WebhookSigner,
     endpoint: WebhookEndpoint,
     delivery: Delivery,
+    payload: object,
     own_headers: dict[str, str],
 ) -> tuple[dict[str, str], WebhookResponse]:
     """Sign and POST one delivery, and return Quorate's request headers and the response."""
-    payload = representation.payload(delivery.event, endpoint.url)
     body = json.dumps(payload, ensure_ascii=False, separators=(",", ":")).encode()
     headers = {
         "Content-Type": "application/json",
@@ -148,7 +160,7 @@ class _ClientPool:
         """Return a client for the endpoint, for the caller's exclusive use. Raises ForbiddenUrlError."""
         with self._lock:
             pooled = self._idle.pop(endpoint.pk, None)
-        target = parse_target(endpoint.url)
+        target = parse_target(secret_urls.unseal(endpoint))
         if pooled is not None and pooled[1].target == target:
             return pooled[1]
         return WebhookClient(target, timeout=app_settings.WEBHOOK_TIMEOUT_S)

@@ -37,6 +37,7 @@ def endpoint(row: WebhookEndpoint, reader: Member | None = None) -> responses.We
     return {
         "endpoint_id": str(row.pk),
         "url": show_url(row.url, reader),
+        "format": row.format,
         "description": row.description,
         "subscribed_events": row.subscribed_events,
         "headers": custom_headers.masked(row.sealed_headers),

@@ -5,7 +5,7 @@ from typing import Annotated, Any, NotRequired, TypedDict
 from msgspec import Meta
 
 from foundation.events.catalogue import EVENT_TYPES
-from foundation.events.models import DeliveryStatus, EndpointStatus
+from foundation.events.models import DeliveryStatus, EndpointFormat, EndpointStatus
 from foundation.events.subscriptions import SUBSCRIPTIONS
 from quorate.webhooks.services import MAX_DESCRIPTION
 from quorate.webhooks.ssrf import MAX_URL
@@ -18,6 +18,7 @@ EndpointUrl = Annotated[str, Meta(max_length=MAX_URL)]
 class WebhookEndpoint(Limit):
     endpoint_id: Uuid
     url: EndpointUrl
+    format: Annotated[str, one_of(*EndpointFormat.values), doc("A chat endpoint shows only its URL's origin")]
     description: Annotated[str, Meta(max_length=MAX_DESCRIPTION)]
     subscribed_events: list[Annotated[str, one_of(*SUBSCRIPTIONS)]]
     headers: Annotated[dict[str, str], doc("The endpoint's own headers. Each value is shown as `[secret]`")]

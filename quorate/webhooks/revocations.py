@@ -40,7 +40,7 @@ def fail_pending_deliveries(endpoint: WebhookEndpoint) -> None:
 def _fingerprint(endpoint: WebhookEndpoint) -> str:
     headers = repr(sorted(endpoint.sealed_headers.items()))
     return kinds.fingerprint(
-        endpoint.url,
+        endpoint.url + endpoint.sealed_url,
         headers,
         *sorted(endpoint.subscribed_events),
         *endpoint.vault_ids,

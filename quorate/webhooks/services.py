@@ -16,9 +16,16 @@ from django.utils import timezone
 
 from foundation.events import outbox, subscriptions
 from foundation.events.catalogue import EVENT_TYPES
-from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, OutboxEvent, WebhookEndpoint
+from foundation.events.models import (
+    Delivery,
+    DeliveryStatus,
+    EndpointFormat,
+    EndpointStatus,
+    OutboxEvent,
+    WebhookEndpoint,
+)
 from foundation.runtime import db_clock, pubsub
-from quorate.webhooks import custom_headers, revocations, selectors, ssrf
+from quorate.webhooks import custom_headers, revocations, secret_urls, selectors, ssrf
 from quorate.webhooks.sample_events import sample_data
 from vaults import limits, upgrades
 from vaults.actors import Actor
@@ -48,11 +55,12 @@ def create_endpoint(
     headers: Mapping[str, object] | None = None,
     vault_ids: Sequence[str] | None = None,
     vault_labels: Sequence[str] | None = None,
+    format: str = "",
 ) -> WebhookEndpoint:
     """Create an active endpoint.
 
     Raises ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints, or
-    if headers or patterns must wait for the upgrade.
+    if a limit or the format must wait for the upgrade.
     """
     host = _check_url(url)
     _check_events(subscribed_events)
@@ -66,6 +74,12 @@ def create_endpoint(
     )
     limits.set_limit(endpoint, actor, organisation.pk, vault_ids or (), vault_labels or ())
     detail: dict[str, Any] = {"host": host, "events": endpoint.subscribed_events, **limits.describe(endpoint)}
+    if format not in ("", *EndpointFormat.values):
+        raise invalid("format", f"must be one of {', '.join(EndpointFormat.values)}")
+    if format == EndpointFormat.CHAT:
+        upgrades.require_finished("0.8.0", "A chat endpoint")
+        vars(endpoint).update(secret_urls.seal(endpoint, url))
+        detail["format"] = format
     if headers:
         endpoint.sealed_headers = custom_headers.seal(endpoint, url, headers)
         detail["headers"] = sorted(headers)
@@ -87,6 +101,7 @@ def update_endpoint(
     headers: Mapping[str, object] | None = None,
     vault_ids: Sequence[str] | None = None,
     vault_labels: Sequence[str] | None = None,
+    format: str = "",
 ) -> WebhookEndpoint:
     """Update the given fields of an endpoint. Deactivating an endpoint fails its pending deliveries.
 
@@ -95,6 +110,8 @@ def update_endpoint(
     # The lock keeps the URL and the headers that are encrypted for it together.
     rows = WebhookEndpoint.objects.filter(pk=endpoint.pk)
     endpoint.refresh_from_db(from_queryset=rows.select_for_update(no_key=True))
+    if format not in ("", endpoint.format):
+        raise invalid("format", "cannot be changed; create another endpoint")
     changes: dict[str, Any] = {}
     if subscribed_events is not None:
         _check_events(subscribed_events)
@@ -122,6 +139,7 @@ def update_endpoint(
     is_enabled = "disabled_reason" in changes
     if url is not None and url != endpoint.url:
         changes["url"], detail["host"] = url, _check_url(url)
+        changes |= secret_urls.seal(endpoint, url) if endpoint.sealed_url else {}
     if is_enabled or "url" in changes:
         changes["failing_since"] = None
     sealed = custom_headers.seal(endpoint, changes.get("url", endpoint.url), headers)
@@ -130,14 +148,14 @@ def update_endpoint(
     rows.update(**changes, updated_at=timezone.now())
     if status == EndpointStatus.INACTIVE:
         revocations.fail_pending_deliveries(endpoint)
-    before = endpoint.status, endpoint.url, endpoint.sealed_headers
+    before = endpoint.status, endpoint.url, endpoint.sealed_url, endpoint.sealed_headers
     events = subscriptions.expand(endpoint.subscribed_events)
     endpoint.refresh_from_db()
     has_lost_events = not set(events) <= set(subscriptions.expand(endpoint.subscribed_events))
     if (
         has_lost_events
         or has_lost_vaults
-        or before != (endpoint.status, endpoint.url, endpoint.sealed_headers)
+        or before != (endpoint.status, endpoint.url, endpoint.sealed_url, endpoint.sealed_headers)
     ):
         revocations.note_endpoint(endpoint)
     _audit(actor, "updated", endpoint, detail)

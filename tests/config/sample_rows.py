@@ -31,7 +31,7 @@ def create_row(model, rows):
         fields = [
             each
             for each in model._meta.fields
-            if not (each.auto_created or each.generated or each.has_default())
+            if not (each.auto_created or each.generated or each.has_default()) or each.name == "sealed_url"
         ]
         [rows[model]] = model.objects.bulk_create(
             [model(**{each.name: _value(each, rows) for each in fields})]

@@ -160,7 +160,7 @@ ORGANISATION = {
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
     " objection policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
-    " ban offeredkey signingresult tssrequest unconfirmedupload voter",
+    " ban comment offeredkey reminder signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
     " policyattachment project readtoken rootkey vault vaultlabel",
     "payments": "account addresscounter attempt balancesnapshot nodeanswer reportedrequest sweep sweepsender"

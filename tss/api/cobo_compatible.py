@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from tss import responses, selectors, services
-from tss.api.schemas import NEW_COMPATIBLE_REQUEST
+from tss.api.schemas import COMPATIBLE_CANCELLATION, NEW_COMPATIBLE_REQUEST
 from tss.builders.params import COMPATIBLE, RequestParams
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.review_flags import describe_consequences
@@ -68,9 +68,16 @@ class CompatibleRequestDetailView(ApiView):
 
 
 class CompatibleRequestCancelView(ApiView):
-    @ApiOperation(CANCEL_SCOPE, "Cancel a TSS request", "TSS requests")
+    @ApiOperation(
+        CANCEL_SCOPE,
+        "Cancel a TSS request",
+        "TSS requests",
+        body=COMPATIBLE_CANCELLATION,
+        body_required=False,
+    )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
-        cancelled = services.cancel_request(actor=request.actor, request=_get_request(request, ids))
+        row, body = _get_request(request, ids), Body(request.optional_body(), COMPATIBLE_CANCELLATION)
+        cancelled = services.cancel_request(actor=request.actor, request=row, comment=body["reason"])
         # Cobo responds to a cancellation with Success. `state` and every later read show the real status.
         return {**serialize_request(cancelled), "status": "Success"}
 

@@ -6,22 +6,31 @@ from foundation.db import Batched, gather, run_batched
 from tss import responses, selectors, services
 from tss.api import filters
 from tss.api.cobo_compatible import build_creation_notes
-from tss.api.schemas import EXPECTED_GROUP_PARAMETER, LIST_PARAMETERS, NEW_REQUEST, REPLACEMENT
+from tss.api.schemas import (
+    CANCELLATION,
+    EXPECTED_GROUP_PARAMETER,
+    LIST_PARAMETERS,
+    NEW_COMMENT,
+    NEW_REQUEST,
+    REPLACEMENT,
+)
 from tss.builders.params import NATIVE, RequestParams
 from tss.ceremonies import signatures
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports import explanation, timeline, verification_documents
 from tss.reports.participants import report_abilities
-from tss.representation import serialize_objection, serialize_request
+from tss.representation import milliseconds, serialize_objection, serialize_request
 from tss.requests.lifecycle import end_wakeup_key
+from tss.services.comments import add_comment
 from tss.services.proposed_tokens import check_proposed_tokens
+from tss.services.reminders import remind_holders
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.declared import Body
 from vaults.api.operations import UUID, ApiOperation, QueryParameter
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
-from vaults.scopes import CANCEL_SCOPE, KEY_CHANGE_SCOPE, PAY_SCOPE
+from vaults.scopes import CANCEL_SCOPE, COMMENT_SCOPE, KEY_CHANGE_SCOPE, PAY_SCOPE
 from vaults.services import HolderChoice
 from wire.summaries import transaction_expiry
 
@@ -223,11 +232,33 @@ class EvidenceView(ApiView):
 
 
 class RequestCancelView(ApiView):
-    @ApiOperation(CANCEL_SCOPE, "Cancel a request", "Requests")
+    @ApiOperation(CANCEL_SCOPE, "Cancel a request", "Requests", body=CANCELLATION, body_required=False)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
-        return serialize_request(
-            services.cancel_request(actor=request.actor, request=_get_request(request, ids))
-        )
+        row, reason = _get_request(request, ids), Body(request.optional_body(), CANCELLATION)["reason"]
+        return serialize_request(services.cancel_request(actor=request.actor, request=row, comment=reason))
+
+
+class RequestCommentView(ApiView):
+    @ApiOperation(COMMENT_SCOPE, "Comment on a request", "Requests", body=NEW_COMMENT)
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.Comment:
+        row, text = _get_request(request, ids), Body(request.body(), NEW_COMMENT)["text"]
+        added = add_comment(actor=request.actor, request=row, text=text)
+        return {"comment_id": str(added.pk), "text": added.text, "time": milliseconds(added.created_at)}
+
+
+class RequestRemindView(ApiView):
+    @ApiOperation(
+        PAY_SCOPE,
+        "Remind the holders who have not voted, at most once an hour",
+        "Requests",
+        description=_BY_TYPE,
+        other_scope=KEY_CHANGE_SCOPE,
+    )
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        row = _get_request(request, ids)
+        request.require_scope(_choose_scope(row.type))
+        remind_holders(actor=request.actor, request=row)
+        return serialize_request(row)
 
 
 class RequestRetryView(ApiView):

@@ -10,7 +10,7 @@ from msgspec.json import schema as schema_of
 from tss.api.filters import DIRECTIONS, MAX_TEXT, MIN_TEXT, SORT_BY, TIME_FILTERS
 from tss.api.key_import import KeyImportBody
 from tss.api.record_schemas import derive_schema
-from tss.models import COMPATIBLE_TYPES, RequestType, State
+from tss.models import COMPATIBLE_TYPES, MAX_COMMENT, RequestType, State
 from tss.responses import STATUSES, ExternalId
 from vaults.api.body import RequestBody
 from vaults.api.declared import Component, Parsed
@@ -159,3 +159,8 @@ _REPLACEMENT_OPTIONS = {
     "replaces_hash": Parsed(_REPLACED_HASH, _parse_hash),
 }
 REPLACEMENT = Component("Replacement", strict_object({}, _REPLACEMENT_OPTIONS))
+
+_COMMENT: Schema = {"type": "string", "maxLength": MAX_COMMENT}
+NEW_COMMENT = Component("NewComment", strict_object({"text": _COMMENT}))
+CANCELLATION = Component("Cancellation", strict_object({}, {"reason": _COMMENT}))
+COMPATIBLE_CANCELLATION = Component("TSSRequestCancellation", body_object({}, {"reason": _COMMENT}))

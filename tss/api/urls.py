@@ -34,6 +34,8 @@ urlpatterns = [
     path(f"{_NATIVE_REQUEST}/approvals", native.ApprovalsView.as_view()),
     path(f"{_NATIVE_REQUEST}/evidence", native.EvidenceView.as_view()),
     path(f"{_NATIVE_REQUEST}/cancel", native.RequestCancelView.as_view()),
+    path(f"{_NATIVE_REQUEST}/comments", native.RequestCommentView.as_view()),
+    path(f"{_NATIVE_REQUEST}/remind", native.RequestRemindView.as_view()),
     path(f"{_NATIVE_REQUEST}/retry", native.RequestRetryView.as_view()),
     path(f"{_NATIVE_REQUEST}/replace", native.RequestReplaceView.as_view()),
 ]

@@ -9,6 +9,7 @@ from tss.models.ceremonies import (
     Participant,
     SigningResult,
 )
+from tss.models.follow_ups import MAX_COMMENT, Comment, Reminder, ReminderKind
 from tss.models.node_state import (
     Freeze,
     NodeBacklog,
@@ -38,11 +39,13 @@ from tss.models.votes import Approval, Decision, Introduction, Objection, Proofs
 
 __all__ = [
     "COMPATIBLE_TYPES",
+    "MAX_COMMENT",
     "OPEN_STATES",
     "Approval",
     "Ban",
     "Ceremony",
     "CeremonyState",
+    "Comment",
     "CompactionProgress",
     "Decision",
     "Erasure",
@@ -65,6 +68,8 @@ __all__ = [
     "Proofs",
     "ProvedSet",
     "Refusal",
+    "Reminder",
+    "ReminderKind",
     "ReportedSet",
     "RequestEvent",
     "RequestType",

@@ -2,9 +2,10 @@
 
 from django.db.models import Count, Max
 
+from foundation.audit.display_names import resolve_labels
 from tss.archive import list_events
 from tss.ceremonies import rounds
-from tss.models import Erasure, Message, RequestType, SetStatement, State, TssRequest
+from tss.models import Comment, Erasure, Message, Reminder, RequestType, SetStatement, State, TssRequest
 from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds
 from tss.responses import Timeline, TimelineEntry
@@ -15,7 +16,7 @@ _VOTE = ("node", "passkey")
 
 
 def build_timeline(request: TssRequest) -> Timeline:
-    """Return the request's events, ceremonies, complete rounds and share statements, oldest first."""
+    """Return the request's events, ceremonies, rounds, statements, comments and reminders, oldest first."""
     names = get_voter_names(request)
     events = _list_event_entries(request, names)
     ceremonies = [*_list_ceremony_entries(request), *_list_round_entries(request)]
@@ -25,7 +26,8 @@ def build_timeline(request: TssRequest) -> Timeline:
         entry["time"] = max(entry["time"], running_since)
     # The sort is stable, so events with the same time stay in version order.
     entries = sorted(
-        [*events, *ceremonies, *_list_statement_entries(request, names)], key=lambda entry: entry["time"]
+        [*events, *ceremonies, *_list_statement_entries(request, names), *_list_follow_ups(request)],
+        key=lambda entry: entry["time"],
     )
     return {"tss_request_id": request.id, "state": request.state, "entries": entries}
 
@@ -53,6 +55,25 @@ def _list_event_entries(request: TssRequest, names: dict[str, str]) -> list[Time
             del entries[-1]["version"]  # Each version stays unique to one entry.
         entries.append(entry)
     return entries
+
+
+def _list_follow_ups(request: TssRequest) -> list[TimelineEntry]:
+    rows: list[tuple[Comment | Reminder, str, dict[str, str]]] = [
+        (each, "reason_given" if each.is_cancellation_reason else "commented", {"text": each.text})
+        for each in request.comments.order_by("pk")
+    ]
+    rows += [(each, each.kind, {}) for each in request.reminders.order_by("pk")]
+    names = resolve_labels(row.actor for row, _, _ in rows)
+    return [
+        {
+            "time": milliseconds(row.created_at),
+            "kind": kind,
+            "actor": row.actor,
+            "name": names.get(row.actor, ""),
+            "detail": detail,
+        }
+        for row, kind, detail in rows
+    ]
 
 
 def _list_ceremony_entries(request: TssRequest) -> list[TimelineEntry]:

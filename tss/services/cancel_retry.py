@@ -8,16 +8,18 @@ from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, transition
 from tss.requests.locking import retry_on_conflict
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
+from tss.services.comments import add_comment
 from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.revocations import changes
 
 
-def cancel_request(*, actor: Actor, request: TssRequest, reason: str = "") -> TssRequest:
+def cancel_request(*, actor: Actor, request: TssRequest, reason: str = "", comment: str = "") -> TssRequest:
     """Cancel a request that has not started. Raises ServiceError 2029 if it is running or has ended.
 
     A `reason` marks the cancellation as the result of a restore, which the next restore need not repeat.
+    `comment` is the user's reason, which stays out of `state_reason`, because other messages copy that.
     """
 
     def step(fresh: TssRequest) -> TssRequest:
@@ -32,7 +34,10 @@ def cancel_request(*, actor: Actor, request: TssRequest, reason: str = "") -> Ts
         if not reason:
             changes.note("tss_request", fresh.pk)
         text = reason or name_actors(f"cancelled by {actor.label}")
-        return transition(request=fresh, to=State.CANCELLED, actor=actor, reason=text)
+        transition(request=fresh, to=State.CANCELLED, actor=actor, reason=text)
+        if comment:
+            add_comment(actor=actor, request=fresh, text=comment, is_reason=True)
+        return fresh
 
     return retry_on_conflict(request.id, step)
 

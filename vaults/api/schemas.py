@@ -17,7 +17,7 @@ from vaults.api.operations import (
     strict_object,
 )
 from vaults.api.pagination import DEFAULT_LIMIT, MAX_LIMIT
-from vaults.models import GroupType, VaultType
+from vaults.models import MAX_REMINDER_HOURS, REMINDER_FIELDS, GroupType, VaultType
 from vaults.policies import RULES
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.intents.intent import REQUEST_TYPES
@@ -130,5 +130,7 @@ REFRESH_SCHEDULE = strict_object({"every_days": _DAYS})
 
 _LABELS = array({"type": "string", "maxLength": 30}, maxItems=limits.MAX_LABELS)
 VAULT_LABELS = Component("VaultLabelsChange", strict_object({"labels": _LABELS}))
+_HOURS: Schema = {"type": "integer", "minimum": 0, "maximum": MAX_REMINDER_HOURS}
+REMINDERS = Component("ReminderScheduleChange", strict_object(dict.fromkeys(REMINDER_FIELDS, _HOURS)))
 # These optional fields limit a right to vaults.
 LIMIT_FIELDS = {"vault_ids": array(UUID, maxItems=limits.MAX_VAULTS), "vault_labels": _LABELS}

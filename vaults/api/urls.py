@@ -20,5 +20,6 @@ urlpatterns = [
     path(f"{_VAULT}/key_share_holders/<id:tss_node_id>", views.HolderDetailView.as_view()),
     path(f"{_NATIVE_GROUP}/refresh_schedule", views.RefreshScheduleView.as_view()),
     path("vaults/<id:vault_id>/labels", views.VaultLabelsView.as_view()),
+    path("reminder_schedule", views.ReminderScheduleView.as_view()),
     path("developers/api_key_info", views.ApiKeyInfoView.as_view()),
 ]

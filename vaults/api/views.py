@@ -8,7 +8,7 @@ from vaults.api.operations import UUID, ApiOperation, QueryParameter, choice
 from vaults.api.pagination import CREATION_ORDER, paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.errors import invalid, missing, not_found
-from vaults.models import Group, GroupType, Project, Vault, VaultType
+from vaults.models import Group, GroupType, Organisation, Project, Vault, VaultType
 from vaults.recovery_overlap import overlap_warning_for_group
 from vaults.scopes import KEY_CHANGE_SCOPE, MANAGE_SCOPE
 
@@ -119,6 +119,27 @@ class VaultLabelsView(ApiView):
         vault = require_vault(request, ids["vault_id"])
         labels = Body(request.body(), schemas.VAULT_LABELS)["labels"]
         return {"labels": services.set_labels(actor=request.actor, vault=vault, labels=labels)}
+
+
+class ReminderScheduleView(ApiView):
+    """The organisation's schedule for reminders of waiting requests. Not part of Cobo's API."""
+
+    @ApiOperation(MANAGE_SCOPE, "Get the schedule of reminders", "Requests", unlimited=True)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.ReminderSchedule:
+        row = Organisation.objects.get(pk=request.organisation.pk)
+        return {
+            "remind_after_hours": row.remind_after_hours,
+            "remind_every_hours": row.remind_every_hours,
+            "escalate_after_hours": row.escalate_after_hours,
+        }
+
+    @ApiOperation(
+        MANAGE_SCOPE, "Set the schedule of reminders", "Requests", body=schemas.REMINDERS, unlimited=True
+    )
+    def handle_put(self, request: ApiRequest, **ids: str) -> responses.ReminderSchedule:
+        hours = Body(request.body(), schemas.REMINDERS).read_all()
+        services.set_reminders(actor=request.actor, organisation=request.organisation, hours=hours)
+        return self.handle_get(request)
 
 
 class ServiceSignerListView(ApiView):

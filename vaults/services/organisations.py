@@ -1,6 +1,7 @@
 """Services for organisations, users and members."""
 
 import secrets
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from uuid import UUID, uuid4
 
@@ -13,9 +14,10 @@ from django.core.validators import validate_email
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
+from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
-from vaults.models import Member, Organisation, Role
+from vaults.models import MAX_REMINDER_HOURS, REMINDER_FIELDS, Member, Organisation, Role
 from vaults.revocations import changes, kinds
 from vaults.services.nodes import expire_enrolment_codes
 from vaults.signals import superuser_granted, user_disabled
@@ -80,6 +82,20 @@ def set_time_zone(*, actor: Actor, organisation: Organisation, name: str) -> Org
         actor.record_audit_event("organisation.time_zone_set", subject, {"name": name}, organisation.id)
     organisation.time_zone = name
     return organisation
+
+
+def set_reminders(*, actor: Actor, organisation: Organisation, hours: Mapping[str, int]) -> None:
+    """Set all `REMINDER_FIELDS` of the organisation. Raises ServiceError 2006 or 2029."""
+    for name in REMINDER_FIELDS:
+        if not 0 <= hours[name] <= MAX_REMINDER_HOURS:
+            raise invalid(name, f"must be between 0 and {MAX_REMINDER_HOURS}")
+    if hours["remind_every_hours"] and not hours["remind_after_hours"]:
+        raise invalid("remind_every_hours", "must be 0 if there is no first reminder")
+    upgrades.require_finished("0.8.0", "Changing the reminders")
+    with transaction.atomic():
+        if Organisation.objects.filter(pk=organisation.pk).exclude(**hours).update(**hours):
+            subject = f"organisation:{organisation.id}"
+            actor.record_audit_event("organisation.reminders_set", subject, hours, organisation.id)
 
 
 def create_admin(

@@ -515,6 +515,10 @@ export type BulkItem = {
   vault_name: string;
 };
 
+export type Cancellation = {
+  reason?: string | null;
+};
+
 /** The total over all watched addresses, with deposits and payments that are not final yet. */
 export type ChainTotal = {
   assets: Array<AssetTotal>;
@@ -942,6 +946,13 @@ export type CoboWallet = {
   wallet_id: string;
   wallet_subtype: string;
   wallet_type: string;
+};
+
+export type Comment = {
+  comment_id: string;
+  text: string;
+  /** Unix milliseconds */
+  time: number;
 };
 
 export type ConflictingMessages = {
@@ -1581,6 +1592,10 @@ export type NewBulkChangeResult = {
   warnings: Array<string>;
 };
 
+export type NewComment = {
+  text: string;
+};
+
 export type NewKeyShareHolderGroup = {
   key_share_holder_group_type: "MainGroup" | "SigningGroup" | "RecoveryGroup";
   participants: number;
@@ -1820,6 +1835,9 @@ export type NewWebhookEndpoint = {
     | "quorate.approval.rejected"
     | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
+    | "quorate.reminder.sent"
+    | "quorate.reminder.escalated"
+    | "quorate.comment.created"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
     | "quorate.vault.unfrozen"
@@ -1866,10 +1884,12 @@ export type NewWebhookEndpoint = {
     | "quorate.balance.*"
     | "quorate.bitcoin_deposit.*"
     | "quorate.bitcoin_transfer.*"
+    | "quorate.comment.*"
     | "quorate.deposit.*"
     | "quorate.group.*"
     | "quorate.node.*"
     | "quorate.payment.*"
+    | "quorate.reminder.*"
     | "quorate.share_set.*"
     | "quorate.transfer.*"
     | "quorate.tss_request.*"
@@ -1881,6 +1901,7 @@ export type NewWebhookEndpoint = {
     | "wallets.mpc.tss_request.*"
     | "wallets.transaction.*">;
   description?: string | null;
+  format?: "json" | "chat" | null;
   headers?: Record<string, string> | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
@@ -2567,6 +2588,9 @@ export type Queries = {
       | "quorate.approval.rejected"
       | "quorate.approval.objected"
       | "quorate.approval.withdrawn"
+      | "quorate.reminder.sent"
+      | "quorate.reminder.escalated"
+      | "quorate.comment.created"
       | "quorate.vault.policy_changed"
       | "quorate.vault.frozen"
       | "quorate.vault.unfrozen"
@@ -2631,6 +2655,9 @@ export type Queries = {
       | "quorate.approval.rejected"
       | "quorate.approval.objected"
       | "quorate.approval.withdrawn"
+      | "quorate.reminder.sent"
+      | "quorate.reminder.escalated"
+      | "quorate.comment.created"
       | "quorate.vault.policy_changed"
       | "quorate.vault.frozen"
       | "quorate.vault.unfrozen"
@@ -2719,6 +2746,21 @@ export type Recipient = {
   encryption_key: string;
   key: string;
   signature: string;
+};
+
+export type ReminderSchedule = {
+  /** When the administrators are told. 0 means never */
+  escalate_after_hours: number;
+  /** When holders are first reminded of a request. 0 means never */
+  remind_after_hours: number;
+  /** The time between further reminders. 0 means none */
+  remind_every_hours: number;
+};
+
+export type ReminderScheduleChange = {
+  remind_after_hours: number;
+  remind_every_hours: number;
+  escalate_after_hours: number;
 };
 
 export type Replacement = {
@@ -3024,6 +3066,10 @@ export type TSSRequest = {
   vault_name: string;
   /** Only for a new request: what its requester should read before the vote */
   warnings?: Array<string>;
+};
+
+export type TSSRequestCancellation = {
+  reason?: string | null;
 };
 
 export type Timeline = {
@@ -3355,6 +3401,7 @@ export type WantedApiKey = {
     | "payment.create"
     | "request.cancel"
     | "key_request.create"
+    | "request.comment"
     | "audit.read"
     | "organisation.manage">;
   member_id?: string | null;
@@ -3427,6 +3474,9 @@ export type WebhookDefinition = {
     | "quorate.approval.rejected"
     | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
+    | "quorate.reminder.sent"
+    | "quorate.reminder.escalated"
+    | "quorate.comment.created"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
     | "quorate.vault.unfrozen"
@@ -3477,6 +3527,8 @@ export type WebhookEndpoint = {
   disabled_reason: string;
   endpoint_id: string;
   failing_since_timestamp: number | null;
+  /** A chat endpoint shows only its URL's origin */
+  format: "json" | "chat";
   /** The endpoint's own headers. Each value is shown as `[secret]` */
   headers: Record<string, string>;
   previous_secret_until_timestamp: number | null;
@@ -3500,6 +3552,9 @@ export type WebhookEndpoint = {
     | "quorate.approval.rejected"
     | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
+    | "quorate.reminder.sent"
+    | "quorate.reminder.escalated"
+    | "quorate.comment.created"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
     | "quorate.vault.unfrozen"
@@ -3546,10 +3601,12 @@ export type WebhookEndpoint = {
     | "quorate.balance.*"
     | "quorate.bitcoin_deposit.*"
     | "quorate.bitcoin_transfer.*"
+    | "quorate.comment.*"
     | "quorate.deposit.*"
     | "quorate.group.*"
     | "quorate.node.*"
     | "quorate.payment.*"
+    | "quorate.reminder.*"
     | "quorate.share_set.*"
     | "quorate.transfer.*"
     | "quorate.tss_request.*"
@@ -3589,6 +3646,9 @@ export type WebhookEndpointChange = {
     | "quorate.approval.rejected"
     | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
+    | "quorate.reminder.sent"
+    | "quorate.reminder.escalated"
+    | "quorate.comment.created"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
     | "quorate.vault.unfrozen"
@@ -3635,10 +3695,12 @@ export type WebhookEndpointChange = {
     | "quorate.balance.*"
     | "quorate.bitcoin_deposit.*"
     | "quorate.bitcoin_transfer.*"
+    | "quorate.comment.*"
     | "quorate.deposit.*"
     | "quorate.group.*"
     | "quorate.node.*"
     | "quorate.payment.*"
+    | "quorate.reminder.*"
     | "quorate.share_set.*"
     | "quorate.transfer.*"
     | "quorate.tss_request.*"
@@ -3652,6 +3714,7 @@ export type WebhookEndpointChange = {
   status?: "STATUS_ACTIVE" | "STATUS_INACTIVE" | null;
   url?: string | null;
   description?: string | null;
+  format?: "json" | "chat" | null;
   headers?: Record<string, string> | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
@@ -3691,6 +3754,9 @@ export type WebhookEvent = {
     | "quorate.approval.rejected"
     | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
+    | "quorate.reminder.sent"
+    | "quorate.reminder.escalated"
+    | "quorate.comment.created"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
     | "quorate.vault.unfrozen"
@@ -3768,6 +3834,9 @@ export type WebhookPayload = {
     | "quorate.approval.rejected"
     | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
+    | "quorate.reminder.sent"
+    | "quorate.reminder.escalated"
+    | "quorate.comment.created"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
     | "quorate.vault.unfrozen"
@@ -3849,6 +3918,9 @@ export type WebhookTest = {
     | "quorate.approval.rejected"
     | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
+    | "quorate.reminder.sent"
+    | "quorate.reminder.escalated"
+    | "quorate.comment.created"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
     | "quorate.vault.unfrozen"

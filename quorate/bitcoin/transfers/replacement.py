@@ -71,7 +71,7 @@ def replace_transfer(
     with signing.locked_transfer(transfer):
         attempts.check_replaceable(transfer)
         if prepared.cancels and (request := attempts.find_cancellable_request(transfer)):
-            return attempts.cancel_unsigned(transfer, request, actor)
+            return attempts.cancel_unsigned(transfer, request, actor, description)
         replaced = attempts.list_replaced(transfer, cancels=prepared.cancels)[-1].request
         attempt = signing.request_attempt(
             transfer,

@@ -31,6 +31,7 @@ _LINKS = (
         "Bulk changes", "create or change many vaults at once", "bulk_changes", "mpc_key_group.read"
     ),
     AdminPageLink("Time zone", "choose the time zone of pages and statements", "time_zone"),
+    AdminPageLink("Reminders", "choose when people are reminded of waiting requests", "reminders"),
     AdminPageLink("Webhooks", "send events to your own systems", "webhooks", "webhook.read"),
     AdminPageLink(
         "Payments (CSV export)",

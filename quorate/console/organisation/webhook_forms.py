@@ -8,7 +8,7 @@ from django import forms
 
 from foundation.events import subscriptions
 from foundation.events.catalogue import EVENT_TYPES
-from foundation.events.models import WebhookEndpoint
+from foundation.events.models import EndpointFormat, WebhookEndpoint
 from quorate.webhooks import custom_headers, services
 from quorate.webhooks.signing import MASK
 from tss.reports.labels import as_sentence, humanize_sentence
@@ -20,6 +20,8 @@ SECTIONS = {
         "wallets.mpc.tss_request.*": "Key generation, shares for a new group, and recovery",
         "quorate.tss_request.*": "All other requests, including Sign",
         "quorate.approval.*": "Approvals, rejections and objections",
+        "quorate.reminder.*": "Reminders of waiting requests",
+        "quorate.comment.*": "Comments",
     },
     "Money": {
         "quorate.transfer.*": "EVM transfers",
@@ -58,6 +60,12 @@ class EndpointForm(forms.Form):
         widget=forms.URLInput,
         help_text="The URL must start with https:// and be reachable from the internet.",
     )
+    format = forms.ChoiceField(
+        label="Format",
+        choices=EndpointFormat.choices,
+        required=False,
+        help_text="The format cannot be changed later. A chat URL is a secret, and is never shown again.",
+    )
     description = forms.CharField(label="Description", required=False, max_length=services.MAX_DESCRIPTION)
     subscribed_events = forms.MultipleChoiceField(
         label="Events",
@@ -69,6 +77,8 @@ class EndpointForm(forms.Form):
     def __init__(self, data: Mapping[str, Any] | None, endpoint: WebhookEndpoint | None = None) -> None:
         names = ("url", "description", "subscribed_events")
         super().__init__(data, initial={name: getattr(endpoint, name) for name in names if endpoint})
+        if endpoint:
+            del self.fields["format"]
         self._stored = sorted(endpoint.sealed_headers) if endpoint else []
         for row in range(custom_headers.MAX_HEADERS):
             name = self._stored[row] if row < len(self._stored) else ""

@@ -1,7 +1,8 @@
-"""The preview-then-submit flow of forms that create a request, and views to cancel, retry or resubmit one."""
+"""The preview-then-submit flow of forms that create a request, and the views that act on a request."""
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from django import forms
@@ -29,13 +30,16 @@ from quorate.console.vaults.signing_groups import explain_new_signing_group
 from quorate.console.views import get_request_or_404
 from tss import services
 from tss.abilities import CREATE_REQUEST_SCOPE
-from tss.models import RequestType, TssRequest
+from tss.models import MAX_COMMENT, RequestType, TssRequest
 from tss.reports import labels, summaries
 from tss.reports.advice_table import Retry
 from tss.reports.explanation import explain_request
 from tss.reports.review_flags import describe_consequences
+from tss.services.comments import add_comment
+from tss.services.reminders import remind_holders
 from tss.services.resubmit import check_resubmitted_tokens, find_repetition
 from vaults.errors import ServiceError
+from vaults.scopes import COMMENT_SCOPE
 from wire.summaries.effects import is_fee
 
 
@@ -162,11 +166,29 @@ def _sign_context(request: TssRequest, *, is_batch: bool) -> dict[str, Any]:
     }
 
 
-_ACTIONS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
+_comment_field = partial(
+    NoteField,
+    help_text="Members read this in the timeline and the audit log, and webhooks receive it. Nodes do not.",
+    max_length=MAX_COMMENT,
+    widget=forms.Textarea(attrs={"rows": 3}),
+)
+
+
+class CancelForm(forms.Form):
+    reason = _comment_field(label="Reason (optional)", required=False)
+
+
+class CommentForm(forms.Form):
+    text = _comment_field(label="Comment")
+
+
+_FORMS = {"cancel": CancelForm, "comment": CommentForm}
+# Each service gets the fields of the action's form.
+_ACTIONS: dict[str, tuple[str, str, Callable[..., object]]] = {
     "cancel": (
         "Cancel this request",
         "The request ends without effect. Its approvals become void, and it can no longer be approved.",
-        services.cancel_request,
+        lambda reason, **arguments: services.cancel_request(comment=reason, **arguments),
     ),
     "retry": (
         "Retry",
@@ -178,6 +200,12 @@ _ACTIONS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
         "Request again",
         "This creates a new request with the same content. It needs new approvals.",
         services.resubmit_request,
+    ),
+    "comment": ("Add a comment", "A comment cannot be changed or deleted.", add_comment),
+    "remind": (
+        "Remind the holders",
+        "The holders who have not voted get a reminder. They can be reminded of a request once an hour.",
+        remind_holders,
     ),
 }
 
@@ -200,14 +228,18 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
     def view(request: HttpRequest, request_id: str) -> HttpResponse:
         viewer = get_viewer(request)
         row = get_request_or_404(viewer, request_id)  # type: ignore[arg-type]
-        ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE, vault_id=row.vault_id)
-        form = forms.Form(ctx.post_data)
+        scope = COMMENT_SCOPE if name == "comment" else CREATE_REQUEST_SCOPE
+        ctx = require_member(request, row.organisation_id, scope, vault_id=row.vault_id)
+        form = _FORMS.get(name, forms.Form)(ctx.post_data)
         if form.is_valid():
             with as_form_errors(form):
                 warnings = check_resubmitted_tokens(row) if name == "again" else []
                 if name == "again" and find_repetition(row):
                     warnings = ["This was already requested again, so no further request was created."]
-                changed = service(actor=ctx.actor, request=row)
+                result = service(actor=ctx.actor, request=row, **form.cleaned_data)
+                changed = result if isinstance(result, TssRequest) else row
+                if name == "remind":
+                    messages.success(request, "The holders who have not voted are being reminded.")
                 for warning in warnings:
                     messages.warning(request, warning)
                 return HttpResponseRedirect(reverse("admin:request", args=[changed.id]))
@@ -226,4 +258,4 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
     return view
 
 
-cancel, retry, resubmit = map(_make_action_view, _ACTIONS)
+cancel, retry, resubmit, comment, remind = map(_make_action_view, _ACTIONS)

@@ -23,7 +23,7 @@ from quorate.payments.resubmission import list_retries, may_pay
 from tss.approval_cache import get_approvals
 from tss.ceremonies.failure_reasons import name_nodes
 from tss.documents import load_participant_names
-from tss.models import OPEN_STATES, Ceremony, Decision, RequestType, SignedBy, State, TssRequest
+from tss.models import MAX_COMMENT, OPEN_STATES, Ceremony, Decision, RequestType, SignedBy, State, TssRequest
 from tss.reports import labels, summaries
 from tss.reports.advice_table import Retry
 from tss.reports.explanation import explain_request
@@ -118,6 +118,7 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     transfers = transfer_details.load_request_transfers(request) if is_sign else None
     status, is_open = payment_status.request_status(request), request.state in OPEN_STATES
     request_progress = load_request_progress(viewer, request, explanation, progress) if summary else None
+    timeline = _list_timeline(request, entries, ceremonies, names | actor_names)
     own = [each.transfer for each in transfers.lines] if transfers else []
     return {
         "status": status,
@@ -151,7 +152,8 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "is_open": is_open,
         "progress": progress,
         "request_progress": request_progress,
-        "timeline": _list_timeline(request, entries, ceremonies, names | actor_names),
+        "timeline": timeline,
+        "comments": [each for each in timeline if each["text"]],
         "objections": [each for each in entries if each["kind"] == "objected"],
         "may_be_objected": is_open and any(not (x.source or x.target) for x in request.voters.all()),
         "evidence": _list_evidence(request, ceremonies, names),
@@ -211,6 +213,7 @@ def context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
             or has_unlisted_previews(summary.changes)
         ),
         "bulk": find_bulk_position(viewer, request),
+        "may_comment": viewer.may_comment_on(request),
         "note": request.description,
         "note_warnings": sanitize_text(request.description).warnings,
         "asked": summary.intent.requester if summary else None,
@@ -386,6 +389,7 @@ def _timeline_entry(entry: TimelineEntry, detail: dict[str, Any], names: dict[st
         "who": who,
         "by_node": entry["kind"] == "refused",
         "details": ", ".join(details),
+        "text": sanitize_text(detail["text"], MAX_COMMENT) if "text" in detail else None,
     }
 
 

@@ -175,7 +175,7 @@ def replace_transfer(
     with locked_transfer(transfer):
         check_replaceable(transfer)
         if prepared.cancels and (request := find_cancellable_request(transfer)):
-            return cancel_unsigned(transfer, request, actor)
+            return cancel_unsigned(transfer, request, actor, description)
         attempts = list_replaced(transfer, cancels=prepared.cancels)
         fee_limit = NodeFeeLimit.of(policies.current_policy(transfer.vault).book, transfer.account.chain_id)
         replacement = _choose_replacement(prepared, attempts[-1], fee_limit)

@@ -1,7 +1,7 @@
 """The declarations of the request bodies and query parameters for webhooks."""
 
 from foundation.events.catalogue import EVENT_TYPES
-from foundation.events.models import DeliveryStatus, EndpointStatus
+from foundation.events.models import DeliveryStatus, EndpointFormat, EndpointStatus
 from foundation.events.subscriptions import SUBSCRIPTIONS
 from quorate.webhooks.custom_headers import MAX_HEADERS, MAX_VALUE
 from quorate.webhooks.services import MAX_DESCRIPTION, MAX_OVERLAP_HOURS
@@ -22,7 +22,12 @@ _HEADERS: Schema = {
     "additionalProperties": {"type": "string", "maxLength": MAX_VALUE},
     "maxProperties": MAX_HEADERS,
 }
-_OPTIONAL = {"description": _DESCRIPTION, "headers": _HEADERS, **LIMIT_FIELDS}
+_OPTIONAL = {
+    "description": _DESCRIPTION,
+    "format": choice(*EndpointFormat.values),
+    "headers": _HEADERS,
+    **LIMIT_FIELDS,
+}
 _CHANGES = {"subscribed_events": _EVENT_TYPES, "status": ENDPOINT_STATUS, "url": _URL, **_OPTIONAL}
 _HOURS: Schema = {"type": "integer", "minimum": 0, "maximum": MAX_OVERLAP_HOURS}
 # An empty id is refused, because the event would go to every endpoint.

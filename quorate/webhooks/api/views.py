@@ -83,6 +83,7 @@ class EndpointDetailView(ApiView):
             description=body.get("description"),
             # Clients of releases that ignored this field may send it empty.
             url=body["url"] or None,
+            format=body["format"],
             headers=body["headers"],
             vault_ids=body["vault_ids"],
             vault_labels=body["vault_labels"],

@@ -22,7 +22,7 @@ from tss.builders import RequestParams
 from tss.models import State
 from vaults import services
 from vaults.actors import Actor
-from vaults.models import Group, GroupStatus, Holder, Member, Organisation
+from vaults.models import REMINDER_FIELDS, Group, GroupStatus, Holder, Member, Organisation
 from wire.audit_checkpoint import SEEN, WitnessStatement
 from wire.votes.freeze import SignedFreeze
 
@@ -41,6 +41,7 @@ ACTS = {
     "set_enabled": ["user.disabled"],
     "set_site_administrator": ["user.site_administrator_set"],
     "set_service_signer": ["organisation.service_signer_set"],
+    "set_reminders": ["organisation.reminders_set"],
     "set_time_zone": ["organisation.time_zone_set"],
     "generate_api_key": ["api_key.granted"],
     "register_api_key": ["api_key.granted"],
@@ -141,6 +142,8 @@ def call_member_services(book: ServiceRecorder) -> None:
     book.do(services.change_role, actor=ACTOR, member=member, role="operator")
     book.do(services.limit_member, actor=ACTOR, member=member, vault_labels=["europe"])
     book.do(services.set_service_signer, actor=ACTOR, organisation=organisation, enabled=False)
+    hours = dict.fromkeys(REMINDER_FIELDS, 1)
+    book.do(services.set_reminders, actor=ACTOR, organisation=organisation, hours=hours)
     book.do(services.set_time_zone, actor=ACTOR, organisation=organisation, name="Europe/Berlin")
     key = {"actor": ACTOR, "organisation": organisation, "name": "key", "scopes": []}
     generated = book.do(services.generate_api_key, **key)

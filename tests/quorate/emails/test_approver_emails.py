@@ -86,7 +86,7 @@ def test_one_reminder_is_sent_before_expiry_but_not_right_after_the_first_email(
     TssRequest.objects.filter(pk=pending_request.pk).update(expires_at=timezone.now() + timedelta(hours=3))
     send_due_emails()
     assert len(mail.outbox) == 1  # told a moment ago
-    Letter.objects.update(sent_at=timezone.now() - timedelta(hours=2))
+    TssRequest.objects.update(created_at=timezone.now() - timedelta(hours=2))
     for _ in range(3):
         send_due_emails()
     assert [each.subject for each in mail.outbox][1:] == ["Generate key: request expires soon"]

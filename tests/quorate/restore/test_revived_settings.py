@@ -100,7 +100,8 @@ NOT_RECORDED = {
         tss_request.unsatisfiable tss_request.running tss_request.failed tss_request.evidence
         tss_request.abandoned tss_request.completed_late tss_request.shown_as_past tss_request.payment_sent
         tss_request.payment_refused tss_request.payment_mined tss_request.payment_failed denied alarm
-        tss_request.repeated
+        tss_request.repeated tss_request.commented tss_request.reason_given tss_request.reminded
+        tss_request.escalated organisation.reminders_set
         transfer.created transfer.reorged wallet_environment.created wallet_environment.issuer_added
         wallet.ceremony_opened wallet.denied
     """,
@@ -189,7 +190,9 @@ def test_without_the_record_a_rotation_hands_out_no_retired_secret(world, monkey
 
 def test_no_webhook_is_delivered_while_the_gate_is_closed(world, monkeypatch):
     sent = []
-    monkeypatch.setattr(delivery_worker, "_send_batch", lambda _, batch: sent.append(batch) or 1 / 0)
+    monkeypatch.setattr(
+        delivery_worker, "_send_batch", lambda _, batch, payloads: sent.append(batch) or 1 / 0
+    )
     webhooks.send_test_event(**world.own, type=EVENTS[0])
     access.close_gate()
     run_due(delivery_worker.JOB)

@@ -24,8 +24,10 @@ from tests.quorate.webhooks.receiver import ReceiverReply, running_receivers
 from tests.tss.request_helpers import apply_change, create_member, go_offline, group_with_shares
 from tests.tss.simulation import SYSTEM
 from tss.ceremonies import supervisor
-from tss.models import Ceremony
+from tss.models import Ceremony, TssRequest
 from tss.services import cancel_request, freeze_vault, guarded_group_changes
+from tss.services.comments import add_comment
+from tss.services.reminders import send_due_reminders
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Node
@@ -108,6 +110,14 @@ def change_groups(coordinator):
     guarded_group_changes.delete_group(actor=actor, group=successor)
 
 
+def follow_up(coordinator):
+    request = coordinator.request(type="Refresh")
+    add_comment(actor=coordinator.actor, request=request, text="Ticket 7")
+    TssRequest.objects.filter(pk=request.pk).update(created_at=timezone.now() - timedelta(days=1))
+    send_due_reminders()
+    cancel_request(actor=coordinator.actor, request=request, comment="Nobody has answered")
+
+
 def plan_changes(coordinator):
     actor, main = coordinator.actor, coordinator.group
     main.refresh_from_db()
@@ -181,6 +191,7 @@ def emit_every_type(pipeline, bitcoin):
     coordinator = pipeline.coordinator
     pay_on_evm(pipeline)
     use_bitcoin(bitcoin)
+    follow_up(coordinator)
     for act in (receive_on_evm, change_groups, freeze_and_lift, plan_changes, use_a_wallet, change_nodes):
         act(coordinator)
     lose_an_endpoint(coordinator)

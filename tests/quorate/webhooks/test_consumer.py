@@ -3,16 +3,18 @@
 import hmac
 import json
 import random
+import re
 from base64 import b64decode, b64encode
 
 import pytest
 
 from foundation.events.catalogue import EVENT_TYPES
-from foundation.events.models import WebhookEndpoint
+from foundation.events.models import OutboxEvent, WebhookEndpoint
 from quorate.deposits.models import Adjustment
 from quorate.waas.api import ceremony_responses
 from quorate.waas.models import Wallet
 from quorate.waas.services import outcomes
+from quorate.webhooks import chat
 from tests.quorate.bitcoin.conftest import bitcoin
 from tests.quorate.payments.conftest import pipeline
 from tests.quorate.waas.wallet_environment import active_share_set
@@ -58,7 +60,8 @@ def state_fact(type, data):
     """Return what an event says: a method of `Truth` with its arguments, and the value that it must have."""
     family, _, action = type.rpartition(".")
     vault, request, node = (data.get(name) for name in ("vault_id", "tss_request_id", "tss_node_id"))
-    whole = {name: value for name, value in data.items() if name != "data_type"}
+    # A request's event has the name that its vault had at that time.
+    whole = {name: value for name, value in data.items() if name not in ("data_type", "vault_name")}
     match family.rpartition(".")[2], action:
         case "tss_request", _:
             return ("request", request), whole
@@ -77,6 +80,11 @@ def state_fact(type, data):
             return ("objection", request, node), data["reason"]
         case "approval", _:
             return ("decision", request, node, data["signed_by"]), data["decision"]
+        case "reminder", _:
+            return ("has_entry", request, {"sent": "reminded"}.get(action, action), None), True
+        case "comment", _:
+            kind = "reason_given" if data["is_cancellation_reason"] else "commented"
+            return ("has_entry", request, kind, data["text"]), True
         case "vault", "policy_changed":
             return ("get", f"/vaults/{vault}/policy"), {"policy_hash": data["policy_hash"]}
         case "vault", _:
@@ -139,6 +147,10 @@ class Truth:
         shown = self.get(f"/transfers/{id}")
         return shown | {"attempts": [each | {"signed_transaction": None} for each in shown["attempts"]]}
 
+    def has_entry(self, request, kind, text):
+        entries = self.get(f"/requests/{request}/timeline")["entries"]
+        return (kind, text) in {(each["kind"], each["detail"].get("text")) for each in entries}
+
     def objection(self, request, node):
         return next(
             each["reason"] for each in self.request(request)["objections"] if each["tss_node_id"] == node
@@ -195,6 +207,17 @@ class Truth:
         return str(active_share_set(id))
 
 
+def check_chat_messages(endpoint):
+    """Check that each event is a sentence, which names its vault and links to its request."""
+    events = list(OutboxEvent.objects.all())
+    for event, message in zip(events, chat.build_messages(endpoint, events), strict=True):
+        text = message["text"]
+        assert text.splitlines()[0].endswith("."), text
+        assert bool(re.search("(the vault|Vault:) `", text)) == bool(event.vault_id), text
+        if {"tss_request_id", "attempts"} & event.data.keys() and not event.data.get("test"):
+            assert re.search(r"(?s) requested `.*/admin/request/\d+/\|Open the request>$", text), text
+
+
 @pytest.mark.paired
 @pytest.mark.timeout(600)
 def test_every_event_type_shuffled_and_repeated_ends_with_the_state_of_the_api(
@@ -221,6 +244,7 @@ def test_every_event_type_shuffled_and_repeated_ends_with_the_state_of_the_api(
     said = dict(state_fact(each["type"], each["data"]) for each in events if not each["data"].get("test"))
     truth = Truth(pipeline.api, pipeline.coordinator.vault.pk)
     expected = {key: truth.read(key, value) for key, value in said.items()}
+    check_chat_messages(endpoint)
     secret = truth.get(f"/webhooks/endpoints/{endpoint.pk}/secret")["secret"]
     for seed in range(20):
         consumer = Consumer(secret)

@@ -124,6 +124,8 @@ POSTS: dict[str, Callable[[Tenant], PostCase]] = {
     "/nodes/{tss_node_id}/retire": _retire,
     "/vaults/{vault_id}/requests": _native_request,
     "/requests/{tss_request_id}/cancel": _on_request,
+    "/requests/{tss_request_id}/comments": lambda tenant: PostCase(_on_request(tenant).ids, {"text": "once"}),
+    "/requests/{tss_request_id}/remind": _on_request,
     "/requests/{tss_request_id}/retry": _retry,
     "/webhooks/endpoints": _endpoint,
     f"{ENDPOINT}/rotate_secret": _on_endpoint,

@@ -63,11 +63,17 @@ CALLS = {
         "POST /wallets/mpc/vaults/{vault_id}/tss_requests",
     ),
     # These need one of the two scopes above, depending on the request's type.
-    "mpc_key_group.create": ("POST /requests/{tss_request_id}/retry", "POST /vaults/{vault_id}/requests"),
+    "mpc_key_group.create": (
+        "POST /requests/{tss_request_id}/remind",
+        "POST /requests/{tss_request_id}/retry",
+        "POST /vaults/{vault_id}/requests",
+    ),
     "organisation.manage": (
         "PUT /vaults/{vault_id}/labels",
         "GET /members/{member_id}/offboarding",
         "POST /members/{member_id}/offboarding",
+        "GET /reminder_schedule",
+        "PUT /reminder_schedule",
         *(f"{method} /{path}" for method in ("GET", "PUT") for path in PROVISIONED),
         "POST /members/{member_id}/invitation",
         "POST /members/{member_id}/invitation/revoke",
@@ -122,6 +128,7 @@ CALLS = {
         "POST /nodes/{tss_node_id}/retire",
         f"POST {GROUP}/delete",
     ),
+    "request.comment": ("POST /requests/{tss_request_id}/comments",),
     "request.cancel": (
         "POST /bulk_changes/{bulk_change_id}/cancel",
         "POST /requests/{tss_request_id}/cancel",
@@ -179,6 +186,7 @@ CALLS = {
 WIDER = {
     **dict.fromkeys(("sweep.create", "payment.create", "key_request.create"), ("mpc_key_group.create",)),
     "request.cancel": ("mpc_key_group.delete",),
+    "request.comment": ("mpc_key_group.create",),
 }
 
 
@@ -222,7 +230,7 @@ def test_every_endpoint_needs_its_scope_and_no_other(tenant: Tenant) -> None:
 def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
     tenant: Tenant, role: str
 ) -> None:
-    """Whatever scopes the key has."""
+    """Whatever scopes the key has. An approver may only comment."""
     user = services.create_user(actor=ACTOR, username="ann", password="x")
     member = services.add_member(
         actor=ACTOR, organisation=tenant.organisation, user=user, role=role, name="Ann"
@@ -230,7 +238,9 @@ def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
     client = client_with_scopes(tenant, KNOWN_SCOPES, member)
     for scope, calls in CALLS.items():
         for call in calls:
-            if scope not in (PUBLIC, ANY_KEY) and not scope.endswith(".read"):
+            if (role, scope) == ("approver", "request.comment"):
+                assert send_with_unknown_ids(client, call).status == 404
+            elif scope not in (PUBLIC, ANY_KEY) and not scope.endswith(".read"):
                 assert send_with_unknown_ids(client, call).error == (403, 2025, ""), call
             else:
                 assert call.startswith("GET "), f"{call} changes something, and readers may make it"

@@ -9,7 +9,7 @@ from django.core.management.base import CommandError, CommandParser
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
-from foundation.events.models import EndpointStatus, WebhookEndpoint
+from foundation.events.models import EndpointFormat, EndpointStatus, WebhookEndpoint
 from foundation.runtime.commands import QuorateCommand
 from quorate.webhooks import representation, selectors, services, signing
 from vaults.management.command_helpers import as_command_errors, find_organisation, print_json, shell_actor
@@ -45,6 +45,9 @@ class Command(QuorateCommand):
             subparser.add_argument("--description")
             # Other users of the machine can read a command line, so the values come from a file.
             subparser.add_argument("--headers-file", help="a file with a JSON object of all its own headers")
+        create.add_argument(
+            "--format", choices=EndpointFormat.values, help="chat is for Slack and Mattermost"
+        )
         update.add_argument("--status", choices=EndpointStatus.values)
         rotate.add_argument(
             "--overlap-hours", type=int, default=24, help="how long the old secrets stay valid (default: 24)"
@@ -89,7 +92,9 @@ def _update(options: dict[str, Any]) -> dict[str, Any]:
 def _read_settings(options: dict[str, Any]) -> dict[str, Any]:
     """Return the given options as arguments of the services."""
     values = {
-        name: options[name] for name in ("url", "description", "status") if options.get(name) is not None
+        name: options[name]
+        for name in ("url", "description", "status", "format")
+        if options.get(name) is not None
     }
     if options["events"] is not None:
         values["subscribed_events"] = split_commas(options["events"])

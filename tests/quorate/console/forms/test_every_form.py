@@ -128,6 +128,7 @@ def demand_three_approvals(world):
 HOOK = {"url": "https://hooks.example/hook", "subscribed_events": ["mpc_vaults.created"]}
 of_organisation("set_up_vault", {"name": "New", "holders": "a@example.com\nb@example.com"})
 of_organisation("time_zone", {"time_zone": "Europe/Berlin"}, bobs={"time_zone": "Asia/Tokyo"})
+of_organisation("reminders", {"remind_after_hours": 2}, bobs={"remind_after_hours": 3})
 of_organisation("invite", {"name": "Cy", "username": "cy"})
 of_organisation("new_node", {"name": "Cy"}, outcome=ADDED)
 of_organisation("new_key", {"name": "payouts"}, outcome=ADDED)
@@ -348,6 +349,16 @@ case("prove_history", "unproved_vault")(lambda world, ada: Case([world.vault.pk]
 def _(world, ada):
     world.create()
     return Case([world.fail().pk])
+
+
+@case("remind")
+def _(world, ada):
+    return Case([world.coordinator.request(type="Refresh").pk])
+
+
+@case("comment")
+def _(world, ada):
+    return Case([world.coordinator.request(type="Refresh").pk], {"text": "Ticket 7"}, outcome=ADDED)
 
 
 @case("again")

@@ -22,6 +22,7 @@ ADMINISTRATORS |= {
     "new_token",
     "revoke_token",
     "time_zone",
+    "reminders",
     "api_key",
     "archive",
     "unarchive",
@@ -72,5 +73,7 @@ def test_each_form_opens_only_for_the_roles_that_may_use_it(
         assert not LEAKED_REPR.findall(unescape(strip_tags(text))), name
         assert gus.get(address).status_code == (200 if name == "home" else 404), name
         assert Browser().get(address).status_code == 302, name
-        assert ann.get(address).status_code == answers["rob"].status_code, name
+        assert ann.get(address).status_code == (200 if name == "comment" else answers["rob"].status_code), (
+            name
+        )
     assert database_snapshot() == before

@@ -14,6 +14,7 @@ from tests.quorate.console.requests.live_progress import refuse
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.services.browser import PHONE, chromium, tab
 from tests.tss.request_helpers import assign_nodes, create_member, replace_holder
+from tss.services.comments import add_comment
 from vaults.models import Member
 
 __all__ = ["pipeline"]
@@ -74,6 +75,8 @@ def test_advice_and_warnings_fit_a_desktop_and_a_phone(keyed, recovery_group, mo
     recovery = keyed.request(type="Recovery", source_group_id=str(recovery_group.id))
     refuse(a, recovery, "wrong_code", "you must decide on your node, because it has a warning")
     refuse(c, recovery, "no_rule", "no rule in policy.toml allows this Recovery request")
+    for text in ("Ticket 4711: Bob has lost his laptop.", "<b>" + "x" * 200):
+        add_comment(actor=keyed.actor, request=recovery, text=text)
     session = recently_logged_in("ann").cookies[settings.SESSION_COOKIE_NAME]
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
     connection.close()
@@ -82,6 +85,10 @@ def test_advice_and_warnings_fit_a_desktop_and_a_phone(keyed, recovery_group, mo
         for name, url, text in (
             ("failed", reverse("admin:request", args=[failed.id]), "Holder C must pin"),
             ("retry", reverse("desk:retry", args=[failed.id]), "Holder C must pin"),
+            ("comment", reverse("desk:comment", args=[failed.id]), "cannot be changed"),
+            ("cancel", reverse("desk:cancel", args=[recovery.id]), "Reason (optional)"),
+            ("reminders", reverse("desk:reminders", args=[keyed.organisation.pk]), "Hours until holders"),
+            ("webhook", reverse("desk:new_webhook", args=[keyed.organisation.pk]), "Slack or Mattermost"),
             ("list", reverse("admin:requests"), "Recovery · PendingKeyHolderConfirmation"),
             ("recovery", reverse("admin:request", args=[recovery.id]), "gets no confirmation code"),
         ):
