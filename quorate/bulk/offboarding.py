@@ -15,7 +15,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 from foundation.audit.models import AuditRow
 from quorate.accounts.services import login_methods, recovery
 from quorate.bulk import changes, key_changes, rights
-from quorate.dashboard.models import BulkChange, BulkItem, BulkType
+from quorate.dashboard.models import BulkChange, BulkItem, BulkTask, BulkType
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
 from tss.documents import parse_manifest
@@ -123,10 +123,7 @@ def offboard(*, actor: Actor, member: Member, replacements: Sequence[Mapping[str
         raise wrong_state("You cannot off-board yourself. Ask another administrator.")
     if member.user.is_active and login_methods.is_last_administrator(member):
         raise wrong_state("This member is the last administrator who can log in. Appoint another one first.")
-    own = set(member.nodes.values_list("pk", flat=True))
-    if any(x["tss_node_id"] not in own or x["new_tss_node_id"] in own for x in replacements):
-        raise invalid("replacements", "must replace the member's nodes with nodes of others")
-    key_changes.check_replacements(member.organisation, replacements)
+    _check_replacements(member, replacements)
     named = Q(node__in=[each["tss_node_id"] for each in replacements]) | Q(replacement__isnull=False)
     groups = Group.objects.filter(pk__in=select_unrequested(member).filter(named).values("group"))
     items = [
@@ -155,6 +152,26 @@ def select_unrequested(member: Member) -> QuerySet[Holder]:
     )
     places = Holder.objects.filter(~Exists(planned), node__owner=member, group__in=groups_in_use())
     return places.filter(Q(replacement=None) | ~Exists(requested))
+
+
+def _check_replacements(member: Member, replacements: Sequence[Mapping[str, str]]) -> None:
+    own = dict(member.nodes.values_list("pk", "retired_at"))
+    if any(x["tss_node_id"] not in own or x["new_tss_node_id"] in own for x in replacements):
+        raise invalid("replacements", "must replace the member's nodes with nodes of others")
+    # An earlier call may have retired a node, which then has nothing left to replace.
+    key_changes.check_replacements(
+        member.organisation, [x for x in replacements if not own[x["tss_node_id"]]]
+    )
+    unrequested = select_unrequested(member).values("pk")
+    under_way = Holder.objects.filter(node__in=own, group__in=groups_in_use()).exclude(pk__in=unrequested)
+    planned = BulkChange.objects.filter(leaver=member, items__task=BulkTask.REQUEST).distinct()
+    chosen = set(under_way.exclude(replacement=None).values_list("node", "replacement"))
+    chosen |= {
+        (x["tss_node_id"], x["new_tss_node_id"]) for each in planned for x in each.parameters["replacements"]
+    }
+    named = {each["tss_node_id"]: each["new_tss_node_id"] for each in replacements}
+    if any(named.get(old, new) != new for old, new in chosen):
+        raise wrong_state("Another replacement of the node is under way. Cancel its requests first.")
 
 
 def _withdraw_access(actor: Actor, member: Member) -> None:

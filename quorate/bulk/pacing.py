@@ -1,7 +1,7 @@
 """The limit on the ceremonies that a bulk change runs at once.
 
-Without it, hundreds of approved requests would occupy the nodes until their rounds time out, and every other
-request would wait behind them.
+Without it, a bulk change would take all the room on its nodes (`tss.ceremonies.startup`), and every other key
+request would wait behind it.
 """
 
 from typing import Any

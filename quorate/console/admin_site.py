@@ -27,7 +27,7 @@ _NAVIGATION: tuple[tuple[str, str, tuple[str, ...]], ...] = (
     ),
     ("Requests", "admin:requests", ("request/", "states/", "desk/request/", "tss/tssrequest/")),
     ("Nodes", "admin:nodes", ("desk/node/",)),
-    ("Organisation", "desk:home", ("desk/in/", "desk/person/", "desk/key/", "desk/webhook/")),
+    ("Organisation", "desk:home", ("desk/in/", "desk/bulk/", "desk/person/", "desk/key/", "desk/webhook/")),
 )
 
 

@@ -238,6 +238,7 @@ def test_a_limited_key_reaches_only_its_own_vaults(company):
     seen = client.get(path).json
     assert (seen["open"], [each["vault_id"] for each in seen["items"]]) == (1, [a])
     assert client.post(f"{path}/cancel", {}).error == (403, 2025, "")
+    assert client.post(f"{path}/retry", {}).error == (403, 2025, "")
     assert client.get(company.start("Refresh", vault_ids=[b])).status == 404
 
 

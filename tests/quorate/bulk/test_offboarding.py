@@ -111,13 +111,30 @@ def test_the_node_loses_its_vote_in_a_vault_whose_request_is_refused_and_a_later
     assert [each.vault.name for each in company.open_requests()] == ["A", "B"]
 
 
+def test_another_replacement_is_refused_until_the_first_is_cancelled(company, leaver):
+    path, first, second = path_of(leaver), replace_with_new_node(company), replace_with_new_node(company)
+    (change_id,) = company.api.post(path, first).json["bulk_change_ids"]
+    for _ in ("planned", "requested"):
+        assert company.api.post(path, second).error == (400, 2029, "")
+        company.work()
+    company.api.post(f"/bulk_changes/{change_id}/cancel", {})
+    company.work()
+    assert company.api.post(path, second).status == 201
+    company.finish()
+    assert Holder.objects.filter(node=second["replacements"][0]["new_tss_node_id"]).count() == 2
+
+
 def test_a_share_of_a_deleted_group_keeps_it_open(company):
     signing, member = company.join("S1", "S2"), create_member(company.site, "sam")
     assign_nodes(member, company.site.others[0])
     (vault_id,) = company.create_vaults("A", signing=signing)
     services.retire_group(actor=SYSTEM, group=Group.objects.get(vault=vault_id, type="SigningGroup"))
-    assert company.api.post(path_of(member), {}).json["missing"] == NOTHING | {"erasures": 1}
-    assert member.nodes.get().retired_at
+    body = {
+        "replacements": [dict(zip(("tss_node_id", "new_tss_node_id"), signing["tss_node_ids"], strict=True))]
+    }
+    for _ in range(2):
+        assert company.api.post(path_of(member), body).json["missing"] == NOTHING | {"erasures": 1}
+        assert member.nodes.get().retired_at
 
 
 def test_an_account_with_another_organisation_stays_enabled_but_sees_no_vault(company):
