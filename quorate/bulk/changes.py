@@ -86,6 +86,12 @@ def retry(*, actor: Actor, change: BulkChange) -> None:
     actor.record_audit_event("bulk_change.retried", f"bulk_change:{change.pk}", {}, change.organisation_id)
 
 
+def drop_all_planned() -> None:
+    """Drop every planned request after a restore, because the lost part of the database may have had it."""
+    problem = "The database was restored. Check that this was not done already, before you retry."
+    BulkItem.objects.filter(task=BulkTask.REQUEST).update(task="", problem=problem)
+
+
 def _take_over(actor: Actor, change: BulkChange) -> None:
     """Let the worker act for this actor from now on. The update waits for the worker's current item."""
     for right in limits.list_limited(actor):

@@ -26,7 +26,7 @@ from vaults import limits, services
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import ApiKey, Group, Holder, Member, Node, ReadToken, Role
-from vaults.scopes import MANAGE_SCOPE
+from vaults.scopes import KNOWN_SCOPES, MANAGE_SCOPE, role_allows
 from vaults.selectors import groups_in_use
 
 NOT_STARTED, OPEN, FINISHED = STATES = ("NotStarted", "Open", "Finished")
@@ -116,7 +116,10 @@ def offboard(*, actor: Actor, member: Member, replacements: Sequence[Mapping[str
 
     A repeated call does only what is left.
     """
-    rights.check_scopes(actor, MANAGE_SCOPE)
+    # Nobody removes a member who has rights that they lack themselves.
+    rights.check_scopes(
+        actor, MANAGE_SCOPE, *(each for each in KNOWN_SCOPES if role_allows(member.role, each))
+    )
     limits.check_unlimited(actor)
     changes.lock_organisation(member.organisation_id)
     if actor.member == member:

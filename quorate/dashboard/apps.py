@@ -15,6 +15,7 @@ class DashboardConfig(AppConfig):
 
         kinds.APPLY["key_plan"] = key_plans.cancel_again
         kinds.APPLY["bulk_change"] = changes.cancel_again
+        kinds.END.append(changes.drop_all_planned)
         start_pause_read.connect(pacing.find_pause)
 
 

@@ -34,6 +34,9 @@ def ensure_api_key(
     """Register the public key, or return the API key that has it. Raises ServiceError."""
     networks = api_keys.parse_networks(valid_ips)
     grants.check_scopes(own, scopes, "scopes")
+    if member and member != own.member:
+        # Vault policies allow requests by the role of a key's owner.
+        grants.check_role(own, member.role)
     grants.check_expiry(own, expires_at, "expires_timestamp")
     grants.check_addresses(own, networks)
     wanted: dict[str, Any] = {

@@ -36,6 +36,7 @@ def ensure_member(
     invitation_code: str | None,
     vault_ids: Sequence[str] | None,
     vault_labels: Sequence[str] | None,
+    all_vaults: bool | None,
 ) -> Member:
     """Create and invite the member, or update the existing one. None leaves a value as it is."""
     actor, name = Actor.of_api_key(own), validate_name(name, field="name", max_length=100)
@@ -60,7 +61,14 @@ def ensure_member(
             role=role,
         )
         _invite(actor, member, may_add_node=bool(may_add_node), code=invitation_code or "")
+    was_limited = member.is_limited
+    if all_vaults:
+        vault_ids, vault_labels = vault_ids or (), vault_labels or ()
     _update(actor, member, role, enabled, vault_ids, vault_labels)
+    # A script that removes a member's last vault must not thereby grant all vaults.
+    if all_vaults == member.is_limited or (was_limited and not member.is_limited and not all_vaults):
+        problem = "must be true exactly if you lift the limit; to allow no vault, give the label none"
+        raise invalid("all_vaults", problem)
     return rows.get(pk=member.pk)
 
 

@@ -53,6 +53,7 @@ _MEMBER = Component(
             "email": TEXT,
             "enabled": BOOLEAN,
             "may_add_node": BOOLEAN,
+            "all_vaults": BOOLEAN,
             "invitation_code": _secret(members.CODE_PATTERN),
             **LIMIT_FIELDS,
         },

@@ -12,31 +12,20 @@ from quorate.cobo import callbacks
 from quorate.cobo.models import Callback
 from quorate.emails import alert_emails
 from quorate.rpc import rpc_keys
-from tests.config.views.test_event_stream import open_event_stream
-from tests.config.web_server import in_thread
+from tests.config.web_server import in_thread, open_stream
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SimulatedCoordinator
-from tests.vaults.client import Client
+from tests.vaults.api.callers import make_client, make_key
 from tests.vaults.conftest import ACTOR
 from tss.models import Freeze
 from vaults import limits, services
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Vault
-from vaults.scopes import ALL_SCOPES, CANCEL_SCOPE, KEY_CHANGE_SCOPE, MANAGE_SCOPE, PAY_SCOPE
+from vaults.scopes import CANCEL_SCOPE, KEY_CHANGE_SCOPE, MANAGE_SCOPE, PAY_SCOPE
 
 pytestmark = [pytest.mark.security, pytest.mark.embedded]
 RENAMED = "mpc_vaults.updated"
-
-
-def make_key(site, scopes=ALL_SCOPES, **fields):
-    return services.generate_api_key(
-        actor=ACTOR, organisation=site.organisation, name="key", scopes=scopes, **fields
-    )
-
-
-def make_client(site, scopes=ALL_SCOPES, **fields):
-    return Client(make_key(site, scopes, **fields).secret)
 
 
 def label(vault_id, *labels):
@@ -157,7 +146,7 @@ def test_a_stream_has_only_the_events_of_the_keys_vaults(tenant):
     client = make_client(tenant, vault_ids=[own])
 
     async def run():
-        async with open_event_stream(client) as stream:
+        async with open_stream(client.sign("GET", "/events/stream"), {}) as stream:
             assert await stream.block() == "retry: 5000"
             for each in (other, own):
                 await in_thread(lambda each=each: rename(tenant, each))

@@ -7,8 +7,8 @@ from django.urls import get_resolver
 
 from foundation.events.models import WebhookEndpoint
 from quorate.search.index import index_next_requests
+from tests.quorate.console.busy import make_busy
 from tests.quorate.console.conftest import recently_logged_in
-from tests.quorate.console.display.test_no_internals import make_busy
 from tests.quorate.console.forms.form_urls import ids_of_objects
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM

@@ -54,6 +54,16 @@ def find_value(kind: str, subject: object) -> str:
     return row.entry.rpartition(" ")[2] if row else ""
 
 
+def retire_secret(identifier: str) -> None:
+    """Note that a credential has ended for good, by a value that it would have again in a new row."""
+    note("retired_secret", kinds.fingerprint(identifier))
+
+
+def is_retired(identifier: str) -> bool:
+    """Return whether the credential has ended, even if a restore has lost its row."""
+    return bool(find_value("retired_secret", kinds.fingerprint(identifier)))
+
+
 def mark_gap() -> None:
     """Note that the record may lack withdrawals from before this moment."""
     note(MARKER.strip(), uuid4())

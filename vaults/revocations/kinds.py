@@ -17,7 +17,7 @@ NOTHING, GRANTED = "-", "granted"
 APPLY: dict[str, Callable[[str, str], Model | None]] = {}
 # A function selects the current access of one kind, for the operator's review.
 LIST: dict[str, Callable[[], QuerySet[Any, Any]]] = {}
-# A function ends access that nobody can review, such as sessions, when the gate closes.
+# A function ends what nobody can review, such as sessions, when the gate closes.
 END: list[Callable[[], object]] = []
 # Each role may do everything that the roles before it may.
 _ROLES: list[str] = [Role.AUDITOR, Role.APPROVER, Role.OPERATOR, Role.ADMIN]

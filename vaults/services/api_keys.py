@@ -94,6 +94,8 @@ def register_api_key(
         raise invalid(
             "scopes", f"contains unknown scopes: {', '.join(unknown)}; choose from {', '.join(KNOWN_SCOPES)}"
         )
+    if changes.is_retired(key):
+        raise duplicate("public_key", "is already registered, and has been revoked for good")
     if member is not None and member.organisation_id != organisation.pk:
         raise invalid("member", "is not a member of the organisation")
     if expires_at is not None and expires_at <= timezone.now():
@@ -128,6 +130,7 @@ def revoke_api_key(*, actor: Actor, api_key: ApiKey) -> ApiKey:
         if revoked != 1:
             raise wrong_state("The API key has already been revoked.")
         changes.note("api_key", api_key.pk)
+        changes.retire_secret(api_key.public_key)
         _record_audit_event(actor, "api_key.revoked", api_key, {"public_key": api_key.public_key})
     api_key.revoked_at = api_key.updated_at = now
     return api_key

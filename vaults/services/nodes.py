@@ -49,6 +49,8 @@ def create_enrolment_code(
         )
     if owner is not None and owner.organisation_id != (organisation.pk if organisation else None):
         raise invalid("owner", "is not a member of the organisation")
+    if code and changes.find_value("enrolment_code", hash_code(code)[:12]):
+        raise wrong_state("This code has been used or withdrawn. Generate a new one.", "code")
     code = code or secrets.token_hex(20)
     with transaction.atomic():
         if replace_unused and owner is not None:

@@ -49,6 +49,8 @@ def create_read_token(
     if not member.user.is_active:
         raise invalid("member", "is disabled")
     secret = secret or f"quorate_read_{secrets.token_hex(32)}"
+    if changes.is_retired(hash_secret(secret)):
+        raise wrong_state("This token has been revoked for good. Generate a new one.", "token")
     now = timezone.now()
     token = ReadToken(
         member=member,
@@ -73,6 +75,7 @@ def revoke_read_token(*, actor: Actor, token: ReadToken) -> None:
         if not ReadToken.objects.filter(pk=token.pk, revoked_at=None).update(revoked_at=timezone.now()):
             raise wrong_state("The token has already been revoked.")
         changes.note("read_token", token.pk)
+        changes.retire_secret(token.secret_hash)
         actor.record_audit_event(
             "read_token.revoked", f"read_token:{token.pk}", {"name": token.name}, token.member.organisation_id
         )

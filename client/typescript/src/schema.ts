@@ -3425,6 +3425,7 @@ export type WantedMember = {
   email?: string | null;
   enabled?: boolean | null;
   may_add_node?: boolean | null;
+  all_vaults?: boolean | null;
   invitation_code?: string | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;

@@ -52,9 +52,11 @@ def remove_credentials(*, actor: Actor, user: User) -> None:
 
 def issue_code(user: User, lifetime: timedelta, code: str = "") -> tuple[RecoveryCode, str]:
     """Replace the user's unused codes in the caller's transaction, and return the new row and code."""
+    if code:
+        if changes.is_retired(_hash(code)):
+            raise duplicate("invitation_code", "has been used before; generate a new one")
+        changes.retire_secret(_hash(code))
     code, now = code or secrets.token_urlsafe(24), timezone.now()
-    if RecoveryCode.objects.filter(code_hash=_hash(code)).exists():
-        raise duplicate("invitation_code", "has been used before; generate a new one")
     invalidate_codes(user)
     return RecoveryCode.objects.create(user=user, code_hash=_hash(code), expires_at=now + lifetime), code
 

@@ -81,7 +81,8 @@ class OffboardingView(ApiView):
         "Withdraw a member's access, and request the replacement of their nodes",
         _TAG,
         body=NEW_OFFBOARDING,
-        description=f"It also needs `{KEY_CHANGE_SCOPE}`. A repeated call does only what is left.",
+        description=f"It also needs `{KEY_CHANGE_SCOPE}` and the scopes of the member's role. A repeated"
+        " call does only what is left.",
         unlimited=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Offboarding:

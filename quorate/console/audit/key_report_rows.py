@@ -19,6 +19,7 @@ from quorate.console.forms.date_range import in_period
 from tss.documents import parse_intent, parse_manifest
 from tss.models import (
     Approval,
+    Ceremony,
     HistoryEntry,
     Participant,
     RequestType,
@@ -74,7 +75,8 @@ class KeyReport:
             "owner"
         )
         self._names = {
-            each.pk: f"{each.name} (owner: {each.owner.name})" if each.owner else each.name for each in nodes
+            each.pk: f"{each.name} (owner today: {each.owner.name})" if each.owner else each.name
+            for each in nodes
         }
 
     @property
@@ -129,22 +131,20 @@ class KeyReport:
 
     def _list_whole_keys(self) -> Iterator[Row]:
         """Yield every export and import up to the period's end, because nobody can take such a key back."""
-        rows = self._requests.filter(type__in=(RequestType.EXPORT, RequestType.IMPORT), state=State.SUCCEEDED)
-        for request in read_by_id(
-            rows.filter(in_period("updated_at", self._before_end)).select_related("vault")
-        ):
+        # Holders may release their shares from the start of an Export, even if it fails later.
+        started = Exists(Ceremony.objects.filter(request=OuterRef("pk")))
+        rows = self._requests.filter(
+            Q(state=State.SUCCEEDED) | Q(started, type=RequestType.EXPORT),
+            in_period("updated_at", self._before_end),
+            type__in=(RequestType.EXPORT, RequestType.IMPORT),
+        )
+        for request in read_by_id(rows.select_related("vault")):
             intent = parse_intent(request.intent)
             party: Any = intent.export or intent.importer
-            what = "Received the exported private key." if intent.export else "Imported the private key."
-            yield Row(
-                request.updated_at,
-                None,
-                request.vault.name,
-                self._name(party.node_id),
-                what,
-                SIGNED,
-                request.pk,
-            )
+            verb = "Received" if request.state == State.SUCCEEDED else "May have received"
+            what = f"{verb} the exported private key." if intent.export else "Imported the private key."
+            who = self._name(party.node_id)
+            yield Row(request.updated_at, None, request.vault.name, who, what, SIGNED, request.pk)
 
     def _list_requests(self) -> Iterator[Row]:
         has_proof = Exists(HistoryEntry.objects.filter(digest=OuterRef("digest"))) | Exists(

@@ -13,6 +13,7 @@ from quorate.bulk import new_vaults, pacing, progress, worker
 from quorate.bulk.api import representation
 from quorate.bulk.planning import start_change
 from quorate.dashboard.models import BulkChange, BulkItem, Letter
+from quorate.restore.access import close_gate
 from tests.due_jobs import list_due
 from tests.quorate.console.browsing import words
 from tests.tss.request_helpers import create_member, intent
@@ -323,3 +324,11 @@ def test_the_call_and_the_pages_make_as_many_queries_for_many_vaults_as_for_few(
 
     count("Z")
     assert count("AB") == count("CDEFGH")
+
+
+def test_a_restore_drops_the_planned_requests_until_somebody_retries(company):
+    path = company.start("CreateVaults", names=["A"], main=company.main)
+    close_gate()
+    company.work()
+    assert not company.open_requests()
+    assert "was restored" in BulkItem.objects.get(change=path.rpartition("/")[2]).problem

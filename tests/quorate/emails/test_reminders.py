@@ -19,7 +19,7 @@ from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
-from tests.vaults.client import Client
+from tests.vaults.api.callers import make_client
 from tss.models import Reminder, TssRequest
 from tss.services import cancel_request, reminders
 from vaults import services as vaults
@@ -56,12 +56,6 @@ def let_pass(**time):
 def list_events():
     rows = OutboxEvent.objects.filter(type__startswith="quorate.reminder.").order_by("sequence")
     return [each.type.rpartition(".")[2] for each in rows]
-
-
-def make_client(coordinator, scopes, **limit):
-    organisation = coordinator.organisation
-    key = vaults.generate_api_key(actor=SYSTEM, organisation=organisation, name="k", scopes=scopes, **limit)
-    return Client(key.secret)
 
 
 def schedule(coordinator, *hours):

@@ -3,6 +3,7 @@
 import time
 
 import pytest
+from django.conf import settings
 from django.contrib.auth.models import User
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
@@ -13,13 +14,12 @@ from foundation.audit.sequencer import current_rows
 from quorate.accounts.models import Invitation, Passkey, RecoveryCode
 from quorate.accounts.services import recovery
 from tests.quorate.console.conftest import smtp
-from tests.quorate.console.organisation.test_members import CREDENTIAL
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
+from tests.vaults.api.callers import make_client, make_key
 from tests.vaults.api.tokens import send_bearer
 from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, other_tenant, tenant
-from tests.vaults.test_limits import make_client, make_key
 from vaults import services
 from vaults.models import ApiKey, EnrolmentCode, Member, Node, ReadToken, SignedRequest
 from vaults.scopes import ALL_SCOPES, KNOWN_SCOPES, MANAGE_SCOPE, READ_SCOPES
@@ -129,9 +129,11 @@ def test_a_key_grants_nothing_that_it_does_not_have(tenant):
     weak = make_client(tenant, [MANAGE_SCOPE, "mpc_vault.read"])
     assert weak.put("/api_keys", KEY | {"scopes": ["payment.create"]}).error == (403, 2025, "scopes")
     assert weak.put("/tokens", token).error == (403, 2025, "token")
-    reader = make_client(tenant, [MANAGE_SCOPE, "audit.read", *READ_SCOPES])
+    reader = make_client(tenant, [MANAGE_SCOPE, "audit.read", "request.comment", *READ_SCOPES])
     assert reader.put("/members", ANN | {"role": "operator"}).error == (403, 2025, "role")
     assert reader.put("/members", {"username": "ada", "name": "ada", "role": "auditor"}).error[1] == 2025
+    assert reader.put("/api_keys", KEY | {"member_id": str(admin.pk)}).error == (403, 2025, "role")
+    assert reader.post(f"/members/{admin.pk}/offboarding", {}).status == 403
     assert reader.put("/members", ANN).status == 200
 
     key = make_key(tenant, KNOWN_SCOPES, valid_ips=["127.0.0.0/24"])
@@ -146,6 +148,32 @@ def test_a_key_grants_nothing_that_it_does_not_have(tenant):
     assert not ReadToken.objects.exists()
 
 
+def test_removing_a_members_last_vault_does_not_grant_all_vaults(tenant):
+    assert tenant.client.put("/members", ANN | {"vault_ids": [tenant.vault()]}).status == 200
+    for limit in ({"vault_ids": []}, {"vault_labels": ["europe"], "all_vaults": True}):
+        assert tenant.client.put("/members", ANN | limit).error == (400, 2006, "all_vaults")
+    assert Member.objects.get().is_limited
+    assert tenant.client.put("/members", ANN | {"all_vaults": True}).json["vault_ids"] == []
+
+
+def test_after_a_restore_a_script_brings_back_nothing_that_had_ended(tenant):
+    member, _, key, token, _ = provision(tenant.client, tenant.vault())
+    tenant.client.post(f"/tokens/{token['token_id']}/revoke", {})
+    tenant.client.post(f"/api_keys/{key['api_key_id']}/revoke", {})
+    tenant.client.post(f"/members/{member['member_id']}/invitation/revoke", {})
+    # A restore loses these rows, and gets the record of withdrawn access back from Redis.
+    for rows in (ReadToken.objects, EnrolmentCode.objects, RecoveryCode.objects):
+        rows.all().delete()
+    ApiKey.objects.filter(public_key=PUBLIC_KEY).delete()
+    for path, body, field in (
+        ("/api_keys", KEY, "public_key"),
+        ("/tokens", {"token": TOKEN, "name": "wall", "member_id": member["member_id"]}, "token"),
+        ("/enrolment_codes", {"code": CODE, "name": "laptop"}, "code"),
+        ("/members", ANN | {"username": "ann2"}, "invitation_code"),
+    ):
+        assert tenant.client.put(path, body).error[2] == field
+
+
 def test_neither_a_default_key_nor_a_limited_key_provisions(tenant):
     limited = make_client(tenant, KNOWN_SCOPES, vault_ids=[tenant.vault()])
     for client in (make_client(tenant, ALL_SCOPES), limited):
@@ -158,7 +186,9 @@ def test_neither_a_default_key_nor_a_limited_key_provisions(tenant):
 def test_the_last_administrator_who_can_log_in_stays_one(tenant, change):
     for number, name in enumerate(("ada", "bob")):
         user = create_member(tenant, name, "admin").user
-        Passkey.objects.create(user=user, credential_id=f"0{number}", credential=CREDENTIAL)
+        Passkey.objects.create(
+            user=user, credential_id=f"0{number}", credential={"rp_id": settings.WEBAUTHN_RP_ID}
+        )
     ada, bob = ({"username": each, "name": each, "role": "admin"} | change for each in ("ada", "bob"))
     assert tenant.client.put("/members", ada).json.items() >= change.items()
     assert "last administrator" in tenant.client.put("/members", bob).json["error_message"]

@@ -9,9 +9,9 @@ from django.urls import reverse
 from foundation.events.models import OutboxEvent
 from tests.quorate.console.browsing import post_form
 from tests.quorate.console.conftest import recently_logged_in
-from tests.quorate.emails.test_reminders import make_client
 from tests.tss.node_api_client import sync
 from tests.tss.request_helpers import create_member
+from tests.vaults.api.callers import make_client
 from tss.models import MAX_COMMENT, Comment, TssRequest
 from tss.services import comments
 from vaults.api.read_tokens import filter_response
@@ -41,7 +41,7 @@ def test_a_comment_leaves_the_request_alone_and_is_no_event_of_the_request(coord
     before, events = TssRequest.objects.values().get(), OutboxEvent.objects.count()
     assert client.post(f"/requests/{request.pk}/comments", {"text": " Cafe\u0301 "}).json["text"] == "Café"
     assert TssRequest.objects.values().get() == before
-    assert list_texts(client, request) == [("commented", "k", "Café")]
+    assert list_texts(client, request) == [("commented", "key", "Café")]
     (event,) = OutboxEvent.objects.order_by("sequence")[events:]
     assert (event.type, event.vault_id, event.data["text"]) == (
         "quorate.comment.created",
@@ -57,7 +57,7 @@ def test_a_reason_is_in_the_timeline_and_reaches_no_node(coordinator, client, pr
     client.post(f"/requests/{request.pk}/comments", {"text": "zebra"})
     seen, path = [sync(coordinator.signers[0])], f"{prefix.format(request.vault_id)}/{request.pk}/cancel"
     assert client.post(path, {"reason": "\x07"}).error == (400, 2006, "reason")
-    assert client.post(path, {"reason": TEXT}).json["state_reason"] == "cancelled by the API key “k”"
+    assert client.post(path, {"reason": TEXT}).json["state_reason"] == "cancelled by the API key “key”"
     assert list_texts(client, request)[1:] == [("reason_given", "k", TEXT)]
     seen.append(sync(coordinator.signers[0]))
     assert request.pk in str(seen)

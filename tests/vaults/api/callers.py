@@ -12,7 +12,7 @@ from tests.vaults.client import ApiReply, Client, SignedApiRequest
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
 from vaults.models import ApiKey, Member
-from vaults.scopes import READ_SCOPES
+from vaults.scopes import ALL_SCOPES, READ_SCOPES
 
 HOUR_US = 3_600_000_000
 VALID_PUBLIC_KEY = "03a107bff3ce10be1d70dd18e74bc09967e4d6309ba50d5f1ddc8664125531b8"
@@ -49,3 +49,13 @@ def client_with_scopes(tenant: Tenant, scopes: tuple[str, ...], member: Member |
 def register(tenant: Tenant, **changes: object) -> ApiKey:
     arguments = {"name": "key", "public_key": VALID_PUBLIC_KEY, "scopes": READ_SCOPES} | changes
     return services.register_api_key(actor=ACTOR, organisation=tenant.organisation, **arguments)  # type: ignore[arg-type]
+
+
+def make_key(site, scopes=ALL_SCOPES, **fields):
+    return services.generate_api_key(
+        actor=ACTOR, organisation=site.organisation, name="key", scopes=scopes, **fields
+    )
+
+
+def make_client(site, scopes=ALL_SCOPES, **fields):
+    return Client(make_key(site, scopes, **fields).secret)

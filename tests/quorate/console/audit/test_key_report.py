@@ -13,9 +13,10 @@ from quorate.console.audit import key_report_rows
 from quorate.console.audit.audit_sentences import SENTENCES
 from quorate.console.audit.key_report_rows import RECORDED, SIGNED
 from tests.quorate.console.browsing import words
+from tests.quorate.console.busy import make_busy
 from tests.quorate.console.conftest import recently_logged_in
-from tests.quorate.console.display.test_no_internals import make_busy
-from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.key_transfers import export_params
+from tests.tss.request_helpers import assign_nodes, create_member, overwrite_policy
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import SetStatement, ShareSet, TssRequest
 from tss.services import cancel_request
@@ -64,7 +65,7 @@ def test_a_share_counts_from_its_certificate_until_its_erasure(site):
     later = select(read_file(site, since="2022-01-01"), HELD, "what")
     assert sum("has not been erased" in what for (what,) in later) == 2
     held = select(read_file(site), HELD, "who", "until (UTC)", "evidence")
-    assert ("Holder A (owner: =ann)", "2021-06-02 00:00:00", SIGNED) in held
+    assert ("Holder A (owner today: =ann)", "2021-06-02 00:00:00", SIGNED) in held
 
 
 def test_each_fact_says_who_vouches_for_it(site):
@@ -110,3 +111,11 @@ def test_the_queries_do_not_grow_with_the_vaults(site):
 
 def test_the_report_asks_only_for_audit_events_that_exist():
     assert {*key_report_rows._VAULT_ACTS.split(), *key_report_rows._ACCESS_ACTS.split()} <= SENTENCES.keys()
+
+
+def test_an_export_that_has_started_counts_even_if_it_fails(site):
+    overwrite_policy(site, creators={"Export": ["robot"]}, export_approvals=3)
+    site.started(**export_params(site))
+    assert select(read_file(site), "Who had a whole private key", "what") == [
+        ("May have received the exported private key.",)
+    ]

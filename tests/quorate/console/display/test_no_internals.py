@@ -7,16 +7,12 @@ from itertools import product
 import pytest
 from django.urls import get_resolver, reverse
 
-from tests.quorate.console.browsing import submit_form
+from tests.quorate.console.busy import make_busy
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.console.forms.form_urls import ids_of_objects
-from tests.quorate.console.live_server import create_requests
-from tests.tss.request_helpers import assign_nodes, create_member
-from tests.tss.simulation import SimulatedCoordinator, drive_ceremony
 from tests.vaults.api.endpoints import patterns
-from tss.models import RequestEvent, State, TssRequest
-from tss.services import cancel_request
-from vaults.models import ApiKey, Group, Member, Vault
+from tss.models import TssRequest
+from vaults.models import Group, Vault
 
 INTERNALS = {
     "label": r"\b(?:member|api_key|rpc_key|read_token|user|node|system|vault|group|tss_request):[\w-]+",
@@ -45,28 +41,6 @@ def find_internals(html):
         for kind, pattern in INTERNALS.items()
         for match in re.finditer(pattern, text)
     }
-
-
-def make_busy():
-    """Return a coordinator with requests of every type, of which some were cancelled, rejected or failed."""
-    coordinator = SimulatedCoordinator.with_key()
-    ApiKey.objects.update(name="payouts")
-    failed = coordinator.started(type="Refresh")
-    coordinator.participants(failed)[0].abort(failed, 0, code="storage_error", message="the share is old")
-    drive_ceremony(failed)
-    made = create_requests(coordinator)
-    by_key, by_member, stored_earlier = made["RoleChange"], made["Import"], made["Reshare"]
-    assign_nodes(create_member(coordinator, "ann", "admin"), coordinator.signers[0])
-    cancel_request(actor=coordinator.actor, request=by_key)
-    for request in (by_member, stored_earlier, made["KeyGenFromKeyGroup"]):
-        assert submit_form(recently_logged_in("ann"), "cancel", request.pk).status_code == 302
-    reason = f"cancelled by member:{Member.objects.get(name='ann').pk}"  # Release 0.7.0 stored this.
-    TssRequest.objects.filter(pk=stored_earlier.pk).update(state_reason=reason)
-    RequestEvent.objects.filter(request=stored_earlier, state=State.CANCELLED).update(
-        detail={"reason": reason}
-    )
-    assert {*TssRequest.objects.values_list("state", flat=True)} >= {"Cancelled", "Rejected", "Failed"}
-    return coordinator, made["PolicyChange"]
 
 
 def list_addresses(ids):
