@@ -11,7 +11,7 @@ from foundation.runtime.distinct_values import distinct_values
 from quorate.console.forms.date_range import in_period
 from quorate.console.payments.payment_history import interpret_status, match_deposit_state
 from quorate.console.permissions import Viewer
-from quorate.deposits.models import BaseDeposit, Deposit
+from quorate.deposits.models import BaseDeposit
 from quorate.networks.descriptions import Search
 from quorate.networks.reader import list_readers
 from quorate.search.query import parse_identifier, split_words
@@ -30,8 +30,8 @@ def search_deposits(viewer: Viewer, filters: forms.Form) -> list[BaseDeposit]:
 
 def _find(viewer: Viewer, values: Mapping[str, Any]) -> Iterator[BaseDeposit]:
     vault, text = values.get("vault"), values["text"]
-    visible = viewer.match_visible(Deposit, "vault__organisation")
     for reader in list_readers():
+        visible = viewer.match_visible(reader.deposit_model, "vault__organisation")
         everyone = distinct_values(reader.deposits, "organisation_id")
         search = Search(
             vault=vault,

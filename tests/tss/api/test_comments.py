@@ -58,7 +58,7 @@ def test_a_reason_is_in_the_timeline_and_reaches_no_node(coordinator, client, pr
     seen, path = [sync(coordinator.signers[0])], f"{prefix.format(request.vault_id)}/{request.pk}/cancel"
     assert client.post(path, {"reason": "\x07"}).error == (400, 2006, "reason")
     assert client.post(path, {"reason": TEXT}).json["state_reason"] == "cancelled by the API key “key”"
-    assert list_texts(client, request)[1:] == [("reason_given", "k", TEXT)]
+    assert list_texts(client, request)[1:] == [("reason_given", "key", TEXT)]
     seen.append(sync(coordinator.signers[0]))
     assert request.pk in str(seen)
     assert "zebra" not in str(seen)
