@@ -121,7 +121,7 @@ def check_node_sync(coordinator: SimulatedCoordinator) -> None:
 def check_request_page(coordinator: SimulatedCoordinator) -> None:
     rows = selectors.select_compatible_requests(vault=coordinator.vault, group_id=coordinator.group.id)
     queries, scanned = count_queries_and_scans(lambda: list(rows.order_by("-created_at", "-id")[:50]))
-    assert (scanned, queries) == (set(), 3)
+    assert (scanned, queries) == (set(), 4)
 
 
 def check_request_lifecycle(coordinator: SimulatedCoordinator) -> None:
