@@ -14,6 +14,8 @@ def make_busy():
     """Return a coordinator with requests of every type, of which some were cancelled, rejected or failed."""
     coordinator = SimulatedCoordinator.with_key()
     ApiKey.objects.update(name="payouts")
+    TssRequest.objects.update(requester_name="payouts")
+    coordinator.actor.api_key.refresh_from_db()
     failed = coordinator.started(type="Refresh")
     coordinator.participants(failed)[0].abort(failed, 0, code="storage_error", message="the share is old")
     drive_ceremony(failed)
