@@ -35,6 +35,8 @@ COMPUTED = {
     ("tss/ceremonies/share_statements.py", "f'share_set.{statement.state}'"): {
         f"share_set.{state}" for state in share_set_statement.STATES
     },
+    ("tss/services/comments.py", "act"): {"tss_request.commented", "tss_request.reason_given"},
+    ("tss/services/reminders.py", "f'tss_request.{kind}'"): {"tss_request.reminded", "tss_request.escalated"},
     ("tss/restore/confirmations.py", "_UPLOADED_EVENT"): {"shown_as_past"},
     ("quorate/evm/transfers/tracking/outcomes.py", "kind"): {"mined", "failed"},
 }
