@@ -78,7 +78,7 @@ def queue_due_emails() -> int:
 
 @transaction.atomic
 def _queue_reminders() -> int:
-    """Queue the e-mails of new reminders. A letter replaces the sent letter of the previous reminder."""
+    """Queue the e-mails of new reminders. Each replaces the sent e-mail of the previous reminder."""
     new = Reminder.objects.filter(has_emails=False, request__in=select_awaiting())
     reminders = list(new.select_for_update(of=("self",)).order_by("pk")[:_BATCH])
     if not reminders:
@@ -86,7 +86,7 @@ def _queue_reminders() -> int:
     Reminder.objects.filter(pk__in=[each.pk for each in reminders]).update(has_emails=True)
     reminded = {each.request_id for each in reminders if each.kind == ReminderKind.HOLDERS}
     overdue = {each.request_id for each in reminders if each.kind == ReminderKind.ADMINISTRATORS}
-    # Until then, a sent letter may be the same reminder from a worker of 0.7.0.
+    # Until then, a sent e-mail may be the same reminder from a worker of 0.7.0.
     if upgrades.is_finished("0.8.0"):
         Letter.objects.filter(request__in=reminded, kind=LetterKind.REMINDER, sent_at__isnull=False).delete()
     holders = _list_owners(_select_reachable().filter(request__in=reminded))
@@ -128,8 +128,8 @@ def _select_reachable() -> QuerySet[Voter]:
 
 
 def _select_unnotified() -> QuerySet[Voter]:
-    letters = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"))
-    return _select_reachable().exclude(Exists(letters.filter(kind=LetterKind.WAITING)))
+    queued = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"))
+    return _select_reachable().exclude(Exists(queued.filter(kind=LetterKind.WAITING)))
 
 
 def _list_owners(voters: QuerySet[Voter]) -> set[tuple[str, UUID]]:
@@ -151,15 +151,15 @@ def _send(lease: Lease[Any]) -> timedelta | None:
     """
     email, leased_row = lease.row, lease.fenced_row()
     is_listing = isinstance(email, Letter) and email.kind in waiting_requests.KINDS
-    letters = waiting_requests.list_covered(email) if is_listing else []
-    needed = _list_needed(letters) if letters else set()
-    others = Letter.objects.filter(pk__in=[each.pk for each in letters[1:]], sent_at=None)
+    queued = waiting_requests.list_covered(email) if is_listing else []
+    needed = _list_needed(queued) if queued else set()
+    others = Letter.objects.filter(pk__in=[each.pk for each in queued[1:]], sent_at=None)
     # If a deleted notification is needed again, the sweep queues a new one.
     others.exclude(request__in=needed).delete()
-    if letters and email.request_id not in needed:
+    if queued and email.request_id not in needed:
         leased_row.delete()
         return None
-    if letters and (pause := waiting_requests.find_pause([x for x in letters if x.request_id in needed])):
+    if queued and (pause := waiting_requests.find_pause([x for x in queued if x.request_id in needed])):
         # The pause is no attempt, which would lengthen the delay after an error.
         leased_row.update(attempts=email.attempts - 1)
         return pause
@@ -191,9 +191,9 @@ FREEZE_JOB = email_job("freeze_emails", FreezeLetter.objects.filter(sent_at=None
 DELETION_JOB = email_job("deletion_emails", DeletionLetter.objects.filter(sent_at=None), _send)
 
 
-def _list_needed(letters: list[Letter]) -> set[str]:
-    """Return the ids of the letters' requests about which their recipient still needs an e-mail."""
-    first, requests = letters[0], select_awaiting().filter(pk__in=[each.request_id for each in letters])
+def _list_needed(queued: list[Letter]) -> set[str]:
+    """Return the ids of the queued requests about which the recipient still needs an e-mail."""
+    first, requests = queued[0], select_awaiting().filter(pk__in=[each.request_id for each in queued])
     if first.kind == LetterKind.OVERDUE:
         pairs = waiting_requests.list_administrators(requests)
     else:

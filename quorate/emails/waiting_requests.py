@@ -1,6 +1,6 @@
 """The rules by which one e-mail covers all the requests that wait for a member, and the text of that e-mail.
 
-Each request has its own `Letter`. Workers take only a member's oldest unsent letter of a kind, and the others
+Each request has its own `Letter`. Workers take only a member's oldest unsent row of a kind, and the others
 count as sent with it.
 """
 
@@ -26,7 +26,7 @@ from vaults.models import Member, Role
 KINDS = (LetterKind.WAITING, LetterKind.REMINDER, LetterKind.OVERDUE)
 # A member gets at most one reminder in this time, however many requests somebody reminds them of.
 QUIET_TIME = timedelta(minutes=15)
-# This many letters are a burst. Its e-mail waits until no further letter arrives, but not for ever.
+# This many rows are a burst. Its e-mail waits until no further row arrives, but not for ever.
 _BURST, _BURST_GAP, _MAX_BURST = 5, timedelta(seconds=30), timedelta(minutes=10)
 _MAX_LISTED = 20
 
@@ -38,24 +38,24 @@ def _select_unsent() -> QuerySet[Letter]:
 
 
 def select_sendable() -> QuerySet[Letter]:
-    """Select the unsent letters, without those that an older letter covers."""
+    """Select the unsent rows, without those that an older row covers."""
     older = _select_unsent().filter(member=OuterRef("member"), kind=OuterRef("kind"), pk__lt=OuterRef("pk"))
     covered = _select_unsent().filter(Exists(older), pk=OuterRef("pk"))
     return Letter.objects.filter(~Exists(covered), sent_at=None)
 
 
 def list_covered(email: Letter) -> list[Letter]:
-    """Return the letters for which this e-mail stands, including itself."""
-    letters = list(_select_unsent().filter(member=email.member_id, kind=email.kind, pk__gte=email.pk))
-    return sorted(letters, key=lambda each: each.pk) if email in letters else [email]
+    """Return the rows for which this e-mail stands, including itself."""
+    queued = list(_select_unsent().filter(member=email.member_id, kind=email.kind, pk__gte=email.pk))
+    return sorted(queued, key=lambda each: each.pk) if email in queued else [email]
 
 
-def find_pause(letters: list[Letter]) -> timedelta | None:
-    """Return how long the e-mail for these letters must still wait, if at all."""
-    first, now = letters[0], timezone.now()
+def find_pause(queued: list[Letter]) -> timedelta | None:
+    """Return how long the e-mail for these rows must still wait, if at all."""
+    first, now = queued[0], timezone.now()
     times = [now]
-    if len(letters) >= _BURST:
-        times.append(min(max(x.created_at for x in letters) + _BURST_GAP, first.created_at + _MAX_BURST))
+    if len(queued) >= _BURST:
+        times.append(min(max(x.created_at for x in queued) + _BURST_GAP, first.created_at + _MAX_BURST))
     if first.kind != LetterKind.WAITING:
         recent = Letter.objects.filter(member=first.member_id, kind=first.kind, sent_at__gt=now - QUIET_TIME)
         times += [each + QUIET_TIME for each in recent.values_list("sent_at", flat=True).distinct() if each]

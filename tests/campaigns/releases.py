@@ -373,7 +373,7 @@ class Installation:
 
     def group(self, vault_id: str, kind: str, holders: Sequence[str], threshold: int) -> str:
         """Create a group without shares, and return its id."""
-        seats = [
+        entries = [
             {"name": each, "type": "API", "tss_node_id": self.node_id(each), "signer": True}
             for each in holders
         ]
@@ -383,7 +383,7 @@ class Installation:
                 "key_share_holder_group_type": kind,
                 "participants": len(holders),
                 "threshold": threshold,
-                "key_share_holders": seats,
+                "key_share_holders": entries,
             },
         )
         return str(group["key_share_holder_group_id"])

@@ -17,13 +17,13 @@ _ABORT_CODES = ("ot_extension_check", "product_check", "gamma_check", "banned_pe
 def record_bans(node: Node, bans: Collection[tuple[bytes, int]]) -> None:
     """Store the node's bans in its active share sets. Each is a certificate hash and an index."""
     wanted = {(certificate_hash.hex(), index) for certificate_hash, index in bans}
-    seats = Holder.objects.filter(
+    holders = Holder.objects.filter(
         group__share_sets__active=True,
         group__share_sets__certificate_hash__in={each for each, _ in wanted},
         group__holders__node=node,
     ).values_list("group__holders", "pk", "group__share_sets__certificate_hash", "index")
     rows = [
-        Ban(holder_id=own, peer_id=peer) for own, peer, *ban in seats if own != peer and (*ban,) in wanted
+        Ban(holder_id=own, peer_id=peer) for own, peer, *ban in holders if own != peer and (*ban,) in wanted
     ]
     Ban.objects.bulk_create(rows, ignore_conflicts=True)
 

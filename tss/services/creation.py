@@ -36,17 +36,17 @@ SCHEDULE_ACTOR = Actor.system("schedule")
 _ID_TRIES = 5
 
 
-def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest:
-    """Create a request from the parameters in `wish`, and notify the holders that must approve its intent.
+def create_request(params: RequestParams, *, savepoint: bool = True) -> TssRequest:
+    """Create a request from `params`, and notify the holders that must approve its intent.
 
     Pass `savepoint=False` to save a savepoint if the caller rolls back its whole transaction on any error.
     Raises ServiceError 2003 or 2006 for invalid input, 2025 if R14 or the vault's policy forbids the request,
     2028 for an unknown group, and 2029 if the state of the group, the vault or another request prevents it.
     """
-    admission.check_fields(wish)
+    admission.check_fields(params)
     with transaction.atomic(savepoint=savepoint):
-        context = lock_and_load_context(wish)
-        if wish.prove_history:
+        context = lock_and_load_context(params)
+        if params.prove_history:
             # An earlier release may have left an open request, which would block the group until it expires.
             recheck_requests(context.vault)
         draft = build_draft(context)

@@ -34,8 +34,8 @@ def retire_node(*, actor: Actor, node: Node) -> None:
 
 def explain_use(node: Node) -> str:
     """Return why the node cannot be retired, or "" if it is unused."""
-    seats = Holder.objects.filter(Q(node=node) | Q(replacement=node), group__retired_at=None)
-    if vault := seats.values_list("group__vault__name", flat=True).first():
+    holders = Holder.objects.filter(Q(node=node) | Q(replacement=node), group__retired_at=None)
+    if vault := holders.values_list("group__vault__name", flat=True).first():
         return (
             f"The node is a holder, or is to replace a holder, in the vault {vault}. Remove it from its "
             "group, or delete that group, on the vault's tab “Key holders”. Then you can retire it."

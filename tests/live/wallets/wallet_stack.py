@@ -137,9 +137,9 @@ class Phone:
     def refresh(self, wallet_id: str) -> str:
         return self.finish(self.user.request(f"{wallet_id}/refresh"))
 
-    def finish(self, room: Any, wish: DeviceParams = DeviceParams()) -> str:  # noqa: B008 - immutable
+    def finish(self, room: Any, params: DeviceParams = DeviceParams()) -> str:  # noqa: B008 - immutable
         """Take part in the room's ceremony, activate the new share set, and return the wallet id."""
-        self.device.join(room["roomId"], replace(wish, signer=self.user.signer))
+        self.device.join(room["roomId"], replace(params, signer=self.user.signer))
         self.activate(room)
         return str(room["walletId"])
 
