@@ -63,7 +63,6 @@ nav:
       - console/setup.md
       - console/paying.md
       - console/statements.md
-      - console/reviewing.md
   - Holding a key share:
       - holders/download.md
       - holders/verifying-releases.md
@@ -95,7 +94,6 @@ nav:
       - api/wallet-reference.md
       - api/moving-from-cobo.md
       - api/webhooks.md
-      - api/dashboards.md
   - Reference:
       - reference/settings.md
       - reference/limits.md
