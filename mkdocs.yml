@@ -30,14 +30,8 @@ validation:
 nav:
   - Overview: index.md
   - Tutorial: tutorial.md
+  - Concepts: concepts.md
   - Questions: faq.md
-  - Concepts:
-      - concepts/vaults-and-groups.md
-      - concepts/requests.md
-      - concepts/share-sets.md
-      - concepts/vault-history.md
-      - concepts/trust-model.md
-      - concepts/alternatives.md
   - Running a coordinator:
       - operators/install.md
       - operators/small-teams.md
@@ -64,26 +58,13 @@ nav:
       - console/paying.md
       - console/statements.md
   - Holding a key share:
-      - holders/download.md
-      - holders/verifying-releases.md
       - holders/setup.md
-      - holders/questions.md
-      - holders/server.md
-      - holders/pairing.md
-      - holders/app.md
       - holders/approving.md
-      - holders/contracts.md
-      - holders/spending-limits.md
-      - holders/notifications.md
-      - holders/key-storage.md
-      - holders/disk-usage.md
-      - holders/rotating-shares.md
-      - holders/old-shares.md
-      - holders/freeze.md
       - holders/backups.md
-      - holders/disaster-recovery.md
-      - holders/import-export.md
+      - holders/changing-shares.md
+      - holders/server.md
       - holders/troubleshooting.md
+      - holders/disaster-recovery.md
   - Using the API:
       - api/key-requests.md
       - api/clients.md

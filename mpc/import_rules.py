@@ -2,7 +2,7 @@
 
 Everything else works as in a KeyGen: the dealer proves that it knows the key, every receiver verifies its
 share, and all participants sign the certificate. The dealer still knows the key afterwards, and a Refresh
-does not change that (docs/holders/import-export.md).
+does not change that (docs/holders/changing-shares.md).
 """
 
 from collections.abc import Mapping, Sequence

@@ -18,7 +18,9 @@ from tests.services import programs
 
 NAME = f"quorate_signer-{VERSION}"
 WHEEL = f"{NAME}-py3-none-any.whl"
-COMPARE, INSTALL = docs_code_blocks("holders/verifying-releases.md", "sh", {})
+COMPARE, INSTALL = (
+    each for each in docs_code_blocks("holders/server.md", "sh", {}) if each.startswith(("sha256sum", "pip"))
+)
 
 
 def build_release(clone, umask="022", **environment):

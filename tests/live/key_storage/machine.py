@@ -10,7 +10,7 @@ from quickstart.processes import python_command
 
 def recipe(heading):
     """Return the code block below a heading of the manual's page about key storage."""
-    page = (ROOT / "docs/holders/key-storage.md").read_text()
+    page = (ROOT / "docs/holders/server.md").read_text()
     section = page.partition(f"\n### {heading}\n")[2].partition("\n### ")[0]
     (block,) = re.findall(r"^```bash\n(.*?)^```", section, re.M | re.S)
     return block

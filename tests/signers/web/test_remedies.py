@@ -19,7 +19,7 @@ from tests.signers.world import DAY, VAULT, now_ms
 
 __all__ = ["holder"]
 
-TABLE = (ROOT / "docs/holders/app.md").read_text("utf-8").partition("## Commands")[2]
+TABLE = (ROOT / "docs/holders/troubleshooting.md").read_text("utf-8").partition("## Commands")[2]
 CONTROLS = {
     command: re.findall(r"\*\*(.+?)\*\*", place)
     for cell, place in re.findall(r"^\| (`.*) \| (.*) \|$", TABLE, re.MULTILINE)
@@ -44,7 +44,7 @@ def list_advice():
     """Yield the holders' pages of the manual, and every string of the running node except docstrings."""
     for pattern in (
         "holders/*.md",
-        "concepts/*.md",
+        "concepts.md",
         "console/*.md",
         "**/incidents.md",
         "**/restore.md",
