@@ -1,4 +1,4 @@
-"""Retention of ceremony messages, API responses and webhook events (docs/operators/monitoring.md)."""
+"""Retention of ceremony messages, API responses and webhook events (docs/operators/alerts.md)."""
 
 from collections import defaultdict
 from collections.abc import Iterator

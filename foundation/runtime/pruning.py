@@ -1,4 +1,4 @@
-"""Deletion of expired rows in small batches, within a time limit (docs/operators/monitoring.md)."""
+"""Deletion of expired rows in small batches, within a time limit (docs/operators/alerts.md)."""
 
 import time
 from collections import deque

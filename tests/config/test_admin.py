@@ -14,15 +14,25 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from foundation.audit.sequencer import current_rows
-from product import ROOT
 from tests.config.sample_rows import create_row, drop_check_constraints
 from tests.vaults.api.endpoints import ids_of
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
 from vaults.models import ApiKey, EnrolmentCode, Member, Organisation, SignedRequest
 
-# The manual gives the reason for each model that has no table.
-EXEMPT = re.findall(r"^\| `(\w+\.\w+)` \| \w.+ \|$", (ROOT / "docs/operators/admin.md").read_text(), re.M)
+# The models that have no table in the admin.
+EXEMPT = (
+    "accounts.LoginTries",  # It has the usernames of failed logins, where people may type their password.
+    "accounts.PendingChallenge",  # A row is only a one-time challenge for a passkey.
+    "relay.Room",  # The id of a room grants access to it, and a room belongs to no organisation.
+    "relay.Party",  # It has the id of its room.
+    "relay.Message",  # It has the id of its room.
+    "sessions.Session",  # Its key is a user's session cookie.
+    "admin.LogEntry",  # The admin edits no rows. The audit log records all changes.
+    "auth.Group",  # Quorate uses the roles of members instead.
+    "auth.Permission",  # Quorate uses the roles of members instead.
+    "contenttypes.ContentType",  # It is only Django's list of models.
+)
 OURS = [model for model in apps.get_models() if model._meta.label not in EXEMPT]
 # A column with such a name is a secret in every model, also in a future one.
 SECRET_COLUMN = re.compile(

@@ -1,4 +1,4 @@
-"""`quorate manage sendtestemail`, the documented check of the SMTP settings (docs/operators/email.md)."""
+"""`quorate manage sendtestemail`, the check of the SMTP settings in docs/operators/install.md."""
 
 import subprocess
 

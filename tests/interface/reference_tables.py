@@ -25,7 +25,7 @@ in the tables below moves there if that queue has
 [its own workers](../operators/install.md#workers-and-queues).
 
 A task only wakes a worker, and the database records which work is due. Every task may therefore run twice or
-be lost. See [monitoring](../operators/monitoring.md) to find out whether the worker and beat are running.
+be lost. See [monitoring](../operators/alerts.md) to find out whether the worker and beat are running.
 
 The task names appear in logs, and are [public](public-interface.md). The functions are internal. A name that
 ends in `.sweep` means a search for due work, and not a [sweep of deposits](../api/deposits.md#sweeps).
