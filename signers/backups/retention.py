@@ -1,4 +1,9 @@
-"""The rule for which shares must stay in a folder of automatic backups (R28, R30)."""
+"""The rule for which shares must stay in a folder of automatic backups (R28, R30).
+
+The backups of an erased share stay during a conflict, and afterwards if the settlement has made the share
+valid again. If the node lacks a share without having erased it, as after a restore, its backups stay until
+the node has a later share of that group and no reason to keep old shares.
+"""
 
 import json
 from collections.abc import Iterable
