@@ -3,6 +3,13 @@
 A stalled ceremony becomes an entry whenever its last message arrives, and that entry knows of no later
 change. A request that the entry would contradict therefore waits, unless the holders have given up on a node
 that the ceremony needs. The ceremony is then closed when the request starts (`tss.ceremonies.startup`).
+Only a hostile node that has sent an invalid last message can still build its certificate afterwards.
+
+These requests contradict a stalled ceremony:
+
+* Any request that creates or retires shares in a group in which the ceremony also does so.
+* For a Reshare: a PolicyChange, RoleChange or Recovery whose source is the reshared group.
+* For a Recovery: every PolicyChange, RoleChange and Recovery, and a Reshare of its Recovery group.
 """
 
 import uuid
