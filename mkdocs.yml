@@ -70,31 +70,20 @@ nav:
       - api/moving-from-cobo.md
       - api/webhooks.md
   - Reference:
+      - reference/policy.md
+      - reference/vault-policy.md
+      - reference/rest-api.md
+      - reference/signing.md
+      - reference/decoding.md
+      - reference/vertex-api.md
+      - reference/events-and-tasks.md
+      - reference/csv-files.md
       - reference/settings.md
       - reference/limits.md
-      - reference/timeouts.md
-      - reference/policy.md
-      - Command line (CLI): reference/cli.md
-      - reference/rest-api.md
-      - reference/tss-requests.md
-      - reference/signing.md
-      - reference/vault-policy.md
-      - reference/errors.md
-      - reference/webhook-events.md
-      - reference/celery-jobs.md
-      - reference/desktop-app.md
       - reference/platforms.md
-      - reference/identity-providers.md
-      - reference/solana-tron-cosmos.md
-      - reference/csv-files.md
-      - reference/contract-calls.md
-      - reference/decoding.md
-      - reference/deposit-networks.md
-      - reference/request-storage.md
-      - reference/vertex-api.md
-      - reference/public-interface.md
       - reference/security.md
-      - reference/glossary.md
+      - reference/tested.md
+      - reference/public-interface.md
   - Specification for auditors:
       - specification/reviewing.md
       - specification/trust-rules.md

@@ -5,7 +5,7 @@ from typing import Any
 from .responses import Explanation
 
 _RETRY_IS_SAFE = "It is safe to retry with the same idempotency key."
-# Hints for the API's error codes (docs/reference/errors.md).
+# Hints for the API's error codes (docs/reference/rest-api.md).
 _HINTS = {
     2022: "Check whether a proxy in front of the coordinator removes request headers.",
     2023: "Check that the secret belongs to the API key, and that this machine's clock is correct.",
@@ -41,7 +41,7 @@ class NotVerified(QuorateError):
 class ApiError(QuorateError):
     """The coordinator rejected the HTTP request and changed nothing.
 
-    `status` is the HTTP status code and `body` is the whole response body. docs/reference/errors.md
+    `status` is the HTTP status code and `body` is the whole response body. docs/reference/rest-api.md
     describes `code`, `field` and `error_id`.
     """
 

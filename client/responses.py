@@ -77,7 +77,7 @@ class Origin:
 
 
 class RequestData:
-    """A snapshot of a request. `answer` holds the whole response body, as docs/reference/tss-requests.md
+    """A snapshot of a request. `answer` holds the whole response body, as docs/reference/openapi.json
     describes it. `origin` is what this client signed to create the request.
     """
 

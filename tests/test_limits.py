@@ -56,6 +56,7 @@ UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "Days": 24 * 3600 * 1000, "Seconds": 10
 OPEN = "wire.node_api.open_request_limits:MAX_OPEN_REQUESTS"
 SIGN_RESERVE = f"{OPEN} + wire.node_api.open_request_limits:RESERVED_FOR_SIGN"
 OTHER_RESERVE = f"{SIGN_RESERVE} + wire.node_api.open_request_limits:RESERVED_FOR_OTHER_TYPES"
+COMMENTS_TEST = "tss/api/test_comments.py::test_bad_and_excess_comments_are_refused"
 OPEN_TEST = (
     "tss/services/test_open_request_limits.py::"
     "test_each_request_type_is_admitted_up_to_its_count_and_size_limit"
@@ -188,6 +189,8 @@ LIMITS = [
         "quorate.evm.scanning.rescans:MAX_RESCAN_BLOCKS",
         "quorate/deposits/test_api.py::test_a_rescan_needs_a_followed_chain_and_a_bounded_range",
     ),
+    ("Comments on a request", "tss.services.comments:MAX_COMMENTS", COMMENTS_TEST),
+    ("Characters in a comment", "tss.models.follow_ups:MAX_COMMENT", COMMENTS_TEST),
     (
         "Signed API requests",
         "wire.signing.signed_request:MAX_HTTP_REQUESTS",
@@ -262,6 +265,11 @@ LIMITS = [
         "Wrong backup passwords",
         "signers.web.backup_pages:MAX_PASSWORD_ATTEMPTS",
         "signers/web/test_backup_and_freeze_pages.py::test_r30_the_page_accepts_five_wrong_backup_passwords_an_hour",
+    ),
+    (
+        "Desktop notifications",
+        "signers.desktop.announcer:MAX_PER_HOUR",
+        "signers/desktop/test_notifications.py::test_a_flood_of_requests_is_limited_and_does_not_hide_a_freeze",
     ),
     (
         "Seconds between",

@@ -10,7 +10,6 @@ import yaml
 from config.settings.base import QUORATE
 from product import VERSION
 from quorate.payments.lifecycle import TRANSITIONS
-from quorate.setup.__main__ import setup
 from signers.store.engine.schema import STEPS
 from tests.campaigns.releases import RELEASES
 from tss.responses import COMPATIBLE_STATUS
@@ -194,14 +193,6 @@ def test_the_settings_page_has_every_environment_variable():
 
 
 @pytest.mark.core
-def test_the_settings_page_has_every_option_of_setup():
-    options = {flag for each in setup.params for flag in (*each.opts, *each.secondary_opts)}
-    page = (DOCS / "reference/settings.md").read_text()
-    assert options
-    assert set(re.findall(r"^\| `(--[\w-]+)", page, re.M)) == options
-
-
-@pytest.mark.core
 @pytest.mark.parametrize("heading", ["Upgrade the coordinator", "Upgrade a signer node"])
 def test_the_upgrade_guide_stops_a_program_before_it_replaces_its_files(heading: str) -> None:
     """A running process imports some modules late, and would then get those of the other version."""
@@ -238,8 +229,8 @@ def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists(
 
 
 MAY_NAME_OLD_RELEASES = ("specification/", "development/", "operators/upgrading.md")
-# A setting's default is a value of the current release, and swtpm is another product.
-VERSIONS_AS_VALUES = r"swtpm [\d.]+|\| `MIN_SOFTWARE` \| `[\d.]+`"
+# swtpm is another product.
+VERSIONS_AS_VALUES = r"swtpm [\d.]+"
 SAFETY_STEPS = {
     "operators/upgrading.md": [
         "Run `quorate manage upgrade finish`",

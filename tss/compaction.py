@@ -1,4 +1,4 @@
-"""Compaction of old requests, which stores the same data in less space (docs/reference/request-storage.md).
+"""Compaction of old requests, which stores the same data in less space (docs/specification/protocol.md).
 
 A worker visits each request once, in the order of the ids, which start with the time of creation. The signing
 path therefore maintains no index for it, and the requests of earlier releases need no long migration.

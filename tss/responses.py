@@ -250,11 +250,25 @@ class Explanation(TypedDict):
     state: StateName
     state_reason: str
     summary: str
-    waiting_for: list[WaitReason]
+    waiting_for: Annotated[
+        list[WaitReason],
+        doc(
+            "The codes include `approval_missing`, `signature_missing` (from a node or a passkey), "
+            "`obstacle`, `decide_on_node` (no confirmation code can approve), `external_id_vetoed`, "
+            "`outdated_rules`, `node_offline`, `node_refused`, `software_too_old`, `node_full`, `queued`, "
+            "`vault_busy`, `database_behind`, `stalled_ceremony`, `round`, `certificate`, `failed` and "
+            "`erasure`"
+        ),
+    ]
     next: Annotated[str, doc("What to do next")]
     advice: list[AdviceStep]
     flags: Annotated[
-        list[Notice], doc("Warnings about consequences, and about people who have lost their permissions")
+        list[Notice],
+        doc(
+            "Warnings about people who have lost their permissions (`approver_disabled`, `approver_demoted`, "
+            "`requester_disabled`, `requester_key_revoked`), about a `replaced_node` in a new group, and "
+            "about consequences (`cannot_pay`, `cannot_unfreeze`, `cannot_replace_holder`, `no_ecdsa`)"
+        ),
     ]
     attempt: Count
     expires_timestamp: Timestamp

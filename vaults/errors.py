@@ -1,4 +1,4 @@
-"""The errors that services raise, which the API converts to error responses (docs/reference/errors.md)."""
+"""The errors that services raise, which the API converts to error responses (docs/reference/rest-api.md)."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

@@ -38,5 +38,5 @@ def json_messages(
 
 
 def error_body(code: int, message: str, error_id: str) -> dict[str, str | int]:
-    """Return the body of an error response under /v2 (docs/reference/errors.md)."""
+    """Return the body of an error response under /v2 (docs/reference/rest-api.md)."""
     return {"error_code": code, "error_message": message, "error_id": error_id}

@@ -82,7 +82,11 @@ class SetupPlan:
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
-@click.option("--url", default="", help="The coordinator's public URL, as https://HOST[:PORT].")
+@click.option(
+    "--url",
+    default="",
+    help="The coordinator's public URL, as https://HOST[:PORT]. Passkeys need a host name.",
+)
 @click.option("--organisation", default="", help="The name of the organisation that owns the keys.")
 @click.option("--admin", default="", help="The username of the first administrator.")
 @click.option("--admin-email", default="", help="The e-mail address of that administrator.")

@@ -100,8 +100,14 @@ def decode(
 ) -> None:
     """Show what a transaction in a file does, offline.
 
-    FILE has a transaction in hex (signed or not), a PSBT or EIP-712 typed data. The command needs no node,
-    and never uses the network.
+    FILE has up to 1 MiB: a transaction of an EVM chain (signed or not), Solana, Tron or Cosmos in hex or
+    Base64, a PSBT, or EIP-712 typed data. The command needs no node, and never uses the network. It has no
+    keys, so it lists a PSBT's change like any other output. A file that a descriptor includes must be at its
+    relative path, or beside the descriptor.
+
+    The JSON output has `type`, `effects`, `warnings`, `details`, `intent` and `fields`. Each field has a
+    `label` and a `value`, which is an object for a nested call. A descriptor adds `owner`, `function` and
+    `arguments`, and where they apply `interpolatedIntent`, `trailingBytes`, `problem` and `chainId`.
     """
     directory = GivenDirectory([load_descriptor(path) for path in descriptors], tokens)
     is_stdin = str(file) == "-"

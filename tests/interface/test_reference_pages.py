@@ -1,39 +1,21 @@
-"""Tests that hold the references of the REST API, of the command line and of policy.toml to the code."""
+"""Tests that hold the references of the REST API, of events and tasks, and of policy.toml to the code."""
 
 import json
-import os
 import re
-import subprocess
-import sys
 import tomllib
 from dataclasses import MISSING, fields
 
 import pytest
 
-from config import celery_app
 from mpc.message_hash import MESSAGE_HASHES
 from product import ROOT
 from signers.checks.rules.local_policy import LocalPolicy, LocalRule, parse_policy
-from signers.cli.commands import HELP_SECTIONS
 from tests.interface import openapi_document, reference_tables
-from tests.interface.cli_reference import PAGE
+from vaults.scopes import KNOWN_SCOPES
 from wire.intents.intent import REQUEST_TYPES
 from wire.intents.sign_batch import PROTOCOLS
 
 POLICY_PAGE = ROOT / "docs" / "reference" / "policy.md"
-
-
-def test_the_cli_reference_is_up_to_date(tmp_path):
-    # A fresh process, because the generator loads other Django settings than the tests do.
-    generated = subprocess.run(
-        [sys.executable, "-m", "tests.interface.cli_reference"],
-        cwd=ROOT,
-        env=os.environ | {"QUORATE_STATE": str(tmp_path)},
-        stdout=subprocess.PIPE,
-        text=True,
-        check=True,
-    ).stdout
-    assert PAGE.read_text() == generated, "run: python -m tests.interface.cli_reference --update"
 
 
 def test_the_committed_openapi_document_is_the_one_that_the_coordinator_serves(client):
@@ -43,30 +25,16 @@ def test_the_committed_openapi_document_is_the_one_that_the_coordinator_serves(c
     assert is_current, f"run: {openapi_document.COMMAND}"
 
 
-@pytest.mark.parametrize("page", reference_tables.PAGES, ids=lambda page: page.name)
-def test_the_tables_of_jobs_and_events_are_up_to_date(page):
-    assert page.read_text() == reference_tables.render(page), f"run: {reference_tables.COMMAND}"
+def test_the_page_of_events_and_tasks_is_up_to_date():
+    assert reference_tables.PAGE.read_text() == reference_tables.render(), f"run: {reference_tables.COMMAND}"
 
 
-def test_the_table_of_jobs_has_every_public_task_under_a_function_name_of_its_own():
-    functions = dict(re.findall(r"^\| `(\S+)` \|.* `(\w+)` in `", reference_tables.render_jobs(), re.M))
-    celery_app.loader.import_default_modules()
-    assert set(functions) >= {x for x in celery_app.tasks if not x.startswith(("celery.", "tests."))} > set()
-    assert len(set(functions.values())) == len(functions)
-
-
-def documented_commands():
-    """Return the words of each command's synopsis, by the name of the command."""
-    synopses = re.findall(r"^(?:\* )?`(quorate[\w-]*(?: [a-z][\w-]*)*)([^`]*)`", PAGE.read_text(), re.M)
-    return {name: re.findall(r"[\w-]+", usage) for name, usage in synopses}
-
-
-def test_the_cli_reference_lists_arguments_and_follows_the_task_groups():
-    documented = documented_commands()
-    assert re.findall(r"^quorate-signer (\S+)$", "\n".join(documented), re.M) == [
-        command for commands in HELP_SECTIONS.values() for command in commands
-    ]
-    assert "REQUEST" in documented["quorate-signer show"]
+def test_the_table_of_scopes_has_every_scope_once():
+    table = (
+        (ROOT / "docs/reference/rest-api.md").read_text().partition("\n## Scopes\n")[2].partition("\n#")[0]
+    )
+    first_cells = " ".join(re.findall(r"^\| (.+?) \|", table, re.M))
+    assert sorted(re.findall(r"`([\w.]+)`", first_cells)) == sorted(KNOWN_SCOPES)
 
 
 def documented_keys():

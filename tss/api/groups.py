@@ -20,12 +20,19 @@ _HANDLINGS = {"Invalidate": RETIRED, "ConvertToSigningGroup": CONVERTED}
 _DEFAULT_HANDLING = "Invalidate"
 _PROMOTION = body_object(
     {"update_key_share_holder_group_action": choice(_UPGRADE_ACTION)},
-    {"original_main_group_handling": choice(*_HANDLINGS), "accept_overlap": BOOLEAN},
+    {
+        "original_main_group_handling": {
+            **choice(*_HANDLINGS),
+            "description": f"`{_DEFAULT_HANDLING}` by default",
+        },
+        "accept_overlap": BOOLEAN,
+    },
 )
 _NEW_NODE = strict_object({"new_tss_node_id": NODE_ID})
 _DELETION_WARNING = (
     "Deleting a group does not erase its key shares. Its nodes keep usable shares until an Erase request "
-    "for this group has succeeded. Until then, an administrator can put the group back."
+    "for this group has succeeded. Until then, an administrator can put the group back. The active "
+    "MainGroup, and a group that an open request uses, cannot be deleted."
 )
 
 

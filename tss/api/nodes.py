@@ -12,7 +12,9 @@ class NodeRetireView(ApiView):
         "mpc_key_group.delete",
         "Retire an unused node",
         "Groups",
-        description="The node can never join a group again. A member's key needs the role admin.",
+        description="The node must not be a holder, a replacement, a wallet signer or a receiver in an open "
+        "request. It can never join a group again, but can still connect to erase its old shares. A member's "
+        "key needs the role admin.",
         unlimited=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> RetiredNode:

@@ -35,7 +35,7 @@ from wire.codec.record import Record, text
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.intents.key_import_export import ExportRecipient
 from wire.signing.batch_input import BatchInput, PayloadListInput, parse_batch_input
-from wire.signing.fee_bump import MAX_RISE, MIN_RISE
+from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_BLOB_RISE, MIN_RISE
 from wire.signing.signed_request import EXPECTED_GROUP
 
 _TYPE = choice(*RequestType.values)
@@ -50,7 +50,11 @@ _DATA: Schema = {
     "description": "The payload in hex. A PSBT may also be in Base64. Typed data is JSON",
 }
 _PATH: Schema = {"type": "string", "pattern": "^m(/[0-9]+)*$"}
-_SOURCE_NODE_IDS = array(NODE_ID, maxItems=MAX_PARTICIPANTS)
+_SOURCE_NODE_IDS = array(NODE_ID, maxItems=MAX_PARTICIPANTS) | {
+    "description": "Exactly t holders, who alone vote and deal. It is refused if the policy requires more. "
+    "By default, all online holders are eligible, or all holders if too few are online. The service signer "
+    "is preferred, then holders with `signer`, then lower indexes"
+}
 
 LIST_PARAMETERS = (
     *PAGE_PARAMETERS,
@@ -107,20 +111,39 @@ _BATCH = derive_schema(BatchInput, items=_NOT_EMPTY, payloads=None, path=_PATH, 
 _PAYLOADS = derive_schema(PayloadListInput, payloads=_NOT_EMPTY, path=_PATH, data=_DATA)
 _RECIPIENT = strict_object({"node_id": NODE_ID, **derive_schema(ExportRecipient)["properties"]})
 _IMPORTED_KEYS = derive_schema(KeyImportBody, node_id=NODE_ID, keys=_NOT_EMPTY)
-_OPTIONS = {"description": _DESCRIPTION, "accept_overlap": BOOLEAN, "history": choice("proved")}
+_OPTIONS = {
+    "description": _DESCRIPTION,
+    "accept_overlap": {
+        **BOOLEAN,
+        "description": "Needed for a RecoveryGroup with at most one holder outside the MainGroup",
+    },
+    "history": choice("proved"),
+}
 _NATIVE_OPTIONS = {
-    "target_group_id": UUID,
-    "source_group_id": UUID,
+    "target_group_id": {
+        **UUID,
+        "description": "Optional for a PolicyChange or Export, and for a Sign if only one group can sign",
+    },
+    "source_group_id": {
+        **UUID,
+        "description": "The group that deals in a KeyGenFromKeyGroup or Recovery. To recover the MainGroup "
+        "itself, one of its holders must be `Changed`. If the MainGroup is lost, a RoleChange and "
+        "`prove_history` take a RecoveryGroup",
+    },
     "source_node_ids": _SOURCE_NODE_IDS,
     **_OPTIONS,
     "holders": Parsed(
-        array(derive_schema(_ReshareHolder, tss_node_id=NODE_ID), maxItems=MAX_PARTICIPANTS),
+        array(derive_schema(_ReshareHolder, tss_node_id=NODE_ID), maxItems=MAX_PARTICIPANTS)
+        | {"description": "The complete new list of holders in a Reshare, which also needs `threshold`"},
         partial(RequestBody.records, record_type=_ReshareHolder, max_length=MAX_PARTICIPANTS),
     ),
     "threshold": PARTICIPANTS,
     "policy": POLICY_CHANGES,
-    "prove_history": BOOLEAN,
-    "original_main": choice("retired", "signing"),
+    "prove_history": {**BOOLEAN, "description": "Makes a PolicyChange switch an older vault's history"},
+    "original_main": {
+        **choice("retired", "signing"),
+        "description": "What the old MainGroup becomes in a RoleChange",
+    },
     "sign": Parsed(
         {"anyOf": [Component("Batch", _BATCH), Component("Payloads", _PAYLOADS)]},
         lambda body, name: parse_batch_input(body.take(name)),
@@ -153,7 +176,13 @@ _REPLACED_HASH: Schema = {
 }
 _REPLACEMENT_OPTIONS = {
     "call_off": BOOLEAN,
-    "rise": {"type": "integer", "minimum": MIN_RISE, "maximum": MAX_RISE},
+    "rise": {
+        "type": "integer",
+        "minimum": MIN_RISE,
+        "maximum": MAX_RISE,
+        "description": f"The fee increase in percent, which is {DEFAULT_RISE} by default. A blob transaction "
+        f"needs at least {MIN_BLOB_RISE}",
+    },
     "external_id": _EXTERNAL_ID,
     "description": _DESCRIPTION,
     "replaces_hash": Parsed(_REPLACED_HASH, _parse_hash),

@@ -54,7 +54,7 @@ class ImportedKeys(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class RequestParams:
-    """The parameters of a new request. docs/reference/tss-requests.md lists which of them each request type
+    """The parameters of a new request. The OpenAPI document says which of them each request type
     takes.
 
     * `source_node_ids`: the source holders; None lets the coordinator choose.

@@ -1,4 +1,4 @@
-"""Texts that many rows share, and the model fields that refer to them (docs/reference/request-storage.md).
+"""Texts that many rows share, and the model fields that refer to them (docs/specification/protocol.md).
 
 A column of such a field holds either its whole value or the packed form (`tss.models.packing`). Reading
 always gives the whole value. The ORM writes whole values, and only `TextPacker` produces packed ones.

@@ -246,7 +246,7 @@ def _choose_service_holder(
     unavailable: Collection[str],
 ) -> tuple[Node, HolderChoice]:
     """Return a service signer for the one holder that the client left out. Raises ServiceError 2006."""
-    # Clients may omit the service signer from the list of holders (docs/reference/tss-requests.md).
+    # Clients may omit the service signer from the list of holders (docs/reference/rest-api.md).
     mismatch = f"participants is {participants}, but {len(members)} key_share_holders are listed"
     if type == GroupType.RECOVERY:
         reason = "the service signer is not added automatically to a RecoveryGroup"

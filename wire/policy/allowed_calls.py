@@ -71,7 +71,7 @@ class AllowedCall(Record):
 
     `contract` is a name among the address book's contracts, and `function` is a Solidity signature. `payable`
     allows the call to send the native coin. `suffix` allows bytes after the arguments, which a contract can
-    read too. docs/reference/contract-calls.md lists the conditions.
+    read too. docs/reference/decoding.md lists the conditions.
     """
 
     contract: Annotated[str, text(max_length=MAX_NAME_LENGTH)]

@@ -32,7 +32,7 @@ export class Unreachable extends QuorateError {
 /** A response, an address or a signature failed verification. Do not act on it. */
 export class NotVerified extends QuorateError {}
 
-/** The coordinator returned an error (docs/reference/errors.md). */
+/** The coordinator returned an error (docs/reference/rest-api.md). */
 export class ApiError extends QuorateError {
   readonly code: number;
 

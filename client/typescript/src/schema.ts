@@ -1090,7 +1090,9 @@ export type Explanation = {
   evidence: number;
   /** Unix milliseconds */
   expires_timestamp: number;
-  /** Warnings about consequences, and about people who have lost their permissions */
+  /** Warnings about people who have lost their permissions (`approver_disabled`, `approver_demoted`,
+   * `requester_disabled`, `requester_key_revoked`), about a `replaced_node` in a new group, and about
+   * consequences (`cannot_pay`, `cannot_unfreeze`, `cannot_replace_holder`, `no_ecdsa`) */
   flags: Array<Notice>;
   /** What to do next */
   next: string;
@@ -1119,6 +1121,10 @@ export type Explanation = {
     | "RoleChange"
     | "PolicyChange"
     | "Erase";
+  /** The codes include `approval_missing`, `signature_missing` (from a node or a passkey), `obstacle`,
+   * `decide_on_node` (no confirmation code can approve), `external_id_vetoed`, `outdated_rules`,
+   * `node_offline`, `node_refused`, `software_too_old`, `node_full`, `queued`, `vault_busy`,
+   * `database_behind`, `stalled_ceremony`, `round`, `certificate`, `failed` and `erasure` */
   waiting_for: Array<WaitReason>;
 };
 

@@ -50,7 +50,7 @@ _ABOVE_THE_RULE = ("approve_manually", "reject", "cancel_unsigned")
 FINALE = ("pay", "reject", "pay")
 # This is longer than the pause after which the coordinator retries a failed Sign request.
 PATIENCE_S = 420
-# These JSON-RPC errors mean "pending" and "the provider is unavailable" (docs/reference/errors.md).
+# These JSON-RPC errors mean "pending" and "the provider is unavailable" (docs/reference/rest-api.md).
 _RPC_TRY_AGAIN = (-32002, -32603)
 
 

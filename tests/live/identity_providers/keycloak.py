@@ -77,7 +77,7 @@ class Keycloak(ProviderServer):
         self._admin("GET", "")
 
     def start(self):
-        """Start the server, and register the client as docs/reference/identity-providers.md describes."""
+        """Start the server, and register the client as docs/reference/settings.md describes."""
         super().start()
         self._admin("POST", "", {"realm": "acme", "enabled": True})
         client = {"clientId": CLIENT_ID, "secret": CLIENT_SECRET, "redirectUris": [REDIRECT_URI]}

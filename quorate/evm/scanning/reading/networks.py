@@ -1,4 +1,25 @@
-"""How the blocks of each well-known network are read. docs/reference/deposit-networks.md has the sources."""
+"""How the blocks of each well-known network are read. docs/reference/tested.md says which of them were run.
+
+The clients of all these networks have `debug_traceBlockByHash`. reth, Erigon, Linea and Sonic also have
+`trace_block`. The rules come from these sources, in versions that may not be the deployed ones:
+
+* Ethereum: EIP-4895, go-ethereum and reth.
+* Arbitrum One: nitro's `arbos/tx_processor.go`, and Offchain Labs' go-ethereum.
+* Avalanche: ACP-194 and coreth.
+* Base, Ink, OP Mainnet, Unichain and World Chain: the OP Stack specification and op-geth.
+* Berachain: BRIP-0004 and bera-geth. A block starts with a system transaction, which has a receipt.
+* Blast: blast-geth. The bloom filter and the traces were read only in Tenderly's fork of it.
+* BNB Smart Chain: bsc. The validator passes the fees on in system transactions, with receipts and traces.
+* Celo: "Token duality" in its specification, and its op-geth.
+* Gnosis: "POSDAO post-merge" in its specification, and reth_gnosis. The base fee goes to a collector.
+* Linea: its API reference. Unmodified Ethereum clients can follow the chain.
+* Mantle: its op-geth 1.5.3. Before the Arsia upgrade, the data fee was part of the gas.
+* Monad: monad, monad-bft and its JSON-RPC reference.
+* Polygon: PIP-74 and bor. The state sync's receipt may be served only singly.
+* Scroll: its go-ethereum. Messages from Ethereum are transactions that pay no fee and mint nothing.
+* Sonic: `ethapi/` of sonic.
+* ZKsync Era: `L2BaseToken.sol` and `DefaultAccount.sol` of era-contracts, and zksync-era.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
