@@ -9,7 +9,9 @@ import pytest
 
 from mpc.message_hash import MESSAGE_HASHES
 from product import ROOT
+from quorate.evm.payout_csv import parse_payouts
 from signers.checks.rules.local_policy import LocalPolicy, LocalRule, parse_policy
+from tests.chains.evm_builders import BOOK
 from tests.interface import openapi_document, reference_tables
 from vaults.scopes import KNOWN_SCOPES
 from wire.intents.intent import REQUEST_TYPES
@@ -35,6 +37,13 @@ def test_the_table_of_scopes_has_every_scope_once():
     )
     first_cells = " ".join(re.findall(r"^\| (.+?) \|", table, re.M))
     assert sorted(re.findall(r"`([\w.]+)`", first_cells)) == sorted(KNOWN_SCOPES)
+
+
+def test_the_example_of_a_payout_file_is_accepted():
+    example = (ROOT / "docs/reference/csv-files.md").read_text().partition("```csv\n")[2].partition("```")[0]
+    (row,) = parse_payouts(example, BOOK, 1)
+    assert row.order.external_id == "pay-2031"
+    assert int.from_bytes(row.order.call.data[-32:]) == 12_500 * 10**6
 
 
 def documented_keys():
