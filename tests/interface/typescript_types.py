@@ -39,7 +39,9 @@ def render(document):
 
 
 def _comment(schema):
-    lines = textwrap.wrap(schema.get("description", "").replace("*/", "* /"), 100)
+    # An optional field has its description in the alternative that is not null.
+    text = schema.get("description") or schema.get("anyOf", [{}])[0].get("description", "")
+    lines = textwrap.wrap(text.replace("*/", "* /"), 100)
     return "/** " + "\n * ".join(lines) + " */\n" if lines else ""
 
 

@@ -32,12 +32,19 @@ function typeOf(api, schema, depth) {
   if (schema.type === "object" && schema.properties) {
     const indent = "  ".repeat(depth + 1);
     const required = new Set(schema.required || []);
-    const lines = Object.entries(schema.properties).map(
-      ([name, inner]) => `${indent}${name}${required.has(name) ? "" : "?"}: ${typeOf(api, inner, depth + 1)}`
-    );
+    const lines = Object.entries(schema.properties).flatMap(([name, inner]) => [
+      ...commentLines(inner).map((line) => `${indent}// ${line}`),
+      `${indent}${name}${required.has(name) ? "" : "?"}: ${typeOf(api, inner, depth + 1)}`,
+    ]);
     return `{\n${lines.join("\n")}\n${"  ".repeat(depth)}}`;
   }
   return [schema.type || "any JSON", schema.format, limits(schema)].filter(Boolean).join(" ");
+}
+
+function commentLines(schema) {
+  // An optional field has its description in the alternative that is not null.
+  const text = stripBackticks(schema.description ?? schema.anyOf?.[0].description);
+  return text.match(/\S.{0,79}(?=\s|$)|\S+/g) ?? [];
 }
 
 function limits(schema) {
