@@ -363,7 +363,13 @@ class BitcoinAccount:
         self._run(self._steps.change_freeze("unfreeze", outpoint=outpoint))
 
     def send_all(self, **params: Unpack[SendAllParams]) -> list[Transfer]:
-        """Pay all spendable coins to one recipient, in up to 20 transfers. It is safe to repeat the call."""
+        """Pay all spendable coins to one recipient, in up to 20 transfers. It is safe to repeat the call.
+
+        Check `coins_left` in the last transfer's `answer`. The transfers get the ids ID, ID:2 and so on, so
+        ID has at most 252 characters. A repeated call returns the same transfers. It continues only if the
+        last one has left coins, and then also takes new coins. The coins of each wallet of Cobo's API get
+        their own transfer.
+        """
         return self._run(self._steps.send_all(params))
 
     def consolidate(self, **params: Unpack[ConsolidationParams]) -> Transfer:

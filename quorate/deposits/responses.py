@@ -3,7 +3,7 @@
 from typing import Annotated, TypedDict
 
 from quorate.deposits.crediting import NotCreditable
-from quorate.deposits.models import DepositState, HoldReason
+from quorate.deposits.models import DepositState
 from quorate.payments.responses import Amount
 from vaults.responses import Count, Cursors, Timestamp, Uuid, doc, one_of
 
@@ -51,12 +51,27 @@ class Deposit(CommonDeposit, _From):
     amount_base_units: Annotated[str, doc("The amount as the chain counts it, as a decimal integer")]
     decimals: Annotated[Count, doc("The decimals with which `amount` was computed")]
     hold_reason: Annotated[
-        str | None, doc(f"Why a final deposit stays `Mined`: {', '.join(HoldReason.values)}")
+        str | None,
+        doc(
+            "Why a final deposit stays `Mined`. `balance_too_low`: the deposits between two balances add up"
+            " to more than arrived, so all of them are held. `not_in_final_block`: the provider no longer"
+            " reported the payment when its block was final. `wrong_decimals`: the token's decimals differ"
+            " from the address book. `unreadable`: the block, the balance or the decimals cannot be read,"
+            " receipts do not match their header, or more arrived than was reported and the trace is gone."
+            " `adjusted`: it was found after an adjustment that may include it. `unknown_transfer`: the"
+            " vault paid it, and a restore may have lost that transfer, which could be gas"
+        ),
     ]
     settled_by: Annotated[str | None, doc("The administrator who confirmed or voided a held deposit")]
     internal: Annotated[bool, doc("The sender is a watched address of the same vault")]
     is_gas: Annotated[bool, doc("The deposit's transfer is known, and is gas")]
-    resembles: Annotated[str | None, doc("The known address that the sender looks like")]
+    resembles: Annotated[
+        str | None,
+        doc(
+            "A warning of address poisoning: the known address that begins and ends like the sender. Known"
+            " are the address book, the watched addresses, and the recipients of the last 1,000 transfers"
+        ),
+    ]
     position: Annotated[
         Count, doc("0 for the transaction's value, or n for its nth other payment of this asset to `to`")
     ]

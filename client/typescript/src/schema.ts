@@ -105,6 +105,7 @@ export type ApiKey = {
   /** Unix milliseconds */
   created_timestamp: number;
   curve_type: "ED25519" | "SECP256K1";
+  /** Unix milliseconds */
   expired_timestamp: number | null;
   key: string;
   name: string;
@@ -374,10 +375,12 @@ export type BitcoinTransfer = {
   created_timestamp: number;
   description: string;
   external_id: string | null;
+  /** A decimal number in BTC, such as "0.5" */
   fee_paid: string | null;
   /** After a restore, it waits until you repeat its creation or cancel it */
   held: boolean;
   kind: "payment" | "all" | "consolidation";
+  /** Unix milliseconds */
   mined_timestamp: number | null;
   network: string;
   /** The state that it gets when the block that spent its anchor is final */
@@ -409,6 +412,7 @@ export type BitcoinTransfer = {
 
 /** One transaction that spends the transfer's anchor: the original, a speed-up or a cancellation. */
 export type BitcoinTransferAttempt = {
+  /** Unix milliseconds */
   broadcast_timestamp: number | null;
   cancels: boolean;
   /** A decimal number in BTC, such as "0.5" */
@@ -429,7 +433,9 @@ export type BitcoinTransferEstimate = {
   amount: string;
   /** For `all`, the spendable coins that did not fit into the transaction */
   coins_left: number;
+  /** A decimal number in BTC, such as "0.5" */
   fee: string | null;
+  /** In satoshis per virtual byte */
   fee_rate: string | null;
   refusal: TransferRefusal | null;
   /** The transfer that already has the external id */
@@ -442,10 +448,17 @@ export type BitcoinTransferPage = {
 };
 
 export type BitcoinTransferReplacement = {
+  /** In satoshis per virtual byte. The default is the provider's estimate for three blocks. The field is
+   * required if there is no estimate, or one above 1,000, except on regtest. A rate that the provider's
+   * mempool would refuse gets error 2006 with the lowest possible rate, which is 0.1 if the provider
+   * does not describe its mempool. The provider's `maxfeerate` does not block an approved fee */
   fee_rate?: string | null;
+  /** The highest fee, in BTC. It also limits a speed-up or cancellation that has no `max_fee` of its own */
   max_fee?: string | null;
+  /** The least fee increase in percent; 25 by default */
   rise?: number | null;
   description?: string | null;
+  /** That of the transfer, for rules with `requesters` */
   external_id?: string | null;
 };
 
@@ -1005,8 +1018,13 @@ export type Deposit = {
   external_id: string | null;
   /** Anybody can send, so never use this address as a recipient */
   from: string;
-  /** Why a final deposit stays `Mined`: balance_too_low, not_in_final_block, wrong_decimals, unreadable,
-   * adjusted, unknown_transfer */
+  /** Why a final deposit stays `Mined`. `balance_too_low`: the deposits between two balances add up to
+   * more than arrived, so all of them are held. `not_in_final_block`: the provider no longer reported
+   * the payment when its block was final. `wrong_decimals`: the token's decimals differ from the address
+   * book. `unreadable`: the block, the balance or the decimals cannot be read, receipts do not match
+   * their header, or more arrived than was reported and the trace is gone. `adjusted`: it was found
+   * after an adjustment that may include it. `unknown_transfer`: the vault paid it, and a restore may
+   * have lost that transfer, which could be gas */
   hold_reason: string | null;
   /** The sender is a watched address of the same vault */
   internal: boolean;
@@ -1018,7 +1036,8 @@ export type Deposit = {
   not_creditable_reason: string | null;
   /** 0 for the transaction's value, or n for its nth other payment of this asset to `to` */
   position: number;
-  /** The known address that the sender looks like */
+  /** A warning of address poisoning: the known address that begins and ends like the sender. Known are
+   * the address book, the watched addresses, and the recipients of the last 1,000 transfers */
   resembles: string | null;
   /** The administrator who confirmed or voided a held deposit */
   settled_by: string | null;
@@ -1169,6 +1188,7 @@ export type GroupPromotion = {
   key_share_holder_group_id: string;
   key_share_holders: Array<KeyShareHolder>;
   manifest_hash: string;
+  /** Unix milliseconds */
   next_refresh_timestamp: number | null;
   participants: number;
   /** The id of the RoleChange request. The group is unchanged until the holders approve it */
@@ -1191,6 +1211,7 @@ export type GroupStatus = {
   key_share_holder_group_id: string;
   key_share_holders: Array<KeyShareHolder>;
   manifest_hash: string;
+  /** Unix milliseconds */
   next_refresh_timestamp: number | null;
   participants: number;
   /** Null if no Refresh is scheduled */
@@ -1219,6 +1240,7 @@ export type HolderAbilities = {
 };
 
 export type HolderBackup = {
+  /** Unix milliseconds */
   backup_timestamp: number | null;
   drill_overdue: boolean;
   /** When the node last passed a restore test */
@@ -1257,6 +1279,7 @@ export type HolderReplacement = {
   key_share_holder_group_id: string;
   key_share_holders: Array<KeyShareHolder>;
   manifest_hash: string;
+  /** Unix milliseconds */
   next_refresh_timestamp: number | null;
   participants: number;
   /** Null if no Refresh is scheduled */
@@ -1310,6 +1333,7 @@ export type KeyShareHolderGroup = {
   key_share_holder_group_id: string;
   key_share_holders: Array<KeyShareHolder>;
   manifest_hash: string;
+  /** Unix milliseconds */
   next_refresh_timestamp: number | null;
   participants: number;
   /** Null if no Refresh is scheduled */
@@ -1333,6 +1357,7 @@ export type LeaverCredential = {
 
 /** A share that is in use, or a retired share for which enough other shares may be left. */
 export type LeaverShare = {
+  /** Unix milliseconds */
   backup_timestamp: number | null;
   epoch: number;
   group_type: "MainGroup" | "SigningGroup" | "RecoveryGroup";
@@ -1352,11 +1377,13 @@ export type ListedApiKey = {
   /** Unix milliseconds */
   created_timestamp: number;
   curve_type: "ED25519" | "SECP256K1";
+  /** Unix milliseconds */
   expired_timestamp: number | null;
   key: string;
   /** Null for a service account */
   member_id: string | null;
   name: string;
+  /** Unix milliseconds */
   revoked_timestamp: number | null;
   /** Always empty: Quorate uses `scopes` instead */
   role_scopes: Array<string>;
@@ -1377,6 +1404,7 @@ export type MadeKeyShareHolderGroup = {
   key_share_holder_group_id: string;
   key_share_holders: Array<KeyShareHolder>;
   manifest_hash: string;
+  /** Unix milliseconds */
   next_refresh_timestamp: number | null;
   participants: number;
   /** Null if no Refresh is scheduled */
@@ -1452,45 +1480,80 @@ export type NewBitcoinTransfer = {
   /** Your id of the payment. It pays once in a vault */
   external_id: string;
   to?: string | null;
+  /** In BTC, such as "0.5", and at least 0.00000546. "all" is the 64 largest spendable coins less the
+   * fee, without coins that are worth less than their fee or are on the recipient's address. Each
+   * further open transfer of "all" takes one coin less, so that equal coins do not look like a double
+   * payment */
   amount?: string | null;
+  /** In place of `to` and `amount`. The outputs' ids may have 20,000 characters in all. An id that
+   * another transfer has is error 2040, even if that transfer was cancelled */
   outputs?: Array<{
     to: string;
     /** In BTC, such as "0.5" */
     amount: string;
+    /** Your id of the payment. It pays once in a vault */
     external_id?: string | null;
   }> | null;
+  /** In place of `to` and `amount`: merge the smallest coins, up to 64 by default. Coins that are worth
+   * over ten times their median are left out. With wallets of Cobo's API, it stays within the wallet, or
+   * the rest of the vault, that has the most coins */
   consolidate?: {
-    /** The order is refused if the rate in sat/vB is above this */
+    /** If the rate in sat/vB is above this, the order gets error 2029 and uses no id. It does not limit a
+     * speed-up */
     max_fee_rate: string;
     max_coins?: number | null;
   } | null;
   asset?: "BTC" | null;
+  /** In satoshis per virtual byte. The default is the provider's estimate for three blocks. The field is
+   * required if there is no estimate, or one above 1,000, except on regtest. A rate that the provider's
+   * mempool would refuse gets error 2006 with the lowest possible rate, which is 0.1 if the provider
+   * does not describe its mempool. The provider's `maxfeerate` does not block an approved fee */
   fee_rate?: string | null;
+  /** The highest fee, in BTC. It also limits a speed-up or cancellation that has no `max_fee` of its own */
   max_fee?: string | null;
   description?: string | null;
+  /** The Signing group, if the vault has several */
   target_group_id?: string | null;
 };
 
 export type NewBitcoinTransferEstimate = {
   network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  /** Your id of the payment. It pays once in a vault */
   external_id?: string | null;
   to?: string | null;
+  /** In BTC, such as "0.5", and at least 0.00000546. "all" is the 64 largest spendable coins less the
+   * fee, without coins that are worth less than their fee or are on the recipient's address. Each
+   * further open transfer of "all" takes one coin less, so that equal coins do not look like a double
+   * payment */
   amount?: string | null;
+  /** In place of `to` and `amount`. The outputs' ids may have 20,000 characters in all. An id that
+   * another transfer has is error 2040, even if that transfer was cancelled */
   outputs?: Array<{
     to: string;
     /** In BTC, such as "0.5" */
     amount: string;
+    /** Your id of the payment. It pays once in a vault */
     external_id?: string | null;
   }> | null;
+  /** In place of `to` and `amount`: merge the smallest coins, up to 64 by default. Coins that are worth
+   * over ten times their median are left out. With wallets of Cobo's API, it stays within the wallet, or
+   * the rest of the vault, that has the most coins */
   consolidate?: {
-    /** The order is refused if the rate in sat/vB is above this */
+    /** If the rate in sat/vB is above this, the order gets error 2029 and uses no id. It does not limit a
+     * speed-up */
     max_fee_rate: string;
     max_coins?: number | null;
   } | null;
   asset?: "BTC" | null;
+  /** In satoshis per virtual byte. The default is the provider's estimate for three blocks. The field is
+   * required if there is no estimate, or one above 1,000, except on regtest. A rate that the provider's
+   * mempool would refuse gets error 2006 with the lowest possible rate, which is 0.1 if the provider
+   * does not describe its mempool. The provider's `maxfeerate` does not block an approved fee */
   fee_rate?: string | null;
+  /** The highest fee, in BTC. It also limits a speed-up or cancellation that has no `max_fee` of its own */
   max_fee?: string | null;
   description?: string | null;
+  /** The Signing group, if the vault has several */
   target_group_id?: string | null;
 };
 
@@ -1549,6 +1612,7 @@ export type NewBulkChange = {
         /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
         chain: string;
         address: string;
+        /** The memo or tag that each payment to the recipient needs, on Solana, Tron or Cosmos */
         memo?: string | null;
       }> | null;
       tokens?: Array<{
@@ -1563,8 +1627,12 @@ export type NewBulkChange = {
         /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
         chain: string;
         address: string;
+        /** An ERC-7730 descriptor, a JSON ABI, or the hash of a descriptor of this vault */
         descriptor?: unknown | null;
+        /** The symbol of an ERC-4626 contract's underlying token */
         asset?: string | null;
+        /** Instead of `descriptor`: several descriptors and the files that they include, as JSON or as text, by
+         * file name */
         files?: Record<string, unknown> | null;
       }> | null;
     } | null;
@@ -1687,6 +1755,7 @@ export type NewRequest = {
         /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
         chain: string;
         address: string;
+        /** The memo or tag that each payment to the recipient needs, on Solana, Tron or Cosmos */
         memo?: string | null;
       }> | null;
       tokens?: Array<{
@@ -1701,8 +1770,12 @@ export type NewRequest = {
         /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
         chain: string;
         address: string;
+        /** An ERC-7730 descriptor, a JSON ABI, or the hash of a descriptor of this vault */
         descriptor?: unknown | null;
+        /** The symbol of an ERC-4626 contract's underlying token */
         asset?: string | null;
+        /** Instead of `descriptor`: several descriptors and the files that they include, as JSON or as text, by
+         * file name */
         files?: Record<string, unknown> | null;
       }> | null;
     } | null;
@@ -1723,6 +1796,8 @@ export type NewRequest = {
   sign?: Batch | Payloads | null;
   export?: Recipient | null;
   import?: BroughtKeys | null;
+  /** Your own identifier for the payment. A node whose rules list `requesters` signs only one payment for
+   * each identifier */
   external_id?: string | null;
 };
 
@@ -1734,17 +1809,25 @@ export type NewRescan = {
 
 export type NewSweep = {
   chain_id: number;
-  /** The symbol of the chain's coin, or of a token in the address book */
+  /** The symbol of the chain's coin, or of a token in the address book. On a test network, `ETH` selects
+   * the coin too, but responses, filters and limits call it `testETH`. Once the address book lists a
+   * coin, use exactly that symbol, also in a repeated request */
   asset: string;
   /** One of the vault's first 100 addresses */
   to: string;
   /** Your id of the sweep. It runs once in a vault */
   external_id: string;
   senders?: Array<string> | null;
+  /** The least amount to move from an address. Without `senders`, it selects every address from index 100
+   * on whose recorded balance is that high, the highest balances first */
   min_amount?: string | null;
+  /** The vault's address, with an index of 1 to 99, that pays the top-ups. Without it, addresses that
+   * lack gas are skipped */
   gas_from?: string | null;
+  /** The most that `gas_from` spends, in the coin */
   max_gas?: string | null;
   description?: string | null;
+  /** The Signing group, if the vault has several */
   target_group_id?: string | null;
 };
 
@@ -1764,18 +1847,35 @@ export type NewTransfer = {
   chain_id: number;
   from: string;
   to: string;
-  /** The symbol of the chain's coin, or of a token in the address book */
+  /** The symbol of the chain's coin, or of a token in the address book. On a test network, `ETH` selects
+   * the coin too, but responses, filters and limits call it `testETH`. Once the address book lists a
+   * coin, use exactly that symbol, also in a repeated request */
   asset: string;
-  /** Such as "12.5", or "all" for the whole balance */
+  /** Such as "12.5", or "all" for the whole balance less what is queued. For the chain's coin, "all" pays
+   * the current gas price plus 25% in full, so that no dust stays. A remainder stays if you name a fee,
+   * if the recipient runs code, and on rollups */
   amount: string;
   /** Your id of the payment. It pays once in a vault */
   external_id: string;
   description?: string | null;
+  /** The Signing group, if the vault has several */
   target_group_id?: string | null;
+  /** By default the next free nonce */
   nonce?: number | null;
+  /** By default the estimate, and 250,000 without a provider. Above 21,000, 20% or 110,000 is added,
+   * whichever is more, because a token transfer costs about 98,000 more under EIP-8037 if the recipient
+   * empties their balance meanwhile. Under EIP-7825, the limit ends at 16,777,216: a higher value is
+   * error 2006, and a transaction that needs more is error 2029. Higher caps, as on Polygon and
+   * Arbitrum, are not checked */
   gas?: number | null;
+  /** In wei. By default three times the base fee plus the priority fee, or the gas price plus 25% on a
+   * chain without a base fee. The default is lowered to fit the nodes' default fee limit, but never
+   * below the base fee plus the priority fee */
   max_fee_per_gas?: string | null;
+  /** In wei. By default the provider's suggestion */
   max_priority_fee_per_gas?: string | null;
+  /** The coin is gas for `to`, so its deposit is not creditable. `to` must be another watched address of
+   * the vault, up to index 999,999. A repeated request must state the same */
   is_gas?: boolean | null;
 };
 
@@ -1784,7 +1884,9 @@ export type NewTransferBatch = {
   from: string;
   transfers: Array<{
     to: string;
-    /** The symbol of the chain's coin, or of a token in the address book */
+    /** The symbol of the chain's coin, or of a token in the address book. On a test network, `ETH` selects
+     * the coin too, but responses, filters and limits call it `testETH`. Once the address book lists a
+     * coin, use exactly that symbol, also in a repeated request */
     asset: string;
     /** Such as "12.5" */
     amount: string;
@@ -1793,6 +1895,7 @@ export type NewTransferBatch = {
     description?: string | null;
   }>;
   description?: string | null;
+  /** The Signing group, if the vault has several */
   target_group_id?: string | null;
 };
 
@@ -1800,17 +1903,35 @@ export type NewTransferEstimate = {
   chain_id: number;
   from: string;
   to: string;
-  /** The symbol of the chain's coin, or of a token in the address book */
+  /** The symbol of the chain's coin, or of a token in the address book. On a test network, `ETH` selects
+   * the coin too, but responses, filters and limits call it `testETH`. Once the address book lists a
+   * coin, use exactly that symbol, also in a repeated request */
   asset: string;
-  /** Such as "12.5", or "all" for the whole balance */
+  /** Such as "12.5", or "all" for the whole balance less what is queued. For the chain's coin, "all" pays
+   * the current gas price plus 25% in full, so that no dust stays. A remainder stays if you name a fee,
+   * if the recipient runs code, and on rollups */
   amount: string;
+  /** Your id of the payment. It pays once in a vault */
   external_id?: string | null;
   description?: string | null;
+  /** The Signing group, if the vault has several */
   target_group_id?: string | null;
+  /** By default the next free nonce */
   nonce?: number | null;
+  /** By default the estimate, and 250,000 without a provider. Above 21,000, 20% or 110,000 is added,
+   * whichever is more, because a token transfer costs about 98,000 more under EIP-8037 if the recipient
+   * empties their balance meanwhile. Under EIP-7825, the limit ends at 16,777,216: a higher value is
+   * error 2006, and a transaction that needs more is error 2029. Higher caps, as on Polygon and
+   * Arbitrum, are not checked */
   gas?: number | null;
+  /** In wei. By default three times the base fee plus the priority fee, or the gas price plus 25% on a
+   * chain without a base fee. The default is lowered to fit the nodes' default fee limit, but never
+   * below the base fee plus the priority fee */
   max_fee_per_gas?: string | null;
+  /** In wei. By default the provider's suggestion */
   max_priority_fee_per_gas?: string | null;
+  /** The coin is gas for `to`, so its deposit is not creditable. `to` must be another watched address of
+   * the vault, up to index 999,999. A repeated request must state the same */
   is_gas?: boolean | null;
 };
 
@@ -1907,7 +2028,11 @@ export type NewWebhookEndpoint = {
     | "wallets.mpc.tss_request.*"
     | "wallets.transaction.*">;
   description?: string | null;
+  /** It cannot be changed later. A chat message has users' text as one code span of up to 300 characters,
+   * in which the characters of mentions, links and markup are replaced */
   format?: "json" | "chat" | null;
+  /** Quorate's own headers, and those that control the connection or a proxy, are refused. The values are
+   * shown as `[secret]`, also where your response repeats one */
   headers?: Record<string, string> | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
@@ -1944,10 +2069,12 @@ export type NodeRefusal = {
 
 /** A signer node. The counts cover only the vaults that the client may read. */
 export type NodeStatus = {
+  /** Unix milliseconds */
   backup_timestamp: number | null;
   drill_overdue: boolean;
   /** Since when all its shares have passed a restore test */
   drill_timestamp: number | null;
+  /** Unix milliseconds */
   last_seen_timestamp: number | null;
   name: string;
   online: boolean;
@@ -2772,8 +2899,11 @@ export type ReminderScheduleChange = {
 export type Replacement = {
   call_off?: boolean | null;
   rise?: number | null;
+  /** Your own identifier for the payment. A node whose rules list `requesters` signs only one payment for
+   * each identifier */
   external_id?: string | null;
   description?: string | null;
+  /** The SHA-256 of PATH|BODY of the POST that created the replaced request */
   replaces_hash?: string | null;
 };
 
@@ -2977,6 +3107,7 @@ export type Sweep = {
 export type SweepSender = {
   address: string;
   address_index: number;
+  /** A decimal number in whole units of the asset, such as "12.5" */
   amount: string | null;
   /** The top-up, in the chain's coin */
   gas_amount: string | null;
@@ -3012,6 +3143,8 @@ export type TSSRequest = {
   digest: string;
   /** Unix milliseconds */
   expires_timestamp: number;
+  /** Your own identifier for the payment. A node whose rules list `requesters` signs only one payment for
+   * each identifier */
   external_id: string | null;
   failed_node_ids: Array<string>;
   /** Only for a new KeyGen or Import: the history it starts */
@@ -3119,6 +3252,7 @@ export type Token = {
   expires_timestamp: number;
   member_id: string;
   name: string;
+  /** Unix milliseconds */
   revoked_timestamp: number | null;
   token_id: string;
   /** If this and `vault_labels` are empty, all vaults are covered */
@@ -3157,6 +3291,7 @@ export type Transfer = {
   held: boolean;
   /** The transfer is a sweep's top-up, or was created with `is_gas` */
   is_gas: boolean;
+  /** Unix milliseconds */
   mined_timestamp: number | null;
   nonce: number;
   /** The state that the transfer gets, or got, when the block with its nonce is final. It is `Mined`
@@ -3198,6 +3333,7 @@ export type Transfer = {
 
 /** One transaction for the transfer's nonce: the original, a speed-up or a cancellation. */
 export type TransferAttempt = {
+  /** Unix milliseconds */
   broadcast_timestamp: number | null;
   cancels: boolean;
   /** The raw transaction in hex, which anybody can broadcast; null in events and for tokens */
@@ -3220,6 +3356,7 @@ export type TransferDelay = {
 
 /** What a transfer would send and cost now. After a refusal, the fields that are unknown are null. */
 export type TransferEstimate = {
+  /** A decimal number in whole units of the asset, such as "12.5" */
   amount: string | null;
   gas: number | null;
   /** The most that the transfer costs, in the chain's coin */
@@ -3250,8 +3387,10 @@ export type TransferRefusal = {
 };
 
 export type TransferReplacement = {
+  /** The least fee increase in percent; 25 by default */
   rise?: number | null;
   description?: string | null;
+  /** That of the transfer, for rules with `requesters` */
   external_id?: string | null;
 };
 
@@ -3412,6 +3551,7 @@ export type WantedApiKey = {
     | "organisation.manage">;
   member_id?: string | null;
   valid_ips?: Array<string> | null;
+  /** Unix milliseconds */
   expires_timestamp?: number | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
@@ -3432,6 +3572,7 @@ export type WantedMember = {
   enabled?: boolean | null;
   may_add_node?: boolean | null;
   all_vaults?: boolean | null;
+  /** A secret that you generate at random */
   invitation_code?: string | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
@@ -3533,11 +3674,13 @@ export type WebhookEndpoint = {
   description: string;
   disabled_reason: string;
   endpoint_id: string;
+  /** Unix milliseconds */
   failing_since_timestamp: number | null;
   /** A chat endpoint shows only its URL's origin */
   format: "json" | "chat";
   /** The endpoint's own headers. Each value is shown as `[secret]` */
   headers: Record<string, string>;
+  /** Unix milliseconds */
   previous_secret_until_timestamp: number | null;
   status: "STATUS_ACTIVE" | "STATUS_INACTIVE";
   subscribed_events: Array<"wallets.mpc.tss_request.created"
@@ -3721,7 +3864,11 @@ export type WebhookEndpointChange = {
   status?: "STATUS_ACTIVE" | "STATUS_INACTIVE" | null;
   url?: string | null;
   description?: string | null;
+  /** It cannot be changed later. A chat message has users' text as one code span of up to 300 characters,
+   * in which the characters of mentions, links and markup are replaced */
   format?: "json" | "chat" | null;
+  /** Quorate's own headers, and those that control the connection or a proxy, are refused. The values are
+   * shown as `[secret]`, also where your response repeats one */
   headers?: Record<string, string> | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
@@ -3889,6 +4036,7 @@ export type WebhookPayload = {
 export type WebhookReplay = {
   /** Unix milliseconds */
   since: number;
+  /** Unix milliseconds */
   until?: number | null;
   delivered?: boolean | null;
 };

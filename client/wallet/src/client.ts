@@ -39,20 +39,45 @@ const NEW_SECRET = ["password", "passkey", "askAgain"];
 const DEVICE = ["deviceLabel", "requireBackupSecret"];
 
 export interface Wallet extends WalletInfo {
-  /** Sign with the prefix of EIP-191 on EVM chains, and the bytes themselves on Solana. */
+  /**
+   * Sign up to 32 KiB, with the prefix of EIP-191 on EVM chains, and the bytes themselves on Solana. An EVM
+   * message needs `sign-digest` unless it is nonempty text in NFC, without U+0000 and U+FFFD.
+   */
   signMessage(message: string | Uint8Array, options?: CallOptions): Promise<Signature>;
-  /** Sign a hash of 32 bytes with an EVM or Bitcoin wallet. The wallet signer must allow `sign-digest`. */
+  /**
+   * Sign a hash of 32 bytes with an EVM or Bitcoin wallet: with ECDSA, or with BIP 340 for Taproot. The
+   * wallet signer must allow `sign-digest`.
+   */
   signDigest(digest: Uint8Array, options?: CallOptions): Promise<Signature>;
-  /** Replace this device's share set. Under rules 1, that needs a password, and replaces the backup too. */
+  /**
+   * Replace this device's share set, in the room of Dynamic's `refresh` if one is open. A `password` is
+   * checked, and `newPassword` also changes the backup. Under rules 1, the call needs one of the options, and
+   * replaces the backup too.
+   */
   refresh(options?: (RefreshOptions & CallOptions) | CallOptions): Promise<void>;
-  /** Return the whole key: hex for EVM chains, WIF for Bitcoin, and a little-endian scalar for Solana. */
+  /**
+   * Return the whole key: hex for EVM chains, WIF for Bitcoin, and for Solana a little-endian scalar, which
+   * most wallets cannot import. The wallet signer must allow `export`.
+   */
   exportPrivateKey(options?: Secret & CallOptions): Promise<string>;
   status(options?: CallOptions): Promise<WalletStatus>;
   /** Move the wallet to rules 2, with a new backup. The methods below need rules 2. */
   upgrade(options: NewSecret & DeviceOptions & CallOptions): Promise<void>;
   listDevices(options?: CallOptions): Promise<DeviceInfo[]>;
+  /**
+   * Make the signer erase its half of a device's set. While its second store is down, `confirmed` is false,
+   * and the device stays in `pendingRevocations`. `openWallet` then sends the revocation again if the signer
+   * lacks it, which shows a prompt if revocations need the backup's secret.
+   */
   revokeDevice(id: string, options?: Secret & CallOptions): Promise<Revocation>;
-  /** Test the backup, revoke this device, and erase its share. `anotherDeviceWorks` skips the test. */
+  /**
+   * Test the backup, revoke this device, and erase its share. The call fails until this device's earlier
+   * revocations are confirmed.
+   *
+   * The backup is tested because another listed device may be a cleared browser. `anotherDeviceWorks` skips
+   * the test, except on the last device. If `confirmed` is false, the share is still stored, but is neither
+   * listed nor used. Call `logOut` again to erase it.
+   */
   logOut(options?: { anotherDeviceWorks?: boolean } & Secret & CallOptions): Promise<Revocation>;
   /** Make a backup under a new secret, and retire the old backup's share set. */
   changeBackup(options: NewSecret & { current?: Secret } & CallOptions): Promise<void>;
@@ -61,7 +86,13 @@ export interface Wallet extends WalletInfo {
 }
 
 export interface WalletClient {
-  /** Return the user's first wallet of a chain, and create, restore, move or repair it if needed. */
+  /**
+   * Return the user's first wallet of a chain, and create, restore, move or repair it if needed.
+   *
+   * Concurrent calls from two tabs or devices get the same wallet, and no error leads to a second wallet. A
+   * device that has not yet opened the wallet needs the coordinator's list. The call never replaces a backup
+   * that this device has neither made nor opened.
+   */
   openWallet(options: OpenOptions & CallOptions): Promise<Wallet>;
   /** Create a wallet under rules 1, or finish an interrupted creation for the same chain. */
   createWallet(options: CreateOptions & CallOptions): Promise<Wallet>;

@@ -8,6 +8,7 @@ export type Step =
 export type Progress = { step: Step; round?: number; rounds?: number };
 
 export interface CallOptions {
+  /** A cancellation takes effect when the current computation ends. */
   signal?: AbortSignal;
   onProgress?: (progress: Progress) => void;
 }
@@ -29,7 +30,7 @@ export interface ClientOptions {
   getToken: () => string | Promise<string>;
   /** By default, the coordinator stores the backups. */
   backups?: BackupStore;
-  /** The time limit of each call, in milliseconds. The default is two minutes. */
+  /** The time limit of each call, in milliseconds. The default is two minutes. A prompt restarts it. */
   timeoutMs?: number;
 }
 
@@ -60,13 +61,17 @@ export interface PasskeyOptions {
   rpId?: string;
   /** The number of passkeys, each on another authenticator: 1 (the default) to 8. */
   count?: number;
-  /** Show the recovery code, and return once the user has written it down. Throw to cancel. */
+  /**
+   * Show the recovery code, and return once the user has written it down. Throw to cancel. If an attempt
+   * fails and the next attempt shows another code, the last code counts. In a typed code, case, spaces and
+   * dashes do not matter.
+   */
   showCode(code: string, prompt?: SecretPrompt): void | Promise<void>;
 }
 
 /** The secret of a new backup. With both options, the password serves only where passkeys lack PRF. */
 export type NewSecret = { password?: AskWithPrompt; passkey?: PasskeyOptions } & AskOptions;
-/** `requireBackupSecret` applies when the call creates a wallet, or moves it to rules 2. */
+/** `requireBackupSecret` applies when the call creates or moves a wallet. A label has at most 64 bytes. */
 export type DeviceOptions = { deviceLabel?: string; requireBackupSecret?: boolean };
 
 /** `walletId` selects another wallet than the user's first of the chain, and never creates one. */

@@ -53,7 +53,11 @@ class CoinFreezeView(ApiView):
         "Freeze a coin, so that no transfer or uploaded PSBT spends it",
         _TAG,
         body=FREEZE,
-        description="A reserved coin cannot be frozen. A repetition keeps the first reason.",
+        description=(
+            "A reserved coin cannot be frozen. A repetition keeps the first reason. A deposit can be frozen"
+            " as soon as it is `Mined`: its outpoint is its `transaction_hash` and `position`. The freeze"
+            " outlasts a reorg and a restore."
+        ),
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.BitcoinCoinFreeze:
         vault = require_vault(request, ids["vault_id"])

@@ -17,13 +17,38 @@ from wire.signing.bitcoin_request import read_fee_rate, read_max_fee
 _NETWORK = {"network": choice(*NETWORKS)}
 _DECIMAL: Schema = {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)?$"}
 _OUTPUT = {"to": TEXT, "amount": {**_DECIMAL, "description": 'In BTC, such as "0.5"'}}
-_RATE = {**_DECIMAL, "description": "In satoshis per virtual byte; by default the provider's estimate"}
+_RATE = {
+    **_DECIMAL,
+    "description": (
+        "In satoshis per virtual byte. The default is the provider's estimate for three blocks. The field"
+        " is required if there is no estimate, or one above 1,000, except on regtest. A rate that the"
+        " provider's mempool would refuse gets error 2006 with the lowest possible rate, which is 0.1 if the"
+        " provider does not describe its mempool. The provider's `maxfeerate` does not block an approved fee"
+    ),
+}
 _FEES = {
     "fee_rate": Parsed(_RATE, read_fee_rate),
-    "max_fee": Parsed({**_DECIMAL, "description": "The highest fee, in BTC"}, read_max_fee),
+    "max_fee": Parsed(
+        {
+            **_DECIMAL,
+            "description": (
+                "The highest fee, in BTC. It also limits a speed-up or cancellation that has no `max_fee`"
+                " of its own"
+            ),
+        },
+        read_max_fee,
+    ),
 }
 _CONSOLIDATION = strict_object(
-    {"max_fee_rate": {**_DECIMAL, "description": "The order is refused if the rate in sat/vB is above this"}},
+    {
+        "max_fee_rate": {
+            **_DECIMAL,
+            "description": (
+                "If the rate in sat/vB is above this, the order gets error 2029 and uses no id. It does not"
+                " limit a speed-up"
+            ),
+        }
+    },
     {"max_coins": {"type": "integer", "minimum": 2, "maximum": MAX_ITEMS}},
 )
 _OPTIONS = {
@@ -31,15 +56,27 @@ _OPTIONS = {
     "amount": {
         "type": "string",
         "pattern": r"^([0-9]+(\.[0-9]+)?|all)$",
-        "description": 'In BTC, such as "0.5", or "all" for the spendable coins less the fee',
+        "description": (
+            'In BTC, such as "0.5", and at least 0.00000546. "all" is the 64 largest spendable coins less'
+            " the fee, without coins that are worth less than their fee or are on the recipient's address."
+            ' Each further open transfer of "all" takes one coin less, so that equal coins do not look like'
+            " a double payment"
+        ),
     },
     "outputs": {
         **array(strict_object(_OUTPUT, PAYMENT_ID), minItems=1, maxItems=MAX_PAYMENTS),
-        "description": "In place of `to` and `amount`",
+        "description": (
+            "In place of `to` and `amount`. The outputs' ids may have 20,000 characters in all. An id that"
+            " another transfer has is error 2040, even if that transfer was cancelled"
+        ),
     },
     "consolidate": {
         **_CONSOLIDATION,
-        "description": "In place of `to` and `amount`: merge the smallest coins",
+        "description": (
+            "In place of `to` and `amount`: merge the smallest coins, up to 64 by default. Coins that are"
+            " worth over ten times their median are left out. With wallets of Cobo's API, it stays within"
+            " the wallet, or the rest of the vault, that has the most coins"
+        ),
     },
     "asset": choice("BTC"),
     **_FEES,

@@ -44,7 +44,21 @@ class VaultSweepsView(PreparingApiView[SweepPlan]):
 
 
 class SweepDetailView(ApiView):
-    @ApiOperation(_READ_SCOPE, "Get a sweep", _TAG, waits_until="the sweep has finished")
+    @ApiOperation(
+        _READ_SCOPE,
+        "Get a sweep",
+        _TAG,
+        waits_until="the sweep has finished",
+        description=(
+            "A sender is skipped if it is empty or below the minimum, if its transfer would fail, or if"
+            " another running sweep on the chain has yet to empty it. It is skipped if it lacks gas, and"
+            " `max_gas` or the gas address is used up, or its index is above 999,999. It is skipped if its"
+            " top-up was rejected, or no longer covers the fee: for a typical token, that is about 45% above"
+            " the default maximum fee. It is also skipped if its request cannot be created, or the sweep has"
+            " stopped. A stopped sweep stays `Running` until its transfers are final. A failing or lagging"
+            " provider only delays a sweep."
+        ),
+    )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Sweep:
         key = parse_id(ids["sweep_id"])
         sweep = (

@@ -25,7 +25,10 @@ class TransferBatchView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
         "Transfers",
         (FROM_INDEX_PARAMETER,),
         body=NEW_BATCH,
-        description="All transfers are created, or none. A repeated batch returns the existing transfers.",
+        description=(
+            "All transfers are created, or none. A repeated batch returns the existing transfers. If only"
+            " some of its external ids have been used, it gets error 2040. A batch needs an RPC provider."
+        ),
         uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TransferBatch:

@@ -113,6 +113,11 @@ class TotalsView(ApiView):
         "Get a vault's total of each asset over all its watched addresses",
         _TAG,
         (QueryParameter("chain_id", CHAIN_ID, "By default, every chain that is scanned for deposits"),),
+        description=(
+            "This covers only the address book's current assets. Until the addresses are compared with the"
+            " chain, or while a token's balances cannot be read, `balance` includes every `Mined` deposit as"
+            " reported."
+        ),
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Totals:
         kind = adapter.choose_by_query(request, "chain_id")

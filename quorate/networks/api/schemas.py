@@ -20,7 +20,7 @@ from wire.signing.sweep_request import MAX_SENDERS
 
 ADDRESS: Schema = {"type": "string", "pattern": "^0x[0-9a-fA-F]{40}$"}
 CHAIN_ID = Parsed({"type": "integer", "minimum": 1}, partial(ClientFields.integer, low=1))
-_WEI: Schema = {"type": "string", "pattern": "^[0-9]+$", "description": "In wei, as a decimal string"}
+_WEI: Schema = {"type": "string", "pattern": "^[0-9]+$"}
 _DESCRIPTION: Schema = {"type": "string", "maxLength": 1000}
 
 INDEX: Schema = {"type": "integer", "minimum": 0, "maximum": HARDENED - 1}
@@ -44,7 +44,14 @@ def _take_row(fields: ClientFields) -> dict[str, Any]:
 _ACCOUNT = {"chain_id": CHAIN_ID, "from": ADDRESS}
 _PAYMENT: dict[str, Schema] = {
     "to": ADDRESS,
-    "asset": {**TEXT, "description": "The symbol of the chain's coin, or of a token in the address book"},
+    "asset": {
+        **TEXT,
+        "description": (
+            "The symbol of the chain's coin, or of a token in the address book. On a test network, `ETH`"
+            " selects the coin too, but responses, filters and limits call it `testETH`. Once the address"
+            " book lists a coin, use exactly that symbol, also in a repeated request"
+        ),
+    },
     "amount": {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)?$", "description": 'Such as "12.5"'},
 }
 _TRANSFER = {
@@ -53,7 +60,11 @@ _TRANSFER = {
     "amount": {
         "type": "string",
         "pattern": r"^([0-9]+(\.[0-9]+)?|all)$",
-        "description": 'Such as "12.5", or "all" for the whole balance',
+        "description": (
+            'Such as "12.5", or "all" for the whole balance less what is queued. For the chain\'s coin,'
+            ' "all" pays the current gas price plus 25% in full, so that no dust stays. A remainder stays if'
+            " you name a fee, if the recipient runs code, and on rollups"
+        ),
     },
 }
 PAYMENT_ID = _external_id("Your id of the payment. It pays once in a vault")
@@ -64,12 +75,32 @@ REQUEST_OPTIONS = {
 _OPTIONS = {
     **REQUEST_OPTIONS,
     "nonce": {"type": "integer", "minimum": 0, "description": "By default the next free nonce"},
-    "gas": {"type": "integer", "minimum": 1},
-    "max_fee_per_gas": _WEI,
-    "max_priority_fee_per_gas": _WEI,
+    "gas": {
+        "type": "integer",
+        "minimum": 1,
+        "description": (
+            "By default the estimate, and 250,000 without a provider. Above 21,000, 20% or 110,000 is"
+            " added, whichever is more, because a token transfer costs about 98,000 more under EIP-8037 if"
+            " the recipient empties their balance meanwhile. Under EIP-7825, the limit ends at 16,777,216: a"
+            " higher value is error 2006, and a transaction that needs more is error 2029. Higher caps, as"
+            " on Polygon and Arbitrum, are not checked"
+        ),
+    },
+    "max_fee_per_gas": {
+        **_WEI,
+        "description": (
+            "In wei. By default three times the base fee plus the priority fee, or the gas price plus 25%"
+            " on a chain without a base fee. The default is lowered to fit the nodes' default fee limit, but"
+            " never below the base fee plus the priority fee"
+        ),
+    },
+    "max_priority_fee_per_gas": {**_WEI, "description": "In wei. By default the provider's suggestion"},
     "is_gas": {
         "type": "boolean",
-        "description": "The coin is gas for `to`, so its deposit is not creditable",
+        "description": (
+            "The coin is gas for `to`, so its deposit is not creditable. `to` must be another watched"
+            " address of the vault, up to index 999,999. A repeated request must state the same"
+        ),
     },
 }
 ADDRESS_ID = _external_id("Your id. It gets one address in a vault")
@@ -97,8 +128,20 @@ _SWEEP = {
 }
 _SWEEP_OPTIONS = {
     "senders": array(ADDRESS, minItems=1, maxItems=MAX_SENDERS),
-    "min_amount": {**_PAYMENT["amount"], "description": "The least amount to move from an address"},
-    "gas_from": {**ADDRESS, "description": "The vault's address, with an index of 1 to 99, for gas"},
+    "min_amount": {
+        **_PAYMENT["amount"],
+        "description": (
+            "The least amount to move from an address. Without `senders`, it selects every address from"
+            " index 100 on whose recorded balance is that high, the highest balances first"
+        ),
+    },
+    "gas_from": {
+        **ADDRESS,
+        "description": (
+            "The vault's address, with an index of 1 to 99, that pays the top-ups. Without it, addresses"
+            " that lack gas are skipped"
+        ),
+    },
     "max_gas": {**_PAYMENT["amount"], "description": "The most that `gas_from` spends, in the coin"},
 }
 

@@ -28,7 +28,13 @@ _SCOPE, _TAG = "mpc_key_group.read", "Statements"
 
 
 class StatementView(ApiView):
-    @ApiOperation(_SCOPE, "Get a vault's balances and totals for a period", _TAG, STATEMENT_PARAMETERS)
+    @ApiOperation(
+        _SCOPE,
+        "Get a vault's balances and totals for a period",
+        _TAG,
+        STATEMENT_PARAMETERS,
+        description=("Error 2029 means that the records of an older release are still being read."),
+    )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Statement:
         with snapshot():
             return _parse_report(request, ids["vault_id"]).summarise()

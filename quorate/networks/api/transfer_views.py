@@ -64,7 +64,15 @@ class VaultTransferListView(PreparingApiView[Callable[[], tuple[Any, bool]]]):
         _TAG,
         (EXPECTED_GROUP_PARAMETER, FROM_INDEX_PARAMETER),
         body=NEW_TRANSFER,
-        description="A repeated `external_id` returns the existing transfer, however old it is.",
+        description=(
+            "A repeated `external_id` returns the existing transfer, however old it is. It keeps its first"
+            " fees, group and description. Using the id for another payment is error 2040. Nodes verify the"
+            " signed body, so write addresses without a network's prefix. On an EVM chain, the coordinator"
+            " simulates the transaction, and checks the balance less the queue and a token's decimals. It"
+            " never adjusts a gas limit or fee that you name. On the OP Stack, it also reserves twice the"
+            " quoted L1 fee, plus the operator fee. The nodes' limits do not count this reserve, and other"
+            " rollups get none."
+        ),
         waits_until=_UNTIL_FINAL,
         uses_provider=True,
     )
@@ -144,6 +152,17 @@ class TransferSpeedUpView(_ReplacementView):
         body=REPLACEMENT,
         body_required=False,
         uses_provider=True,
+        description=(
+            "The new fees are at least the current ones. On an EVM chain, the gas limit rises if a new"
+            " estimate needs more, unless you named the limit, or the old limit suffices and a higher one"
+            " would exceed the balance or the nodes' default fee limit. The fees are lowered to fit that"
+            " limit, but still rise by 10%, or by the `rise` that you name. On Bitcoin, the rate rises at"
+            " least to what mempools demand, which includes the fees of unmined transactions that spend the"
+            " transfer's outputs. If those take it above 1,000 sat/vB, name `max_fee` or `fee_rate`. The fee"
+            " comes from the change or from further coins, and never from a named amount. If no further coin"
+            " fits, larger coins replace all but the anchor. If there are none, the transfer can only be"
+            " cancelled."
+        ),
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Transfer:
         return self.prepared()()
@@ -177,6 +196,11 @@ class BalancesView(ApiView):
             QueryParameter("chain_id", CHAIN_ID, "By default, every chain that has an RPC provider"),
             QueryParameter("address", ADDRESS, "By default, the vault's first address"),
             QueryParameter("index", INDEX, "The index of the address, which need not be allocated"),
+        ),
+        description=(
+            "With `network`, this is the vault's Bitcoin balance. It covers the allocated addresses, the"
+            " first 1,000 receiving and change addresses of P2WPKH, the first 100 of the other types, and"
+            " the change of uploaded PSBTs."
         ),
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Balances:

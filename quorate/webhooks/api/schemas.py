@@ -21,10 +21,20 @@ _HEADERS: Schema = {
     "type": "object",
     "additionalProperties": {"type": "string", "maxLength": MAX_VALUE},
     "maxProperties": MAX_HEADERS,
+    "description": (
+        "Quorate's own headers, and those that control the connection or a proxy, are refused. The values"
+        " are shown as `[secret]`, also where your response repeats one"
+    ),
 }
 _OPTIONAL = {
     "description": _DESCRIPTION,
-    "format": choice(*EndpointFormat.values),
+    "format": {
+        **choice(*EndpointFormat.values),
+        "description": (
+            "It cannot be changed later. A chat message has users' text as one code span of up to 300"
+            " characters, in which the characters of mentions, links and markup are replaced"
+        ),
+    },
     "headers": _HEADERS,
     **LIMIT_FIELDS,
 }

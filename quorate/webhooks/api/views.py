@@ -115,7 +115,12 @@ class RotateSecretView(ApiView):
     """Secret rotation; the old secrets stay valid for an overlap period. Not part of Cobo's API."""
 
     @ApiOperation(
-        "webhook.edit", "Rotate an endpoint's secrets", _TAG, body=schemas.ROTATION, body_required=False
+        "webhook.edit",
+        "Rotate an endpoint's secrets",
+        _TAG,
+        body=schemas.ROTATION,
+        body_required=False,
+        description=("The old secrets also sign for `overlap_hours`, or until the next rotation."),
     )
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
@@ -131,7 +136,18 @@ class RotateSecretView(ApiView):
 class ResendSinceView(ApiView):
     """Redelivery of all events that an endpoint missed in a period. Not part of Cobo's API."""
 
-    @ApiOperation("webhook.resend", "Resend the events missed in a period", _TAG, body=schemas.REPLAY)
+    @ApiOperation(
+        "webhook.resend",
+        "Resend the events missed in a period",
+        _TAG,
+        body=schemas.REPLAY,
+        description=(
+            "This includes the events from while the endpoint was inactive, if it was subscribed to them"
+            " then. They keep their ids, and get a new series of attempts. A period with more than 10,000"
+            " such events gets error 2006, and nothing is sent, so add `until`. With `delivered`, the"
+            " endpoint gets all events of the period to which it subscribes now."
+        ),
+    )
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.ResendResult:
         endpoint = _get_endpoint(call, ids)
         body = Body(call.body(), schemas.REPLAY)
@@ -212,7 +228,17 @@ class EventTypeListView(ApiView):
 
 
 class TestEventView(ApiView):
-    @ApiOperation("webhook.edit", "Send a test event", _TAG, body=schemas.TEST_EVENT)
+    @ApiOperation(
+        "webhook.edit",
+        "Send a test event",
+        _TAG,
+        body=schemas.TEST_EVENT,
+        description=(
+            'The event\'s `data` has `"test":true`. Without `endpoint_id`, every subscriber gets it. For'
+            " Cobo's transactions, `override_data` may contain only `type`, `status`, `sub_status`,"
+            " `failed_reason`, `chain_id` and `token_id`."
+        ),
+    )
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.TriggerResult:
         body, endpoint = Body(call.body(), schemas.TEST_EVENT), None
         if body["endpoint_id"]:

@@ -48,7 +48,22 @@ export interface Eip1193Provider {
   removeListener(event: string, listener: Listener): Eip1193Provider;
 }
 
-/** The provider starts on the first of `networks`, and can switch to the others. */
+/**
+ * Return a provider that starts on the first of `networks`, and can switch to the others.
+ *
+ * It supports accounts, `personal_sign`, `eth_signTypedData_v4`, `eth_sendTransaction` of types 0 to 2 and
+ * `wallet_switchEthereumChain`. It refuses a transaction that has neither a recipient nor code, or whose fees
+ * or access list do not fit its type. In typed data, write numbers from 2^53 on as strings.
+ *
+ * It remembers its nonces, so a lagging node cannot make it use one twice. Other tabs and reloaded pages of
+ * the origin know them for ten minutes, through `localStorage`, and other devices rely on the node's count. A
+ * nonce becomes free again if the node lacks its transaction, although it has a block from a minute later.
+ *
+ * If a broadcast gets no answer, the provider sends the same bytes once more, and looks for their hash. If
+ * the call still fails, the payment may have been made. Until the node's count includes that transaction, a
+ * repetition takes the same nonce. If the node does not show it, any other payment without a `nonce` fails
+ * with the `data.reason` `payment_unknown`, until the nonce is free again or ten minutes have passed.
+ */
 export function toEip1193Provider(wallet: Wallet, networks: { chain: Chain; transport: Transport }[]) {
   const account = toViemAccount(wallet);
   const clients = networks.map((network) => createWalletClient({ ...network, account }));

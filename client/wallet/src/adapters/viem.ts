@@ -29,7 +29,10 @@ function toBytes(raw: Hex | Uint8Array): Uint8Array {
   return hexToBytes(raw);
 }
 
-/** `options` apply to every signature of the account. */
+/**
+ * Return an account that signs messages, typed data, transactions, EIP-7702 authorizations and hashes,
+ * without a prompt. `options` apply to every signature.
+ */
 export function toViemAccount(wallet: Wallet, options?: CallOptions): LocalAccount {
   requireArgument(wallet.chain === "evm", `A viem account needs an evm wallet, not ${wallet.chain}.`);
   const signHash = async (hash: Hex) => toViemSignature(await wallet.signDigest(toBytes(hash), options));

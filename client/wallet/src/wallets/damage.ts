@@ -1,4 +1,11 @@
-/** The checks that tell a damaged stored wallet from an intact one. */
+/**
+ * The checks that tell a damaged stored wallet from an intact one.
+ *
+ * The wallets of a damaged value count as lost, and `openWallet` adds the device again from the backup. The
+ * value is first copied to `damaged/ID/NAME`, and that copy is never deleted. It may still have a share, so
+ * the device's earlier share set is revoked. A separate value names that set. Blocked or full storage, a
+ * value of a newer package, and a wrong key for `folderStorage` are not damage.
+ */
 import { at } from "../mpc/collections.js";
 import { attempt } from "../mpc/errors.js";
 import { roomParty } from "../rooms/party.js";
