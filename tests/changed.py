@@ -1,4 +1,10 @@
-"""The selection of `bin/test --changed`, from the mirrored folders and the imports between packages."""
+"""The selection of `bin/test --changed`, from the mirrored folders and the imports between packages.
+
+A changed source file, template or migration selects the mirrored folders of its package and of the packages
+that import it, and the tests that import it. A helper selects the tests that import it, and any other file
+the tests that name it. A lock file, `pyproject.toml` or `tests/conftest.py` selects all tests. Uncommitted
+and new files count too.
+"""
 
 import re
 import subprocess

@@ -3,6 +3,9 @@
 A test gets a file from `require`, `load` or `cases`, and is skipped if the file is missing. The maintainers
 keep the files in `../shared`. Where that folder exists, it is the only source, and with CI=true a missing
 file fails the test. Other checkouts fetch or generate the files into .cache/shared/.
+
+A fork does not need ../shared. Its only unpublished samples are keys, backups and rules in unusual encodings,
+whose tests also run on samples from tests/signers/sample_files.py.
 """
 
 import gzip

@@ -3,6 +3,12 @@
 After each operation, Django builds new classes for all models that are connected to the changed model.
 Nearly all of Quorate's models are connected, so that work takes most of the time of `migrate`. This executor
 builds only the classes that an operation uses. tests/vaults/test_migration_executor.py compares the two.
+
+`RunPython` and unknown operations get all models. Rollbacks, `--fake` and `--fake-initial` use Django's
+executor.
+
+A migration is recorded in its own transaction, so the next `migrate` continues after a crash. On Postgres, a
+migration with `atomic = False` has no transaction. On SQLite, every migration runs in a transaction.
 """
 
 import copy

@@ -3,6 +3,10 @@
 The database records what is due. A Celery task only wakes the runner, and a periodic task of each queue makes
 up for lost wake-ups. The runner leases a due row, renews the lease while the step runs, and sets the row's
 next due time. After an error it backs off.
+
+Requests, ceremonies and restores are leased through `look_at`, and if two workers run at once, the first
+compare-and-swap wins. Other rows have a fencing token, which `lease.renew()` checks in the transaction of a
+write.
 """
 
 import logging

@@ -8,7 +8,7 @@ The worker that leases a network's `NetworkCursor` makes three steps:
    outpoints up in indexes, and writes its coins, deposits and events in the transaction that moves the
    cursor.
 2. `transfers/tracking.py` compares each open transfer with the recorded spender of its anchor, and
-   broadcasts. An output pays at most one transfer, and first the one that signed its transaction.
+   broadcasts.
 3. `scanning/rescans.py` reads up to ten past blocks for each account that has a rescan.
 
 A reservation has no row of its own. It is an input of an attempt that is not void, of a transfer that is

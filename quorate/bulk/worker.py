@@ -1,7 +1,18 @@
 """The job that creates and cancels the requests of bulk changes.
 
-A stage is released when the earlier stages have no open request. Each item has its own transaction, which
-also clears its task. No vault is therefore locked for long, and a crash doubles nothing.
+An item's `task` says what is due, and the state of its request says how far it has come. These invariants
+hold:
+
+* An item is requested only when the earlier stages of its change have no open item. A cancellation does not
+  wait.
+* Each item has its own transaction, which also clears its task. No vault is therefore locked for long, and a
+  crash doubles nothing.
+* That transaction locks the change, so nobody cancels or retries the change during an item.
+* The actor's rights and vault limits are checked again for each item. A refused item does not stop the
+  others.
+* A retry keeps an earlier request that can still succeed, together with its approvals.
+* A restore drops all planned requests (`changes.drop_all_planned`), because the lost commits may have made
+  them.
 """
 
 import logging

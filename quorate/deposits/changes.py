@@ -1,4 +1,16 @@
-"""The changes of deposits in one transaction, which are stored together with their webhook events."""
+"""The changes of deposits in one transaction, which are stored together with their webhook events.
+
+A deposit is `Mined`, and becomes `Confirmed`, `Reorged` or, on an EVM chain, `Voided`. A `Reorged` deposit
+can be `Mined` again. These invariants hold on every kind of network:
+
+* A deposit's id is its primary key, and does not depend on the block. A reorg, a rescan or a restore
+  therefore finds the same deposit again, and never creates a second one.
+* Only a deposit in a final block becomes `Confirmed`.
+* `Confirmed` and `Voided` are final. The one exception is a reorg of final Bitcoin blocks that the operator
+  accepts.
+* Every writer holds the lock on the network's cursor, and commits a change together with its event.
+* Each event of a deposit has a higher version than the event before it.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any

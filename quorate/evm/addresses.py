@@ -1,4 +1,9 @@
-"""The allocation of named EVM addresses. No index is given out twice (docs/api/deposits.md)."""
+"""The allocation of named EVM addresses. No index is given out twice (docs/api/deposits.md).
+
+Indexes are allocated under the lock of the vault's counter. A restored database has an older counter, which
+`quorate/restore/guard.py` detects. Postgres cannot tell a failover from a point-in-time recovery, so after
+both, allocation waits for a node's evidence (`quorate/restore/restarts.py`).
+"""
 
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,9 @@
 """A JSON-RPC client for the EVM providers that the operator configured. API clients cannot choose the URL.
 
 web3.py is not used: the coordinator's package also runs the service signer, where every further dependency
-could steal a key share (docs/development/decisions.md).
+could steal a key share. web3.py would also replace little code. `chains/` already encodes transactions, and
+failover, the check of the chain id and the distinction between a refusal and an unknown outcome would have to
+be written around it.
 """
 
 import re

@@ -1,7 +1,17 @@
 """The transfer state machine: the table of transitions, and the function that performs every change.
 
-A change is a compare-and-swap on the transfer's version, in one transaction with its webhook event and its
-audit event. Two workers that see the same thing therefore report it once.
+These invariants hold on every kind of network:
+
+* A transfer has one conflict key for life, which is a nonce or an anchor coin. The key is inside the bytes
+  that the holders approve, and every attempt uses it, so a chain executes at most one of the attempts.
+* Once a ceremony has begun, a signature may exist, because a holder can complete it without telling the
+  coordinator. From then on, the transfer ends only when a final block has used its conflict key.
+* A transfer in a final block is `Confirmed` if that block's transaction makes its payment, whoever broadcast
+  it.
+* No transfer reaches an unpaid final state while its vault is Restored, because the lost part of the database
+  may have paid it.
+* A change is a compare-and-swap on the transfer's version, in one transaction with its webhook event and its
+  audit event. Two workers that see the same thing therefore report it once.
 """
 
 from collections.abc import Callable, Sequence

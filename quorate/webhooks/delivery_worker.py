@@ -1,9 +1,16 @@
 """The job that sends one endpoint's due webhooks, oldest first, and records the results.
 
-A fenced lease on the endpoint's row (`foundation.runtime.leases`) allows only one worker per endpoint. If a
-worker dies between sending and recording, the next worker sends the same events again with the same
-webhook-id, so the worst case is a duplicate. The worker holds no database connection while it waits for the
-network.
+Delivery keeps these invariants:
+
+* A fenced lease on the endpoint's row (`foundation.runtime.leases`) allows only one worker per endpoint. A
+  worker that has lost its lease records nothing.
+* A delivery succeeds only with a 2xx response, and is recorded after it is sent. If a worker dies in between,
+  the next worker sends the same events again with the same webhook-id, so the worst case is a duplicate.
+* A failed delivery waits for its own retry and does not hold back later events, so events can arrive out of
+  order.
+* Every batch goes to an endpoint that was active just before, and nothing is sent while a receiver of
+  `delivery_starting` objects, because a restore may have brought back a withdrawn endpoint or secret.
+* The worker holds no database connection while it waits for the network.
 """
 
 import json

@@ -16,6 +16,10 @@ machines.
 
 It runs in a network namespace that has only loopback, because with a broken guard a test would connect to the
 addresses that it names.
+
+Tests that call a check directly catch a mutant faster than tests with real nodes, so select those with -k
+first. The campaign runs no stories. Mutants share the objects that a test module creates at import, so a test
+must copy such an object if it caches values.
 """
 
 import argparse

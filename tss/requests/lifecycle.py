@@ -1,8 +1,18 @@
 """The request state machine: the table of transitions, and the function that performs them.
 
-A transition is a compare-and-swap on (id, state, version). Its timeline event, webhook event and audit event
-are written in the same transaction. Exactly one of a concurrent last approval, rejection, withdrawal,
-cancellation and expiry therefore wins, and the others leave no trace.
+These invariants hold:
+
+* A transition is a compare-and-swap on (id, state, version). Its timeline event, webhook event and audit
+  event are written in the same transaction. Exactly one of a concurrent last approval, rejection, withdrawal,
+  cancellation and expiry therefore wins, and the others leave no trace.
+* Only an outcome that the holders' signatures prove after a restore may skip the table (`proven`).
+* A request can be rejected, cancelled or expire only while it is not running.
+* A retry counts as a new attempt unless it resumes a stalled ceremony, and `MAX_ATTEMPTS` bounds the attempts
+  (R20).
+* `Approved` is only the coordinator's count. Each node counts the approvals again before it takes part.
+
+`locking.py` locks and retries the transaction, `writes.py` batches its writes, and `stalled.py` decides which
+requests wait for a stalled ceremony.
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,15 @@
-"""Coin selection: the inputs, the change and the fee of one transaction. Nothing here writes."""
+"""Coin selection: the inputs, the change and the fee of one transaction. Nothing here writes.
+
+Each open transfer needs its own coin, so coins are chosen by value, which lets transfers overlap:
+
+* A transfer takes the smallest available coin that suffices, or else the largest ones.
+* It leaves a coin free that has over a twentieth of the balance and over three times what is needed. For that
+  it spends up to three more coins, or up to 32 coins if the further ones cost at most 0.1% of the amount.
+* On the same terms, it prefers coins whose change can pay for a speed-up to five times the fee.
+* Change is split into up to four coins, each with at least a twentieth of the balance and 0.01 BTC.
+
+These preferences never raise the fee above `max_fee` or the nodes' default limit, and never cause a refusal.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

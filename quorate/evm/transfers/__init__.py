@@ -2,7 +2,8 @@
 
 The REST API, JSON-RPC and the web console all call `preparation.prepare_transfers`, which asks the chain, and
 then `services.create_transfers`, which allocates nonces and creates the Sign request. From there on, workers
-drive each account (`tracking`). docs/development/decisions.md explains why that is safe.
+drive each account (`tracking`). `external_id` and `quorate/rpc/deduplication.py` prevent a second transfer
+for the same payment, and `quorate/payments/lifecycle.py` has the invariants of a single transfer.
 
 `wire/signing/transfer_request.py` validates addresses, amounts and assets, and nodes use the same code. The
 preparation runs outside any transaction, and changes nothing. The creation locks the account, and checks the

@@ -1,4 +1,10 @@
-"""The rule that says which blocks of a chain are final."""
+"""The rule that says which blocks of a chain are final.
+
+A number in `ETHEREUM_CONFIRMATIONS` comes first, and then the providers' tag `finalized`. The defaults below
+apply only if no provider of the chain has ever supported that tag. If one provider's final block is older
+than `TRANSFER_FINAL_S`, the next provider's final block is used, provided that both providers have that
+block.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
