@@ -112,7 +112,7 @@ services:
     networks: [inside, outside]
     stop_grace_period: 35s
 
-  # Each of these needs its name in both QUORATE_SEPARATE_QUEUES and COMPOSE_PROFILES (docs/operators/install.md).
+  # Each of these needs its name in both QUORATE_SEPARATE_QUEUES and COMPOSE_PROFILES.
   worker-requests:
     {<<: *worker, profiles: [requests], command: ["quorate", "worker", "--queues", "requests"], networks: [inside]}
   worker-chains: {<<: *worker, profiles: [chains], command: ["quorate", "worker", "--queues", "chains"]}

@@ -64,7 +64,7 @@ class AppSettings:
     # The messages of a signing ceremony are deleted this long after it has succeeded.
     MAILBOX_GRACE_S: int = 600
     # The messages of other ceremonies, and the records of wallet ceremonies, are deleted this long after the
-    # end (docs/operators/alerts.md).
+    # end (docs/operators/high-availability.md).
     MAILBOX_RETENTION_S: int = 7 * 24 * 3600
     # A request is compacted this long after the longest possible lifetime of seven days has passed.
     COMPACTION_DELAY_S: int = 24 * 3600

@@ -1,4 +1,4 @@
-"""Retention of ceremony messages, API responses and webhook events (docs/operators/alerts.md)."""
+"""Retention of ceremony messages, responses and events (docs/operators/high-availability.md)."""
 
 from collections import defaultdict
 from collections.abc import Iterator

@@ -6,6 +6,14 @@ fields, so that the merged data has its original order.
 
 A template's key is a hash of its content, its organisation and the day of its events. It therefore never
 changes, and no event refers to it once the events of that day have been deleted.
+
+This query returns the complete data of each event:
+
+    SELECT sequence, type, coalesce(
+        (SELECT data FROM webhooks_eventtemplate WHERE key = event.template_key LIMIT 1) || event.data,
+        event.data
+    ) AS data
+    FROM webhooks_outboxevent AS event;
 """
 
 import json

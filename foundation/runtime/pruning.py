@@ -1,4 +1,4 @@
-"""Deletion of expired rows in small batches, within a time limit (docs/operators/alerts.md)."""
+"""Deletion of expired rows in small, time-limited batches (docs/operators/high-availability.md)."""
 
 import time
 from collections import deque

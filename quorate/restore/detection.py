@@ -2,6 +2,10 @@
 
 The counter grows after each commit whose loss could cost money, and once a minute. It stops while it is
 behind its mark, so that later commits cannot hide a restore.
+
+A restore is also proved by a node that has signed a request which the database lacks, by a node's checkpoint
+that the audit log lacks, and by a block with the exact transaction of an unsigned transfer. Neither a node's
+claim without proof nor a failover is enough.
 """
 
 from datetime import timedelta

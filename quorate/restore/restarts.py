@@ -3,6 +3,10 @@
 A snapshot of a whole machine takes Postgres and Redis back together, and then looks like a reboot. Only the
 nodes can tell the two apart (`node_api`). A wait changes no transfer and no request, and ends without a trace
 unless the nodes prove a loss.
+
+One node is enough if it was in contact at the last counted commit, and has run since. A service signer does
+not count, nor does a node with an audit alarm. A snapshot of the machine's memory restarts neither server, so
+nothing waits after it.
 """
 
 import logging

@@ -1,4 +1,10 @@
-"""Rescans of past blocks for one account. They end at the cursor, because any block may have spent a coin."""
+"""Rescans of past blocks for one account. They end at the cursor, because any block may have spent a coin.
+
+A rescan that is cancelled, or moved past its next block, drops the unspent coins that it has found, and the
+statement's start returns to its earlier value. An outside payment to a change address could be the change of
+a coin that is not known yet. It is therefore reported only when a running rescan has reached its block, and
+after a restore only when the first free index is stated.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -2,6 +2,9 @@
 
 Each new reading is another chance for a wrong answer to confirm a false deposit. Both balances therefore come
 from one URL, must match the records between them, and must not take money from the neighbouring intervals.
+
+No booked adjustment may depend on the stored balances, and at least as many URLs must return the new balances
+as the stored ones. The later balance rises only if no URL repeats it, or if a later final balance exists.
 """
 
 from collections.abc import Iterator, Sequence

@@ -2,6 +2,8 @@
 
 It halves the range by the balances in between. Where the provider no longer has that state, it takes the
 address's logs of a token, and leaves all blocks to be traced for the coin.
+
+A search makes about 64 requests for logs at most, so it may not cover a long downtime.
 """
 
 from collections.abc import Callable, Iterator

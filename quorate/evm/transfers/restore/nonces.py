@@ -1,4 +1,9 @@
-"""The comparison of the nodes' reports with the nonces that a restored vault has used."""
+"""The comparison of the nodes' reports with the nonces that a restored vault has used.
+
+It takes at least 200 requests for each vault and chain, and waits while a chain's provider is unavailable. An
+address without transfers may have used nonces long ago. Those need no transfer if the deposit scan has seen
+the last of them, or if the provider still has the chain's state at the time of the backup.
+"""
 
 from bisect import bisect_left
 from collections import defaultdict
