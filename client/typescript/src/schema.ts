@@ -1716,12 +1716,21 @@ export type NewRequest = {
     | "RoleChange"
     | "PolicyChange"
     | "Erase";
+  /** Optional for a PolicyChange or Export, and for a Sign if only one group can sign */
   target_group_id?: string | null;
+  /** The group that deals in a KeyGenFromKeyGroup or Recovery. To recover the MainGroup itself, one of
+   * its holders must be `Changed`. If the MainGroup is lost, a RoleChange and `prove_history` take a
+   * RecoveryGroup */
   source_group_id?: string | null;
+  /** Exactly t holders, who alone vote and deal. It is refused if the policy requires more. By default,
+   * all online holders are eligible, or all holders if too few are online. The service signer is
+   * preferred, then holders with `signer`, then lower indexes */
   source_node_ids?: Array<string> | null;
   description?: string | null;
+  /** Needed for a RecoveryGroup with at most one holder outside the MainGroup */
   accept_overlap?: boolean | null;
   history?: "proved" | null;
+  /** The complete new list of holders in a Reshare, which also needs `threshold` */
   holders?: Array<{
     tss_node_id: string;
     name?: string | null;
@@ -1791,7 +1800,9 @@ export type NewRequest = {
       suffix?: boolean | null;
     }> | null;
   } | null;
+  /** Makes a PolicyChange switch an older vault's history */
   prove_history?: boolean | null;
+  /** What the old MainGroup becomes in a RoleChange */
   original_main?: "retired" | "signing" | null;
   sign?: Batch | Payloads | null;
   export?: Recipient | null;
@@ -1836,9 +1847,13 @@ export type NewTSSRequest = {
   target_key_share_holder_group_id: string;
   source_key_share_holder_group?: {
     key_share_holder_group_id: string;
+    /** Exactly t holders, who alone vote and deal. It is refused if the policy requires more. By default,
+     * all online holders are eligible, or all holders if too few are online. The service signer is
+     * preferred, then holders with `signer`, then lower indexes */
     tss_node_ids?: Array<string> | null;
   } | null;
   description?: string | null;
+  /** Needed for a RecoveryGroup with at most one holder outside the MainGroup */
   accept_overlap?: boolean | null;
   history?: "proved" | null;
 };
@@ -2898,6 +2913,7 @@ export type ReminderScheduleChange = {
 
 export type Replacement = {
   call_off?: boolean | null;
+  /** The fee increase in percent, which is 25 by default. A blob transaction needs at least 100 */
   rise?: number | null;
   /** Your own identifier for the payment. A node whose rules list `requesters` signs only one payment for
    * each identifier */
