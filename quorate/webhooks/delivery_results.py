@@ -9,6 +9,7 @@ from django.db import transaction
 from django.db.models import F
 
 from foundation.app_settings import app_settings
+from foundation.db import execute_batch, insert_sql
 from foundation.events import outbox
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
 from foundation.runtime import db_clock
@@ -59,7 +60,7 @@ def record_attempts(lease: Lease[WebhookEndpoint], attempts: list[AttemptResult]
         Delivery.objects.filter(pk__in=delivered_ids).update(
             status=DeliveryStatus.SUCCESS, next_attempt_at=None, tries=F("tries") + 1
         )
-        Attempt.objects.bulk_create(_build_attempt_row(attempt, sent_to) for attempt in attempts)
+        execute_batch(insert_sql([_build_attempt_row(attempt, sent_to) for attempt in attempts]))
         last = attempts[-1]
         if delivered_ids and endpoint.failing_since is not None:
             lease.fenced_row().update(failing_since=None)

@@ -9,8 +9,8 @@ import socket
 import ssl
 import time
 from collections.abc import Mapping
-from contextlib import ExitStack, suppress
-from dataclasses import dataclass, replace
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any
 
@@ -114,11 +114,11 @@ class WebhookClient:
     def _exchange(
         self, connection: httpcore2.HTTPConnection, body: bytes, headers: Mapping[str, str]
     ) -> WebhookResponse:
-        content, is_complete, sent = bytearray(), False, [*{**self._headers, **headers}.items()]
-        with (
-            connection.stream("POST", self._url, headers=sent, content=body) as response,
-            suppress(*_FAILURES),
-        ):
+        content, is_complete = bytearray(), False
+        sent = {**self._headers, **headers, "Content-Length": str(len(body))}
+        # `connection.stream` would validate all headers a second time.
+        request = httpcore2.Request("POST", self._url, headers=[*sent.items()], content=body)
+        with closing(connection.handle_request(request)) as response, suppress(*_FAILURES):
             for chunk in response.iter_stream():
                 content += chunk
                 if len(content) > MAX_RESPONSE:
@@ -170,13 +170,17 @@ class _DeadlineStream(httpcore2.NetworkStream):
 
     sock: socket.socket
     network: _CheckedNetwork
+    unsent: bytearray = field(default_factory=bytearray)
 
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
+        if self.unsent:
+            self._limit().sendall(self.unsent)
+            self.unsent.clear()
         return self._limit().recv(max_bytes)
 
     def write(self, buffer: bytes, timeout: float | None = None) -> None:
-        if buffer:
-            self._limit().sendall(buffer)
+        # The head and the body go out together, because each system call hands the GIL to another thread.
+        self.unsent.extend(buffer)
 
     def start_tls(
         self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
