@@ -13,9 +13,7 @@ from unittest.mock import MagicMock
 import pytest
 from django.urls import reverse
 
-from foundation.audit.sequencer import current_rows
 from quorate.console import selectors as console_selectors
-from quorate.console.audit import audit_log
 from quorate.rpc import views as rpc_views
 from quorate.rpc.errors import RpcError
 from signers.checks.rules import local_policy
@@ -363,11 +361,6 @@ LIMITS = [
         "test_a_vault_list_above_its_limit_suggests_searching_by_name",
     ),
     ("Pages of the inbox", "quorate.console.views:_MAX_PAGE", "test_an_inbox_page_above_1000_returns_404"),
-    (
-        "Audit events",
-        "quorate.console.audit.audit_log:_MAX_VERIFIED_ROWS",
-        "test_the_console_declines_to_verify_an_audit_log_above_its_limit",
-    ),
 ]
 
 
@@ -613,10 +606,3 @@ def test_an_inbox_page_above_1000_returns_404(ann):
         200,
         404,
     ]
-
-
-def test_the_console_declines_to_verify_an_audit_log_above_its_limit(coordinator, monkeypatch):
-    rows = current_rows().count()
-    for limit, text in ((rows, "is intact"), (rows - 1, "too long to verify")):
-        monkeypatch.setattr(audit_log, "_MAX_VERIFIED_ROWS", limit)
-        assert text in audit_log._verify()

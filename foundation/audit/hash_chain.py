@@ -1,5 +1,6 @@
 """The hash chain of the audit log: how a row is hashed, and verification that finds the first bad row."""
 
+from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
@@ -8,7 +9,11 @@ from wire.audit_checkpoint import Checkpoint, link_hash
 from wire.codec.canonical_json import Json, canonical_bytes
 from wire.codec.fields import FieldReader
 
+# A position is the sequence and the hash (hex) of a row.
+type Position = tuple[int, str]
+
 GENESIS = "00" * 32
+START = (0, GENESIS)
 _CONTENT_TAG = "quorate/audit-row/v1"
 
 
@@ -68,17 +73,21 @@ def entry_hash(entry: AuditEntry) -> str:
 
 
 def verify_chain(
-    entries: Iterable[AuditEntry],
-    checkpoints: Iterable[Checkpoint] = (),
-    *,
-    start: tuple[int, str] = (0, GENESIS),
-) -> tuple[int, str]:
-    """Verify all rows after `start` and all checkpoints. Return the sequence and hash of the last row.
+    entries: Iterable[AuditEntry], checkpoints: Iterable[Checkpoint] = (), *, start: Position = START
+) -> Position:
+    """Run `walk_chain` to its end, and return the sequence and hash of the last row."""
+    return deque(walk_chain(entries, checkpoints, start), maxlen=1)[0]
 
-    `entries` are in stored order and `checkpoints` are sorted by sequence. `start` is the sequence and hash
-    (hex) of a row that is known to be good. Only one entry and one checkpoint are in memory at a time. Raises
-    BrokenChainError.
+
+def walk_chain(
+    entries: Iterable[AuditEntry], checkpoints: Iterable[Checkpoint], start: Position
+) -> Iterator[Position]:
+    """Verify all checkpoints and the rows after `start`. Yield `start`, and the position of each good row.
+
+    `entries` are in stored order and `checkpoints` are sorted by sequence. The row at `start` must be known
+    to be good. Only one entry and one checkpoint are in memory at a time. Raises BrokenChainError.
     """
+    yield start
     expected_sequence, previous_hash = start[0] + 1, start[1]
     remaining: Iterator[Checkpoint] = iter(checkpoints)
     checkpoint = next(remaining, None)
@@ -92,13 +101,13 @@ def verify_chain(
                 )
             checkpoint = next(remaining, None)
         expected_sequence, previous_hash = expected_sequence + 1, entry.hash
+        yield entry.sequence, entry.hash
     if checkpoint is not None:
         raise BrokenChainError(
             expected_sequence,
             "the row is missing: the log was truncated, "
             f"because a signed checkpoint covers row {checkpoint.sequence}",
         )
-    return expected_sequence - 1, previous_hash
 
 
 def _verify_entry(entry: AuditEntry, expected_sequence: int, previous_hash: str) -> None:

@@ -1,5 +1,6 @@
 """Queries and verification of the audit log. Rows are read in pages, so the log can have any length."""
 
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator
 from heapq import merge
 from operator import attrgetter
@@ -7,7 +8,14 @@ from typing import Any
 
 from django.db.models import Max, QuerySet
 
-from foundation.audit.hash_chain import GENESIS, AuditEntry, BrokenChainError, content_digest, verify_chain
+from foundation.audit.hash_chain import (
+    START,
+    AuditEntry,
+    BrokenChainError,
+    Position,
+    content_digest,
+    walk_chain,
+)
 from foundation.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from foundation.audit.sequencer import append_pending
 from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint
@@ -15,11 +23,6 @@ from wire.codec.fields import WireError
 
 _PAGE = 2000
 _FIELDS = tuple(AuditEntry.__dataclass_fields__)
-
-
-def row_to_entry(row: AuditRow) -> AuditEntry:
-    """Convert a database row to a hash chain entry."""
-    return AuditEntry(*(getattr(row, name) for name in _FIELDS))
 
 
 def iter_entries(after: int = -1) -> Iterator[AuditEntry]:
@@ -33,26 +36,36 @@ def iter_entries(after: int = -1) -> Iterator[AuditEntry]:
         after = page[-1][0]
 
 
-def head() -> tuple[int, str]:
-    """Return the sequence and hash of the chain's last row, or (0, GENESIS) if it has none."""
+def head() -> Position:
+    """Return the sequence and hash of the chain's last row, or START if it has none."""
     row = AuditRow.objects.order_by("-sequence").first()
-    return (row.sequence, row.hash) if row else (0, GENESIS)
+    return (row.sequence, row.hash) if row else START
 
 
-def verify_log(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()) -> tuple[int, str]:
-    """Verify the whole log against all stored and countersigned checkpoints, and against `extra`.
+def verify_log(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()) -> Position:
+    """Run `walk_log` over the whole log, and return the sequence and hash of the last row."""
+    return deque(walk_log(START, extra, keys=keys), maxlen=1)[0]
 
-    Return the sequence and hash of the last row. `keys` are the 32-byte public keys that may have signed
-    stored checkpoints; if it is empty, any key is accepted. Raises BrokenChainError.
+
+def walk_log(
+    start: Position, extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes]
+) -> Iterator[Position]:
+    """Walk the chain after `start`, against all stored and countersigned checkpoints, and against `extra`.
+
+    `keys` are the 32-byte public keys that may have signed stored checkpoints; if it is empty, any key is
+    accepted. Raises BrokenChainError.
     """
     append_pending()
+    # A row with the sequence 0 is forged, and must be found.
+    after = start[0] or -1
     # Use only the checkpoints that exist now. A later checkpoint could cover rows that are written while the
     # verification is reading.
     tables = (AuditCheckpoint.objects.all(), CheckpointWitness.objects.filter(verdict=SEEN))
     newest = max(rows.aggregate(n=Max("sequence"))["n"] or 0 for rows in tables)
-    stored = (_iter_checkpoints(rows.filter(sequence__lte=newest), keys) for rows in tables)
+    stored = (_iter_checkpoints(rows.filter(sequence__range=(after + 1, newest)), keys) for rows in tables)
     by_sequence = attrgetter("sequence")
-    return verify_chain(iter_entries(), merge(*stored, sorted(extra, key=by_sequence), key=by_sequence))
+    checkpoints = merge(*stored, sorted(extra, key=by_sequence), key=by_sequence)
+    return walk_chain(iter_entries(after), checkpoints, start)
 
 
 def verify() -> int | None:

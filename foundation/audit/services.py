@@ -12,9 +12,9 @@ from django.utils import timezone
 from nacl.signing import SigningKey
 
 from foundation.app_settings import app_settings
-from foundation.audit.hash_chain import GENESIS, entry_hash, verify_chain
-from foundation.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness, PendingEvent
-from foundation.audit.selectors import head, iter_entries, newest_checkpoint, row_to_entry, verify
+from foundation.audit.hash_chain import START, verify_chain
+from foundation.audit.models import AuditCheckpoint, CheckpointWitness, PendingEvent
+from foundation.audit.selectors import head, iter_entries, newest_checkpoint, verify
 from foundation.audit.sequencer import append_pending
 from foundation.db import Batched, WriteQueue, insert_sql
 from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint, WitnessStatement
@@ -26,7 +26,6 @@ __all__ = [
     "probe",
     "prune_countersignatures",
     "record",
-    "row_hash",
     "signing_key",
     "store_witness",
     "verify",
@@ -80,7 +79,7 @@ def checkpoint() -> Checkpoint | None:
     """
     append_pending()
     newest = newest_checkpoint()
-    position = (newest.sequence, newest.row_hash.hex()) if newest else (0, GENESIS)
+    position = (newest.sequence, newest.row_hash.hex()) if newest else START
     more_rows = True
     while more_rows and (rows := list(islice(iter_entries(after=position[0]), MAX_LINKS))):
         position = verify_chain(rows, start=position)
@@ -141,8 +140,3 @@ def _sign_checkpoint(sequence: int, row_hash: str) -> Checkpoint:
     # If two processes sign the same row concurrently, the first checkpoint wins.
     row, _ = AuditCheckpoint.objects.get_or_create(sequence=sequence, defaults={"signed": signed.to_json()})
     return Checkpoint.from_json(row.signed)
-
-
-def row_hash(row: AuditRow) -> str:
-    """Compute the hash (hex) of a row, which includes the previous row's hash."""
-    return entry_hash(row_to_entry(row))

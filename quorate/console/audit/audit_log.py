@@ -1,17 +1,18 @@
 """Pages for browsing, searching, exporting and verifying an organisation's audit log."""
 
 import json
+import time
 from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 from urllib.parse import urlencode
 
-from django import forms
+from django.core import signing
 from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
 from foundation.audit import display_names, selectors, services
-from foundation.audit.hash_chain import BrokenChainError
+from foundation.audit.hash_chain import START, BrokenChainError
 from foundation.audit.models import AuditCheckpoint, AuditRow
 from quorate.console.audit.audit_events import describe_events
 from quorate.console.audit.audit_filters import AuditExportForm, AuditFilterForm, find_vaults
@@ -40,8 +41,10 @@ _COLUMNS = (
     "vault",
     "time zone",
 )
-# Verifying more rows would take too long for a page. The operator can run `audit verify` instead.
-_MAX_VERIFIED_ROWS = 200_000
+# One request verifies rows for this much processor time. The page then sends the next request.
+_STEP_S = 0.15
+# A verdict must not rest on rows that were verified long ago.
+_MAX_PAUSE_S = 300
 
 
 @form_view
@@ -68,7 +71,7 @@ def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
         query=urlencode(chosen),
         export_query=urlencode(chosen | zone_of_period(query)),
         checkpoint=AuditCheckpoint.objects.order_by("-sequence").first(),
-        verdict=_verify() if forms.Form(ctx.post_data).is_valid() else "",
+        **(_verify_step(ctx) if ctx.request.method == "POST" else {}),
     )
 
 
@@ -106,15 +109,27 @@ def _as_json(row: AuditRow) -> str:
     )
 
 
-def _verify() -> str:
-    """Verify the whole log of all organisations and its checkpoints, and return the result as text."""
-    if selectors.head()[0] > _MAX_VERIFIED_ROWS:
-        return (
-            "The audit log is too long to verify in the web console. Ask the coordinator's operator to run "
-            "the “audit verify” command."
-        )
+def _verify_step(ctx: MemberContext) -> dict[str, str]:
+    """Verify the next part of the log of all organisations, and return the `verdict` so far.
+
+    If rows are left, `verified` is the position for the next step. It is signed, so no form can skip rows.
+    """
+    signer, verified = (
+        signing.TimestampSigner(salt=f"audit log {ctx.member.pk}"),
+        ctx.request.POST.get("verified"),
+    )
     try:
-        _, digest = selectors.verify_log(keys={bytes(services.signing_key().verify_key)})
+        start = tuple(signer.unsign_object(verified, max_age=_MAX_PAUSE_S)) if verified else START
+    except signing.BadSignature:
+        return {"verdict": "The verification was interrupted, and has no result. Start it again."}
+    end = time.thread_time() + _STEP_S
+    try:
+        for position in selectors.walk_log(start, keys={bytes(services.signing_key().verify_key)}):
+            if position != start and time.thread_time() >= end:
+                progress = f"{position[0]:,} of {selectors.head()[0]:,} events are verified"
+                verdict = f"The verification is not finished: {progress}. Keep this page open."
+                return {"verdict": verdict, "verified": signer.sign_object(position)}
     except BrokenChainError as error:
-        return f"AUDIT LOG VERIFICATION FAILED at {error}."
-    return f"The audit log is intact: no event has been changed. The hash of the last event is {digest}."
+        return {"verdict": f"AUDIT LOG VERIFICATION FAILED at {error}."}
+    verdict = "The audit log is intact: no event has been changed."
+    return {"verdict": f"{verdict} The hash of the last event is {position[1]}."}

@@ -52,7 +52,7 @@ def test_verify_detects_a_deleted_or_rehashed_row(tenant: Tenant) -> None:
     tenant.vault()
     row = current_rows().get(sequence=2)
     row.detail = "{}"
-    row.hash = audit.row_hash(row)
+    row.hash = entry_hash(row)
     row.save()
     assert audit.verify() == 3
     row.delete()

@@ -18,7 +18,7 @@ from pytest_django import DjangoAssertNumQueries
 from foundation.audit import selectors
 from foundation.audit import services as audit
 from foundation.audit import tasks as audit_tasks
-from foundation.audit.hash_chain import GENESIS, BrokenChainError
+from foundation.audit.hash_chain import GENESIS, AuditEntry, BrokenChainError, entry_hash
 from foundation.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from foundation.audit.sequencer import append_pending, current_rows
 from wire.audit_checkpoint import FORK, SEEN, Checkpoint, WitnessStatement
@@ -48,7 +48,7 @@ def rewrite_from(sequence: int, **change: Any) -> None:
     previous = before.hash if before else GENESIS
     for row in current_rows().filter(sequence__gte=sequence).order_by("sequence"):
         row.previous_hash = previous
-        row.hash = previous = audit.row_hash(row)
+        row.hash = previous = entry_hash(row)
         row.save()
 
 
@@ -60,7 +60,7 @@ def rewrite() -> None:
     """Change a row and its own hash, so that only the link from the next row is broken."""
     row = current_rows().get(sequence=4)
     row.subject = "thing:else"
-    row.hash = audit.row_hash(row)
+    row.hash = entry_hash(row)
     row.save()
 
 
@@ -81,7 +81,7 @@ def insert() -> None:
         detail="{}",
         previous_hash=third.hash,
     )
-    forged.hash = audit.row_hash(forged)
+    forged.hash = entry_hash(forged)
     forged.save(force_insert=True)
 
 
@@ -112,7 +112,7 @@ def test_verify_detects_a_row_inserted_before_the_first() -> None:
 
 
 def row_fields(row: AuditRow) -> dict[str, Any]:
-    return vars(selectors.row_to_entry(row)).copy()
+    return {name: getattr(row, name) for name in AuditEntry.__dataclass_fields__}
 
 
 def truncate_from(sequence: int) -> None:

@@ -9,6 +9,8 @@ for (const form of document.querySelectorAll("form[data-once]")) {
   // The browser's back button restores the page with its buttons disabled, so enable them again.
   addEventListener("pageshow", () => setBusy(form, false));
 }
+// Long work is done in steps, and each step's page asks for the next step.
+document.querySelector("form[data-continue]")?.requestSubmit();
 // The second click of a double click does nothing, even if the next page has loaded under the pointer.
 addEventListener("click", (event) => {
   if (event.detail > 1 && event.target.closest("form[data-once] button")) event.preventDefault();

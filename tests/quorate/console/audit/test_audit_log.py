@@ -7,20 +7,25 @@ from datetime import UTC, datetime
 from html import unescape
 
 import pytest
+from django.core import signing
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils.html import strip_tags
 
 from foundation.audit import services as audit
+from foundation.audit.hash_chain import entry_hash
 from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import append_pending, current_rows
+from quorate.console.audit import audit_log
 from quorate.console.audit.audit_events import describe_events
 from quorate.console.audit.audit_sentences import SENTENCES
 from quorate.webhooks import services as webhooks
 from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.console.audit_actions import recorded_actions
+from tests.quorate.console.browsing import hidden_fields
 from tests.quorate.console.conftest import recently_logged_in
+from tests.quorate.console.forms.html_forms import fill_in
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.tss.request_helpers import create_member
 from tests.tss.sign_requests import request_signature
@@ -166,6 +171,59 @@ def test_an_invalid_filter_is_refused_and_exports_nothing(coordinator, ada):
             response = open_log(ada, coordinator, name, **query)
             assert (response.status_code, "Correct the filters" in response.text) == (400, True)
     assert sentences(ada, coordinator, since="0001-01-01", until="9999-12-31") == sentences(ada, coordinator)
+
+
+@pytest.fixture
+def log_url(keyed, monkeypatch):
+    """Return the URL of a signed log, of which each request verifies one event."""
+    monkeypatch.setattr(audit_log, "_STEP_S", 0)
+    audit.checkpoint()
+    return reverse("desk:log", args=[keyed.organisation.id])
+
+
+def verify_in_steps(browser, url, before_step=lambda number: None):
+    """Return the text of each step's page."""
+    responses = [fill_in(browser, url, "Verify the audit log").send()]
+    while "data-continue" in responses[-1].text:
+        before_step(len(responses))
+        responses.append(fill_in(browser, url, "Continue", responses[-1]).send())
+    return [each.text for each in responses]
+
+
+def test_the_log_is_verified_in_steps_and_only_the_last_step_calls_it_intact(ada, log_url):
+    *steps, last = verify_in_steps(ada, log_url)
+    count, digest = audit.head()
+    assert [re.findall(r"(\d+) of \d+ events are verified|is intact", each) for each in steps] == [
+        [str(number + 1)] for number in range(count)
+    ]
+    assert f"is intact: no event has been changed. The hash of the last event is {digest}." in last
+
+
+@pytest.mark.parametrize("damage", ["changed", "removed", "truncated", "relinked"])
+def test_a_later_step_finds_damage_behind_the_verified_events(ada, log_url, damage):
+    def before_step(number):
+        if number == 2:
+            rows = AuditRow.objects.filter(**{"sequence__gte" if damage == "truncated" else "sequence": 3})
+            if damage == "relinked":
+                (row := rows.get()).previous_hash = "ab" * 32
+                rows.update(previous_hash=row.previous_hash, hash=entry_hash(row))
+            elif damage == "changed":
+                rows.update(act="forged")
+            else:
+                rows.delete()
+
+    assert "AUDIT LOG VERIFICATION FAILED at row 3" in verify_in_steps(ada, log_url, before_step)[-1]
+
+
+def test_a_verification_goes_on_only_from_a_recent_position_that_the_coordinator_has_signed(
+    ada, log_url, monkeypatch
+):
+    first = fill_in(ada, log_url, "Verify the audit log").send()
+    signed = hidden_fields(first)["verified"]
+    forged = signing.Signer().sign_object(audit.head()).partition(":")[0] + signed[signed.index(":") :]
+    assert "has no result" in fill_in(ada, log_url, "Continue", first, verified=forged).send().text
+    monkeypatch.setattr(audit_log, "_MAX_PAUSE_S", -1)
+    assert "has no result" in fill_in(ada, log_url, "Continue", first).send().text
 
 
 def test_the_number_of_queries_does_not_grow_with_the_events(keyed, ada):
