@@ -57,7 +57,8 @@ class VaultPages:
         return view() if view else None
 
     def _vaults_page(self) -> PageResponse:
-        vaults = [self._vault_context(record.anchor) for record in self._node.store.anchors.all()]
+        with self._node.store.database.cached_reads():
+            vaults = [self._vault_context(record.anchor) for record in self._node.store.anchors.all()]
         return self._renderer.render("vaults.html", vaults=vaults, pending_status=governance_status.PENDING)
 
     def _vault_context(self, anchor: TrustAnchor) -> dict[str, object]:

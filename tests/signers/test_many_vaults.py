@@ -10,9 +10,11 @@ from signers.checks.governance.seen_policies import list_unread_vaults
 from signers.checks.share_sets import retired_shares
 from signers.coordinator.transport import HttpTransport, TransportError
 from signers.errors import NodeError
+from signers.store.engine.sqlite import SqliteDatabase
 from signers.workflow.holders.pairing import PairingRun, list_vaults
 from signers.workflow.node import SignerNode
 from tests.refusals import refusal_code
+from tests.signers.desktop.pages import LinkedPage, Visitor
 from tests.signers.many_vaults import create_vaults, list_approved, open_key_gen, vault_id
 from tests.signers.pairing_relay import entry_of, stranger
 from tests.signers.web.page_client import Browser, hidden_fields, words
@@ -57,6 +59,20 @@ def sent(monkeypatch):
 
     monkeypatch.setattr(HttpTransport, "freeze", receive)
     return freezes
+
+
+def count_queries(world, path, monkeypatch):
+    browser, queries, run = Visitor(LinkedPage(world.nodes["a"])), [], SqliteDatabase._query
+    with monkeypatch.context() as patch:
+        patch.setattr(SqliteDatabase, "_query", lambda *query: queries.append(query) or run(*query))
+        assert browser.get(path).status == 200
+    return len(queries)
+
+
+def test_a_page_that_lists_no_vaults_makes_no_query_for_each_vault(many, world, monkeypatch):
+    create_vaults(world, 2)
+    for path in ("/", "/log", "/backup", "/repairs", "/rules", "/freeze-all"):
+        assert count_queries(world, path, monkeypatch) == count_queries(many, path, monkeypatch), path
 
 
 def connect(world, monkeypatch):

@@ -60,17 +60,9 @@ def record_read(store: NodeStore, policy: VaultPolicy, shown: AddressBook) -> No
         store.log("policy_read", f"the holder read policy {policy.hash().hex()} of vault {policy.vault_id}")
 
 
-def list_unread_vaults(store: NodeStore) -> list[str]:
-    """Return the ids of the vaults whose holder has never seen a whole policy. A service signer has none."""
-    vault_ids = store.anchors.vault_ids() if store.card().kind != "service" else ()
-    return [vault_id for vault_id in vault_ids if is_unread(store, vault_id)]
-
-
-def is_unread(store: NodeStore, vault_id: str) -> bool:
-    # A first key that has failed says nothing about the policy of the key that the vault has got.
-    return all(
-        x.request_id and not store.history.has(x.digest) for x in _about(store, "read policy", vault_id)
-    )
+def list_unread_vaults(store: NodeStore, vault_id: str = "") -> list[str]:
+    """Return those of all vaults, or of one, whose whole policy a person who holds this node never saw."""
+    return store.facts.list_unread_vaults(vault_id) if store.card().kind != "service" else []
 
 
 def iterate_readable(store: NodeStore) -> Iterator[str]:

@@ -89,14 +89,17 @@ def describe_roles(store: NodeStore) -> defaultdict[str, str]:
 def list_missed_shares(store: NodeStore) -> Iterator[str]:
     """Yield a phrase for each share of this node of which it knows that a later one exists (R30)."""
     quarantines, own_id = store.shares.quarantines(), store.card().node_id
+    newest_sets = store.anchors.newest_of_all()
     for share in store.shares.active():
         own = [each for each in quarantines if (each.vault_id, each.role) == (share.vault_id, share.role)]
         epochs = [each.epoch for each in own]
-        newest = store.anchors.newest(share.group_id)
+        newest = newest_sets.get(share.group_id)
         if newest and newest.epoch > share.epoch:
             epochs += [newest.epoch] * (own_id in store.anchors.list_set_holders(newest.certificate_hash))
-        held = f"epoch {share.epoch} of vault {store.vault_names.label(share.vault_id)}"
         if (epoch := max(epochs, default=0)) > share.epoch:
-            yield f"{held}, whose group has reached epoch {epoch}"
+            sign = f"whose group has reached epoch {epoch}"
         elif any(each.code == "behind_peers" and each.epoch >= share.epoch for each in own):
-            yield f"{held}, where another holder reports newer shares that your node has not verified"
+            sign = "where another holder reports newer shares that your node has not verified"
+        else:
+            continue
+        yield f"epoch {share.epoch} of vault {store.vault_names.label(share.vault_id)}, {sign}"

@@ -265,6 +265,11 @@ class AnchorStore(Table):
         )
         return NewestSet(rows[0][0], rows[0][1]) if rows else None
 
+    def newest_of_all(self) -> dict[str, NewestSet]:
+        """Return the result of `newest` for each group."""
+        rows = self._rows("SELECT group_id, epoch, hash FROM certificates ORDER BY epoch")
+        return {group_id: NewestSet(epoch, digest) for group_id, epoch, digest in rows}
+
     def newest_certificate(self, group_id: str) -> Certificate | None:
         """Return the certificate of the group's latest known share set, without verifying its MAC."""
         sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"

@@ -41,6 +41,15 @@ class Facts(Table):
         source = "facts WHERE subject = ? AND keep_until > ? ORDER BY time DESC, digest"
         return select(self._database, Fact, source, subject, now)
 
+    def list_unread_vaults(self, vault_id: str) -> list[str]:
+        """Return those of all vaults, or of one, that have no fact `read policy`, the last pinned first."""
+        # A first key that has failed says nothing about the policy of the key that the vault has got.
+        sql = """SELECT vault_id FROM anchors WHERE ? IN ('', vault_id) AND NOT EXISTS (SELECT 1 FROM facts
+            WHERE subject = 'read policy ' || anchors.vault_id AND (request_id = '' OR EXISTS (SELECT 1
+            FROM history WHERE (digest = facts.digest OR request_digest = facts.digest) AND proved > 0)))
+            ORDER BY pinned_at DESC"""
+        return self._column(sql, vault_id)
+
     def of_kind(self, kind: str) -> list[Fact]:
         """Return the facts whose subject starts with these words. This reads the whole table."""
         return select(self._database, Fact, "facts WHERE subject LIKE ?", f"{kind} %")

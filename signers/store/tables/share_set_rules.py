@@ -21,8 +21,10 @@ last one. The model checker does not cover this rule.
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from wire.intents.intent import RetiredSets
+if TYPE_CHECKING:
+    from wire.intents.intent import RetiredSets
 
 # The states of a share set on this node. PREPARED: the share is stored and the node has signed `prepared`.
 # ACTIVATED: it has all `prepared` signatures and has signed `activated`. FINAL: the set is certified.

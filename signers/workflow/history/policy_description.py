@@ -58,9 +58,7 @@ def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
         ),
         "Settings": describe_settings(policy),
     }
-    is_read = not unread and (
-        store.card().kind == "service" or not seen_policies.is_unread(store, policy.vault_id)
-    )
+    is_read = not unread and not seen_policies.list_unread_vaults(store, policy.vault_id)
     return PolicyDescription(
         policy, shown, {title: rows for title, rows in sections.items() if rows}, is_read
     )

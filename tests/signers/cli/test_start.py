@@ -21,8 +21,8 @@ DECODERS = {"chains.decoders.registry", "wire.intents.intent", "urllib3", "async
 @pytest.mark.parametrize(
     ("command", "unwanted"),
     [
-        *((each, NODE | DECODERS) for each in ("--version", "info", "log", "evidence")),
-        *((each, NODE) for each in ("shares", "pins", "requests")),
+        *((each, NODE | DECODERS) for each in ("--version", "info", "log", "evidence", "shares")),
+        *((each, NODE) for each in ("pins", "requests")),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
