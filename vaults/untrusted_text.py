@@ -38,6 +38,8 @@ class SanitizedText:
 
 def sanitize_text(text: str, limit: int = MAX_SHOWN) -> SanitizedText:
     """Truncate `text` to `limit` characters, and replace each deceptive character with its code point."""
+    if 0 < len(text) <= limit and text.isascii() and text.isprintable():
+        return SanitizedText((_plain_run(text),), ())
     pieces: list[TextRun] = []
     problems: set[str] = set()
     for is_space, run in groupby(text[:limit], str.isspace):

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import chain
+from types import SimpleNamespace
 from typing import Any
 
 from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
@@ -19,10 +20,10 @@ from tss.nodes import backup_status, key_risk
 from tss.reports.labels import label_for
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
-from vaults.models import GroupType, Holder, PolicyAttachment, Vault
+from vaults.models import GroupType, Holder, Node, PolicyAttachment, Vault
 from vaults.policies import find_vaults_without_book
 from vaults.representation import exported_at, is_online
-from vaults.selectors import deleted_groups
+from vaults.selectors import deleted_groups, groups_in_use
 
 
 @dataclass(frozen=True)
@@ -145,12 +146,6 @@ NO_UNFREEZE = Health(
     *_POLICY_TAB,
 )
 READY = Health("good", "Ready", "Enough key holders are online to sign, and enough backups are tested.")
-# The Overview loads a row for every holder of every vault, so it reads only these columns.
-_ASSESSED_COLUMNS = (
-    *("name", "status", "needs_refresh", "replaced_elsewhere"),
-    *("group__vault", "group__type", "group__threshold", "group__participants"),
-    *("node__kind", "node__owner", "node__last_seen_at"),
-)
 
 
 @dataclass(frozen=True)
@@ -167,14 +162,12 @@ class HolderBackup:
 
 
 def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return the health of each vault by its id, in at most eight queries. Prefetch `root_keys`."""
+    """Return the health of each vault by its id, with no query for each vault. Prefetch `root_keys`."""
     without_book = find_vaults_without_book(vaults)
-    signing = load_readiness(vaults, Holder.IS_COUNTED)
-    groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
-    holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
-    holders = holders.annotate(outdated_rules=F("node__setup__outdated_rules"))
-    for holder in holders.select_related("group", "node").only(*_ASSESSED_COLUMNS):
-        groups[holder.group.vault_id][holder.group_id].append(holder)
+    groups = _load_holders(vaults)
+    # With `Holder.IS_COUNTED`, each count of holders would join three more tables.
+    uncounted = [x.id for each in groups.values() for x in chain(*each.values()) if not x.is_counted]
+    signing = load_readiness(vaults, ~Q(pk__in=uncounted))
     requesters = Requesters(vaults)
     restored = _assess_restores(vaults)
     risks = {key: key_risk.judge(chain(*each.values())) for key, each in groups.items()}
@@ -226,6 +219,27 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
         key: _add_outdated_rules(health, chain(*groups[key].values()), signing.get(key, ()))
         for key, health in healths.items()
     }
+
+
+def _load_holders(vaults: Sequence[Vault]) -> defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]]:
+    """Return the holders by vault and group, as plain objects, which cost much less than models."""
+    rows = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
+    rows = rows.annotate(can_approve=Q(Holder.CAN_APPROVE), outdated_rules=F("node__setup__outdated_rules"))
+    rows = rows.values(
+        "id", "group_id", "node_id", "name", "status", "needs_refresh", *rows.query.annotations
+    )
+    groups = (
+        groups_in_use().filter(vault__in=vaults).only("vault", "type", "threshold", "participants").in_bulk()
+    )
+    nodes = Node.objects.only("kind", "owner", "last_seen_at").in_bulk({row["node_id"] for row in rows})
+    holders = defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]](lambda: defaultdict(list))
+    for row in rows:
+        # A group may have come into use, or gone out of use, between the queries.
+        if group := groups.get(row["group_id"]):
+            holders[group.vault_id][group.pk].append(
+                SimpleNamespace(**row, group=group, node=nodes[row["node_id"]])
+            )
+    return holders
 
 
 def _add_outdated_rules(health: Health, holders: Iterable[Any], signers: Sequence[GroupReadiness]) -> Health:
