@@ -23,6 +23,7 @@ from benchmarks.seeding import seed_signs
 from foundation.audit.sequencer import append_pending
 from foundation.events.models import Delivery, OutboxEvent
 from mpc.session import PairSetup
+from quorate.bulk import planning
 from quorate.dashboard.models import SearchProgress
 from quorate.payments.models import Transfer
 from quorate.search.index import index_next_requests
@@ -37,12 +38,15 @@ from tests.tss.request_helpers import create_member
 from tests.tss.sign_requests import batch
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import TssRequest
+from tss.services.comments import MAX_COMMENTS, add_comment
 from vaults import services
 from vaults.actors import Actor
-from vaults.models import Holder, Node, Organisation, Vault
-from vaults.scopes import ALL_SCOPES, WALLET_SCOPES
+from vaults.models import Holder, Node, Organisation, Vault, VaultLabel
+from vaults.scopes import KNOWN_SCOPES
 
 REQUESTS_PER_VAULT = 500
+# This node is in the Main group of all copied vaults.
+_IN_ALL_VAULTS = "Holder 0"
 # The tables that are copied for each vault, with the lookup that leads to the vault.
 _VAULT_ROWS = {
     "vaults.Vault": "pk",
@@ -100,13 +104,15 @@ def build(folder: Path, vaults: int, seed: int, monkeypatch: pytest.MonkeyPatch)
         _add_copied_vaults(site, vaults - 1 - real_vaults, generator)
 
     ann, bob = (create_member(site, name, "admin") for name in ("ann", "bob"))
+    leaver = create_member(site, "leaver", "operator")
     User.objects.create(username="root", is_staff=True, is_superuser=True)
     members = [ann, *(create_member(site, f"member-{number}") for number in range(vaults // 4))]
     for node in Node.objects.all():
         Node.objects.filter(pk=node.pk).update(
             owner=ann if node.name == "Alice" else generator.choice(members)
         )
-    scopes = sorted({*ALL_SCOPES, *WALLET_SCOPES})
+    Node.objects.filter(name=_IN_ALL_VAULTS).update(owner=leaver)
+    scopes = sorted(KNOWN_SCOPES)
     key = services.generate_api_key(actor=SYSTEM, organisation=organisation, name="payouts", scopes=scopes)
     site.actor = Actor.of_api_key(organisation.api_keys.get())
     pipeline = connect_pipeline(site, key.secret, monkeypatch)
@@ -116,6 +122,10 @@ def build(folder: Path, vaults: int, seed: int, monkeypatch: pytest.MonkeyPatch)
         "tss_node_id": real.nodes["Bob"].identity.node_id,
         "spare_node_id": site.join("Spare")[0].node_id,
         "member_id": bob.pk,
+        "leaver_id": leaver.pk,
+        "leaver_node_id": leaver.nodes.get().pk,
+        "api_key_id": organisation.api_keys.get(name="payouts").pk,
+        "bulk_change_id": _add_bulk_change(site),
         "wallet_id": backend.wallet,
         "address": backend.address,
         "transaction_id": backend.create(),
@@ -126,6 +136,10 @@ def build(folder: Path, vaults: int, seed: int, monkeypatch: pytest.MonkeyPatch)
         ).json["project_id"],
         "digest": signed.digest,
     }
+    for number in range(min(vaults // 2, MAX_COMMENTS - 1)):
+        add_comment(
+            actor=Actor.of_member(generator.choice(members)), request=signed, text=f"Comment {number}"
+        )
     _fill_node(real, signed, vaults * REQUESTS_PER_VAULT // 10)
     # The pages judge a vault further if its nodes are online.
     Node.objects.update(last_seen_at=timezone.now() + timedelta(days=1))
@@ -154,6 +168,19 @@ def _add_copied_vaults(site: SimulatedCoordinator, count: int, generator: random
     _copy_vault(vault, count // 5, generator)
 
 
+def _add_bulk_change(site: SimulatedCoordinator) -> UUID:
+    """Give all vaults the label "all", and plan their Refresh. Every second item has a request."""
+    VaultLabel.objects.bulk_create(VaultLabel(vault=each, name="all") for each in Vault.objects.all())
+    change = planning.start_change(
+        actor=site.actor, organisation=site.organisation, type="Refresh", parameters={"vault_labels": ["all"]}
+    )
+    for item in list(change.items.all())[::2]:
+        request = TssRequest.objects.filter(vault=item.vault_id).last()
+        change.items.filter(pk=item.pk).update(task="", request=request)
+    change.items.filter(pk=change.items.latest("pk").pk).update(task="", problem="The group was busy.")
+    return change.pk
+
+
 def _create_vault(organisation: Organisation, name: str) -> Vault:
     return services.create_vault(actor=SYSTEM, organisation=organisation, name=name, type="Org-Controlled")
 
@@ -162,8 +189,9 @@ def _copy_vault(vault: Vault, count: int, generator: random.Random) -> None:
     """Copy the vault's rows with new ids and random nodes. The signed documents are not changed."""
     tables = {apps.get_model(label): lookup for label, lookup in _VAULT_ROWS.items()}
     originals = {model: list(model.objects.filter(**{lookup: vault.pk})) for model, lookup in tables.items()}
-    holders = sorted({each.node_id for each in originals[Holder]})
-    nodes = list(Node.objects.filter(name__startswith="Holder").order_by("name").values_list("pk", flat=True))
+    others = Node.objects.filter(name__startswith="Holder").exclude(name=_IN_ALL_VAULTS)
+    nodes = list(others.order_by("name").values_list("pk", flat=True))
+    holders = sorted({each.node_id for each in originals[Holder]}.intersection(nodes))
     copies = defaultdict[type[Model], list[Model]](list)
     for _ in range(count):
         new: dict[object, object] = dict(zip(holders, generator.sample(nodes, len(holders)), strict=True))

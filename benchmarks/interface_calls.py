@@ -7,8 +7,9 @@ it, so a new interface appears in the report without any change here.
 import argparse
 import io
 import re
+import secrets
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import closing, redirect_stderr, redirect_stdout
 from functools import partial
 from importlib import import_module
@@ -40,6 +41,7 @@ from tests.vaults.api.endpoints import patterns
 from tests.vaults.client import Client, SignedApiRequest, _exchange, now_ms
 from tests.vaults.openapi_conformance import document
 from tests.wire.cobo_bodies import source
+from vaults.models import Holder, Vault
 from wire.node_api.node_request_signature import sign_request
 
 type Calls = Iterator[tuple[str, Callable[[], object]]]
@@ -54,6 +56,7 @@ _QUERIES = {
         "type=KeyGen",
         "sort_by=updated_timestamp",
     ],
+    "admin/desk/in/<id:organisation_id>/bulk/change/": ["type=Reshare"],
     "admin/requests/": [*(f"text={x}" for x in _SEARCHES), "stands=failed"],
     "admin/tss/tssrequest/": [*(f"q={x}" for x in _SEARCHES), "q=KeyGen Success", "waiting=me", "p=150"],
 }
@@ -132,6 +135,25 @@ def _list_values(ids: Mapping[str, str]) -> dict[str, Any]:
     return values
 
 
+def _list_own_values(values: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the values that a route gets besides, by the end of its path. They make it act on all vaults."""
+    leaver, old, new = values["leaver_id"], values["leaver_node_id"], values["spare_node_id"]
+    holders = list(Holder.objects.filter(group=values["group_id"]).values_list("node", flat=True))
+    names = "\n".join(f"New {number}" for number in range(Vault.objects.count()))
+    return {
+        "/<id:tss_node_id>/replace/": {"tss_node_id": old},
+        "/off-boarding/": {"member_id": leaver, old: new},
+        "/offboarding": {"member_id": leaver, "replacements": [{"tss_node_id": old, "new_tss_node_id": new}]},
+        "v2/bulk_changes": {"vault_labels": ["all"]},
+        "/bulk/change/": {"vault_labels": ["all"]},
+        "/bulk/vaults/": {"names": names, "main": holders},
+        "v2/members": {"username": "newcomer", "invitation_code": secrets.token_hex(32)},
+        "v2/api_keys": {"public_key": Client("5a" * 32).public_key, "scopes": ["mpc_vault.read"]},
+        "v2/tokens": {"token": f"quorate_read_{secrets.token_hex(32)}"},
+        "v2/enrolment_codes": {"code": secrets.token_hex(20)},
+    }
+
+
 def _refuse(reason: str) -> None:
     raise NotRun(reason)
 
@@ -139,9 +161,11 @@ def _refuse(reason: str) -> None:
 def _list_routes(site: Installation, node: SignerNode, values: Mapping[str, Any], only: str) -> Calls:
     ann, root = recently_logged_in("ann"), recently_logged_in("root")
     tables = {f"admin/{x._meta.label_lower.replace('.', '/')}/": x for x in admin.site._registry}
+    own_values = _list_own_values(values)
     for path, entry in patterns(get_resolver()):
         table = next((each for each in tables if path.startswith(each)), "")
-        own = dict(values)
+        extra = next((each for end, each in own_values.items() if path.endswith(end)), {})
+        own = {**values, **extra}
         if table:
             own["object_id"] = tables[table].objects.values_list("pk", flat=True).last()
         elif path.endswith(("/cancel", "/cancel/")):
@@ -157,7 +181,8 @@ def _list_routes(site: Installation, node: SignerNode, values: Mapping[str, Any]
             yield f"POST {url}", partial(_call_node_api, node, url)
         elif path.startswith("v2/"):
             for method in entry.callback.view_class.operations:
-                call = partial(_call_api, Client(site.api_secret), method, url, _fill(path, method, own))
+                fields = _fill(path, method, own, extra.keys())
+                call = partial(_call_api, Client(site.api_secret), method, url, fields)
                 for query in ("", *_QUERIES.get(path, ())):
                     yield f"{method} /{path}{query and '?'}{query}", partial(call, query)
         else:
@@ -194,8 +219,8 @@ def _list_forms(browser: Any, path: str, url: str, values: Mapping[str, Any]) ->
             return
 
 
-def _fill(path: str, method: str, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the required query parameters or body fields of an operation in the OpenAPI document."""
+def _fill(path: str, method: str, values: Mapping[str, Any], optional: Set[str]) -> dict[str, Any]:
+    """Return an operation's required query parameters or body fields, and its body fields in `optional`."""
     operation = document()["paths"].get("/" + _PARAMETER.sub(r"{\1}", path), {}).get(method.lower(), {})
     if not path.startswith(("v2/vaults", "v2/wallets/mpc")):
         cobo = {
@@ -215,7 +240,7 @@ def _fill(path: str, method: str, values: Mapping[str, Any]) -> dict[str, Any]:
         while "$ref" in schema or "anyOf" in schema:
             name = schema.get("$ref", "").rpartition("/")[2]
             schema = document()["components"]["schemas"][name] if name else schema["anyOf"][0]
-        names = schema.get("required", [])
+        names = [*schema.get("required", ()), *(optional & schema.get("properties", {}).keys())]
     return {name: values[name] for name in names if name in values}
 
 
