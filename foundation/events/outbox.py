@@ -1,7 +1,7 @@
 """The transactional outbox, which stores each event with a delivery for every subscribed endpoint."""
 
 import uuid
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Iterable
 from typing import Any
 
 from foundation.db import Batched, CompiledQuery, RawSql, WriteQueue, insert_sql
@@ -70,13 +70,13 @@ def _insert_events(events: list[OutboxEvent]) -> Batched[None]:
     covered = {each.pk: find_covered(each) for rows in results for each in rows}
     for event, (sequence,) in zip(events, inserted, strict=True):
         event.sequence = sequence
-        interested = [
-            each
-            for each in endpoints[str(event.organisation_id)]
-            if is_subscribed(event.type, each.subscribed_events)
-            and ((vault_ids := covered[each.pk]) is None or event.vault_id in vault_ids)
-        ]
-        create_deliveries([event], interested)
+    create_deliveries(
+        (event, each)
+        for event in events
+        for each in endpoints[str(event.organisation_id)]
+        if is_subscribed(event.type, each.subscribed_events)
+        and ((vault_ids := covered[each.pk]) is None or event.vault_id in vault_ids)
+    )
 
 
 def _build_insert(events: list[OutboxEvent]) -> tuple[RawSql, dict[uuid.UUID, EventTemplate]]:
@@ -96,8 +96,8 @@ def _build_insert(events: list[OutboxEvent]) -> tuple[RawSql, dict[uuid.UUID, Ev
 _EVENTS = WriteQueue(_insert_events, order=2, atomic=True)
 
 
-def create_deliveries(events: Sequence[OutboxEvent], endpoints: Sequence[WebhookEndpoint]) -> None:
-    """Create a delivery of each event for each endpoint, due now, and notify workers after the commit."""
+def create_deliveries(pairs: Iterable[tuple[OutboxEvent, WebhookEndpoint]]) -> None:
+    """Create a delivery of each event for its endpoint, due now, and notify workers after the commit."""
     now = db_clock.now_for_write()
     deliveries = [
         Delivery(
@@ -107,12 +107,11 @@ def create_deliveries(events: Sequence[OutboxEvent], endpoints: Sequence[Webhook
             created_at=event.created_at,
             next_attempt_at=now,
         )
-        for event in events
-        for endpoint in endpoints
+        for event, endpoint in pairs
     ]
     # The endpoints' own rows are not updated, so transactions that emit events never wait for each other.
     Delivery.objects.bulk_create(deliveries, batch_size=_BATCH)
-    for endpoint in endpoints:
+    for endpoint in dict.fromkeys(each.endpoint for each in deliveries):
         notify_worker(endpoint)
 
 

@@ -16,7 +16,7 @@ class CoboConfig(AppConfig):
         from vaults.revocations import kinds
 
         deposits_changed.connect(publishing.publish_deposits)
-        transfer_changed.connect(publishing.publish_transfer)
+        transfer_changed.connect(publishing.publish_transfers)
         restore_ending.connect(restore.hold_orders)
         kinds.APPLY["cobo_callback"] = callbacks.stop_changed
         kinds.LIST["cobo_callbacks"] = lambda: Callback.objects.values("organisation__name", "url")

@@ -20,7 +20,7 @@ from quorate.cobo import callbacks, statuses
 from quorate.cobo.drafts import GAS_CATEGORY, Draft, describe_labels
 from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.networks.bitcoin import BITCOIN_NETWORKS
-from quorate.cobo.publishing import publish, publish_transfer
+from quorate.cobo.publishing import publish, publish_transfers
 from quorate.cobo.representation import describe_output, describe_outputs
 from quorate.evm.transfers import fees, replacement
 from quorate.payments.attempts import cancel_if_unsigned
@@ -110,7 +110,7 @@ def submit(order: Order, draft: Draft) -> UUID:
         if same:
             if not Entry.objects.filter(pk=same.pk).exists():
                 with get_driver(same).lock(same):
-                    publish_transfer(same)
+                    publish_transfers([same])
             return same.pk
         order.signed_call = draft.signed_call.to_json() if order.callback_url else None
         order.database_identity = guard.database_identity() if order.callback_url else ""

@@ -49,19 +49,21 @@ def publish(entry: Entry, status: statuses.Status, *, may_reopen: bool = False) 
         )
 
 
-def publish_transfer(transfer: BaseTransfer, **_: Any) -> None:
+def publish_transfers(transfers: Sequence[BaseTransfer], **_: Any) -> None:
     """Receive `transfer_changed`. Raises ServiceError 2040 for a new transfer with an order's id."""
-    if transfer.external_id and not transfer.version:
-        orders = Order.objects.filter(organisation=transfer.organisation_id, request_id=transfer.external_id)
-        if order := orders.exclude(entry=transfer.pk).first():
+    new = {each.external_id: each.pk for each in transfers if each.external_id and not each.version}
+    for order in Order.objects.filter(organisation=transfers[0].organisation_id, request_id__in=new):
+        if order.entry_id != new[order.request_id]:
             raise duplicate("external_id", f"is the request_id of transaction {order.entry_id}")
-    # The caller may have prefetched attempts that have changed since, so the entry has a fresh copy.
-    adapter = find_adapter(type(transfer))
-    if adapter and (entry := adapter.link_transfer(transfer)) and (fresh := entry.any_transfer):
-        publish(entry, statuses.of_transfer(fresh), may_reopen=adapter.may_reopen)
-        if "replacement" in entry.details:
-            drop = Entry.objects.get(pk=drop_id(entry.pk))
-            publish(drop, statuses.of_drop(fresh), may_reopen=adapter.may_reopen)
+    if (adapter := find_adapter(type(transfers[0]))) is None:
+        return
+    # The caller may have prefetched attempts that have changed since, so each entry has a fresh copy.
+    for entry in adapter.link_transfers(transfers):
+        if fresh := entry.any_transfer:
+            publish(entry, statuses.of_transfer(fresh), may_reopen=adapter.may_reopen)
+            if "replacement" in entry.details:
+                drop = Entry.objects.get(pk=drop_id(entry.pk))
+                publish(drop, statuses.of_drop(fresh), may_reopen=adapter.may_reopen)
 
 
 def publish_deposits(sender: type[BaseDeposit], ids: Sequence[UUID], **_: Any) -> None:

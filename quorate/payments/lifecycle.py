@@ -14,7 +14,7 @@ These invariants hold on every kind of network:
   audit event. Two workers that see the same thing therefore report it once.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from django.db import transaction
@@ -32,8 +32,8 @@ from tss.requests.writes import batched_request_writes
 from vaults.actors import Actor
 
 ACTOR = Actor.system("payments")
-# This is sent with the argument `transfer` in the transaction that creates or changes it. A receiver may
-# refuse a new transfer with ServiceError. The sender is the transfer's model.
+# This is sent with the argument `transfers` in the transaction that creates or changes them. A receiver may
+# refuse new transfers with ServiceError. The sender is their model.
 transfer_changed = Signal()
 _MAX_REASON = 500
 _KEY_USED_OTHERWISE = frozenset({TransferState.REPLACED, TransferState.CANCELLED})
@@ -91,11 +91,22 @@ def change_transfer(
         detection.count_on_commit()
         if rows is not None:
             rows()
-        announce(transfer, list(driver.attempts.filter(transfer=transfer)), event, ACTOR)
+        announce({transfer: driver.attempts.filter(transfer=transfer)}, event, ACTOR)
 
 
-def announce(transfer: BaseTransfer, attempts: Sequence[BaseAttempt], event: str, actor: Actor) -> None:
-    """Write the webhook and audit events for a change, and wake the clients that wait for the transfer."""
+def announce(attempts: Mapping[Any, Iterable[BaseAttempt]], event: str, actor: Actor) -> None:
+    """Write the webhook and audit events for transfers of one model, and wake the clients that wait for them.
+
+    `attempts` has all attempts of each changed transfer.
+    """
+    transfers = list(attempts)
+    for transfer in transfers:
+        _write_events(transfer, attempts[transfer], event, actor)
+    transfer_changed.send(type(transfers[0]), transfers=transfers)
+    pubsub.notify([wakeup_key(each) for each in transfers])
+
+
+def _write_events(transfer: BaseTransfer, attempts: Iterable[BaseAttempt], event: str, actor: Actor) -> None:
     driver, (key_name, key) = get_driver(transfer), transfer.conflict_key
     payload = driver.serialize(transfer, list(attempts))
     # Anybody who has a signed transaction can broadcast it, so events do not carry it to webhook receivers.
@@ -107,8 +118,6 @@ def announce(transfer: BaseTransfer, attempts: Sequence[BaseAttempt], event: str
         data={"data_type": type(transfer).__name__, **payload},
         resource_version=transfer.version,
     )
-    transfer_changed.send(type(transfer), transfer=transfer)
-    pubsub.notify([wakeup_key(transfer)])
     detail = {
         "state": transfer.state,
         key_name: key,

@@ -38,12 +38,12 @@ _PAUSE = timedelta(seconds=30)
 def _advance(lease: Lease[VaultRestore]) -> timedelta:
     """End the vault's state, or record what it waits for."""
     restore = VaultRestore.objects.select_related("vault").get(pk=lease.row.pk)
-    quorums = progress.list_quorums(restore)
+    [answers] = progress.load_answers([restore])
     # A service signer is asked too, because its reports bring transfers back.
-    silent = Node.objects.filter(pk__in=[node_id for each in quorums for node_id in each.unanswered])
+    silent = Node.objects.filter(pk__in=[node_id for each in answers.quorums for node_id in each.unanswered])
     progress.ask_nodes(silent.filter(restore_question__lt=milliseconds(restore.entered_at)))
     try:
-        waits_for = progress.explain_silence(restore, quorums) or progress.explain_unknown(restore)
+        waits_for = answers.silence or progress.explain_unknown(restore)
         if not waits_for:
             _end(state.ACTOR, restore, RestoreFinding.UNSIGNED)
     except ServiceError as error:
@@ -61,7 +61,7 @@ def end_by_hand(*, actor: Actor, restore: VaultRestore, reason: str) -> None:
     The caller must have checked that the actor is an administrator.
     """
     reason = validate_name(reason, field="reason", max_length=MAX_REASON)
-    silence = progress.explain_silence(restore, progress.list_quorums(restore))
+    silence = progress.load_answers([restore])[0].silence
     with suppress(ProviderUnavailable):
         restore.waits_for = f"{silence} {progress.explain_unknown(restore)}".strip()
     _end(actor, restore, RestoreFinding.UNKNOWN if silence else RestoreFinding.UNREPORTED, reason)

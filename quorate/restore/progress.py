@@ -1,8 +1,11 @@
 """What a restored vault still lacks: the answers of nodes, and transfers for what it has spent."""
 
+from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import chain
 
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from quorate.payments.drivers import list_drivers
@@ -12,7 +15,7 @@ from tss.models import ShareSet
 from tss.representation import milliseconds
 from tss.sync.notify_nodes import wake_nodes
 from tss.vault_snapshot import select_epochs_ahead
-from vaults.models import GroupType, Node
+from vaults.models import Group, GroupType, Node, Vault
 from vaults.representation import is_outdated
 from wire.holders.manifest import Manifest
 
@@ -55,24 +58,61 @@ def ask_nodes(nodes: QuerySet[Node]) -> None:
     wake_nodes(ids)
 
 
-def list_quorums(restore: VaultRestore | RestartWait) -> list[Quorum]:
-    """Return the rosters that may have signed since the backup.
+@dataclass(frozen=True)
+class Answers:
+    """The rosters that may have signed since a vault's backup. `is_behind` is as in `GroupReadiness`."""
+
+    quorums: list[Quorum]
+    is_behind: bool
+
+    @property
+    def silence(self) -> str:
+        """Return why the nodes' answers may lack a signature, or "" if they cover every signing quorum."""
+        if any(each.missing_answers for each in self.quorums):
+            return "Too few nodes have said what they signed."
+        return "A node has newer key shares than the database knows." if self.is_behind else ""
+
+
+def load_answers(restores: Sequence[VaultRestore | RestartWait]) -> list[Answers]:
+    """Return the answers for each of the restores, in five queries.
 
     The Main group always counts, because it may have created a Signing group that the database lacks.
     """
-    groups = restore.vault.groups.exclude(type=GroupType.RECOVERY)
-    was_in_use = Q(active=True) | Q(superseded_at__gt=restore.complete_until)
-    texts = ShareSet.objects.filter(was_in_use, group__in=groups).order_by("pk").values_list("manifest")
-    # A vault without a key may have received it after the backup.
-    rosters = (
-        parse_manifest(text) for (text,) in texts or groups.filter(retired_at=None).values_list("manifest")
-    )
-    distinct = {(each.group_id, each.threshold, each.node_ids): each for each in rosters}
-    return [_load_quorum(restore, each) for each in distinct.values()]
+    vaults = [each.vault_id for each in restores]
+    groups = Group.objects.filter(vault__in=vaults).exclude(type=GroupType.RECOVERY)
+    since = min((each.complete_until for each in restores), default=timezone.now())
+    sets = ShareSet.objects.filter(Q(active=True) | Q(superseded_at__gt=since), group__in=groups)
+    used, planned = defaultdict(list), defaultdict(list)
+    for vault, *row in sets.order_by("pk").values_list("group__vault", "manifest", "active", "superseded_at"):
+        used[vault].append(row)
+    for vault, text in groups.filter(retired_at=None).values_list("vault", "manifest"):
+        planned[vault].append(text)
+
+    def list_rosters(restore: VaultRestore | RestartWait) -> list[Manifest]:
+        texts = [
+            text for text, active, end in used[restore.vault_id] if active or end > restore.complete_until
+        ]
+        # A vault without a key may have received it after the backup.
+        parsed = map(parse_manifest, texts or planned[restore.vault_id])
+        return list({(each.group_id, each.threshold, each.node_ids): each for each in parsed}.values())
+
+    rosters = list(map(list_rosters, restores))
+    ids = {node_id for each in chain(*rosters) for node_id in each.node_ids}
+    nodes, answers = Node.objects.in_bulk(ids), NodeAnswer.objects.in_bulk(ids)
+    ahead = Vault.objects.filter(Exists(select_epochs_ahead(OuterRef("pk"))), pk__in=vaults)
+    behind = set(ahead.values_list("pk", flat=True))
+    return [
+        Answers([_build_quorum(restore, each, nodes, answers) for each in own], restore.vault_id in behind)
+        for restore, own in zip(restores, rosters, strict=True)
+    ]
 
 
-def _load_quorum(restore: VaultRestore | RestartWait, roster: Manifest) -> Quorum:
-    nodes, answers = Node.objects.in_bulk(roster.node_ids), NodeAnswer.objects.in_bulk(roster.node_ids)
+def _build_quorum(
+    restore: VaultRestore | RestartWait,
+    roster: Manifest,
+    nodes: dict[str, Node],
+    answers: dict[str, NodeAnswer],
+) -> Quorum:
     problems = {}
     for node_id in roster.node_ids:
         node, answer = nodes.get(node_id), answers.get(node_id)
@@ -83,16 +123,8 @@ def _load_quorum(restore: VaultRestore | RestartWait, roster: Manifest) -> Quoru
             problems[node_id] = "It cannot show all that it has signed since the backup."
     # The roster decides, because a restored database may not know the node's kind.
     services = [card.node_id for card in roster.holders if card.kind == "service"]
-    return Quorum(roster.role, roster.threshold, sorted(nodes.values(), key=str), problems, services)
-
-
-def explain_silence(restore: VaultRestore | RestartWait, quorums: list[Quorum]) -> str:
-    """Return why the nodes' answers may lack a signature, or "" if they cover every signing quorum."""
-    if any(each.missing_answers for each in quorums):
-        return "Too few nodes have said what they signed."
-    if select_epochs_ahead(restore.vault_id).exists():
-        return "A node has newer key shares than the database knows."
-    return ""
+    known = sorted((nodes[each] for each in roster.node_ids if each in nodes), key=str)
+    return Quorum(roster.role, roster.threshold, known, problems, services)
 
 
 def explain_unknown(restore: VaultRestore) -> str:

@@ -118,6 +118,7 @@ def accept_witness(node: Node, question: datetime, running_since: datetime) -> N
 def end_answered(node: Node | None = None) -> None:
     """End the waits for which a quorum has answered: all, or those of one node's organisation."""
     own = Q(vault__organisation=node.organisation_id) if node else Q()
-    for wait in RestartWait.objects.filter(own).select_related("vault"):
-        if not progress.explain_silence(wait, progress.list_quorums(wait)):
+    waits = list(RestartWait.objects.filter(own))
+    for wait, answers in zip(waits, progress.load_answers(waits), strict=True):
+        if not answers.silence:
             RestartWait.objects.filter(pk=wait.pk, entered_at=wait.entered_at).delete()

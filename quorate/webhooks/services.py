@@ -266,7 +266,7 @@ def resend_since(
                 "set an earlier until and resend in several steps",
             )
         resent = _reschedule_now(existing)
-        outbox.create_deliveries(missed_events, [endpoint])
+        outbox.create_deliveries((event, endpoint) for event in missed_events)
         detail = {"since": since.isoformat(), "until": end.isoformat(), "count": resent + len(missed_events)}
         _audit(actor, "resent", endpoint, detail)
     return resent + len(missed_events)
@@ -308,7 +308,7 @@ def send_test_event(
     with transaction.atomic():
         # `outbox.emit` would choose the endpoints itself, and move the field `test` into a template.
         event = OutboxEvent.objects.create(organisation_id=organisation.pk, type=type, data=data)
-        outbox.create_deliveries([event], list(active))
+        outbox.create_deliveries((event, each) for each in active)
         pubsub.notify_event(str(organisation.pk), type)
         actor.record_audit_event(
             "webhook_event.test_sent", f"webhook_event:{event.event_id}", {"type": type}, organisation.pk

@@ -1,9 +1,13 @@
 """Bulk work, exports and lists cost no task, query or memory for each row."""
 
+import json
 import re
 from datetime import timedelta
+from io import StringIO
+from secrets import token_hex
 
 import pytest
+from django.core.management import call_command
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
@@ -11,18 +15,22 @@ from django.utils import timezone
 
 from foundation.audit import services as audit
 from foundation.audit.sequencer import append_pending
+from foundation.db.raw_sql import SEPARATOR
 from foundation.events.models import Delivery, OutboxEvent
 from foundation.runtime import task_queue
 from product import ROOT
+from quorate.payments.models import RestoreCause, VaultRestore
+from quorate.restore import state
 from quorate.status import vault_health
 from quorate.status.api import views
 from quorate.webhooks import services as webhooks
+from tests.quorate.console.browsing import submit_form
 from tests.quorate.console.conftest import recently_logged_in
-from tests.quorate.payments.conftest import pipeline
+from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.tss.request_helpers import create_member, group_with_shares
 from tests.tss.simulation import SYSTEM
 from tss.reports.readiness import load_readiness
-from vaults.models import Vault
+from vaults.models import AccessChange, Holder, Vault
 from vaults.services import create_vault
 
 __all__ = ["pipeline"]
@@ -87,11 +95,8 @@ def test_no_source_uses_iterator_which_loads_all_rows_without_a_server_side_curs
 
 
 def test_the_list_of_vaults_makes_no_query_for_each_vault(pipeline):
-    def count_queries():
-        vaults = list(Vault.objects.all())
-        with CaptureQueriesContext(connection) as queries:
-            assert len(views._serialize_vaults(vaults)) == len(vaults)
-        return len(queries)
+    def serialize():
+        assert len(views._serialize_vaults(list(Vault.objects.all()))) == Vault.objects.count()
 
     counts = []
     for names in ("a", "bcdef"):
@@ -99,7 +104,83 @@ def test_the_list_of_vaults_makes_no_query_for_each_vault(pipeline):
             create_vault(
                 actor=SYSTEM, organisation=pipeline.coordinator.organisation, name=name, type="Org-Controlled"
             )
-        counts.append(count_queries())
+        counts.append(count_queries(serialize))
+    assert counts[0] == counts[1]
+
+
+def count_queries(act):
+    with CaptureQueriesContext(connection) as queries:
+        act()
+    return sum(1 + each["sql"].count(SEPARATOR) for each in queries)
+
+
+def add_vaults(coordinator, count):
+    """Add vaults whose Main and Signing groups have the first vault's holders."""
+    for _ in range(count):
+        vault = create_vault(
+            actor=SYSTEM, organisation=coordinator.organisation, name=token_hex(4), type="Org-Controlled"
+        )
+        coordinator.succeeded(main := coordinator.new_group(vault=vault))
+        signing = coordinator.new_group(type="SigningGroup", vault=vault)
+        coordinator.succeeded(signing, type="KeyGenFromKeyGroup", source_group_id=str(main.pk))
+
+
+def subscribe(pipeline, *events):
+    owner = pipeline.coordinator.organisation
+    webhooks.create_endpoint(
+        actor=SYSTEM, organisation=owner, url="https://hooks.example/", subscribed_events=[*events]
+    )
+
+
+@pytest.mark.embedded
+def test_a_batch_of_transfers_and_its_repetition_make_no_query_for_each_row(pipeline):
+    subscribe(pipeline, "quorate.transfer.created")
+
+    def post(name, count):
+        rows = [
+            {"to": RECIPIENT, "asset": "USDC", "amount": "1", "external_id": f"{name}-{x}"}
+            for x in range(count)
+        ]
+        body = {"chain_id": 1, "from": pipeline.sender, "transfers": rows}
+        assert len(pipeline.api.post(f"{pipeline.path}/transfers/batch", body).json["data"]) == count
+
+    post("first", 2)
+    for _ in ("creation", "repetition"):
+        assert count_queries(lambda: post("few", 2)) == count_queries(lambda: post("many", 9))
+    assert Delivery.objects.count() == 13
+
+
+@pytest.mark.embedded
+def test_replacing_a_node_everywhere_makes_no_query_for_each_vault(pipeline):
+    subscribe(pipeline, "quorate.group.holder_changed")
+    coordinator, counts = pipeline.coordinator, []
+    old, [new] = coordinator.signers[0].node_id, coordinator.join("Spare")
+    create_member(coordinator, "ada", "admin")
+    ada = recently_logged_in("ada")
+    submit_form(ada, "replace", old, act="undo")  # The first request of a session makes more queries.
+    for count, places in ((1, 3), (2, 7)):
+        add_vaults(coordinator, count)
+        counts.append(count_queries(lambda: submit_form(ada, "replace", old, new_tss_node_id=new.node_id)))
+        assert Holder.objects.filter(replacement=new.node_id, replaced_elsewhere=True).count() == places
+        assert AccessChange.objects.filter(entry__endswith=new.node_id).count() == places
+        submit_form(ada, "replace", old, act="undo")
+        assert not Holder.objects.exclude(replacement=None).exists()
+    assert (counts[0], Delivery.objects.count()) == (counts[1], 20)
+
+
+def test_the_status_of_a_restore_makes_no_query_for_each_vault(pipeline):
+    def show_status():
+        call_command("restored", "status", stdout=(output := StringIO()))
+        vaults = json.loads(output.getvalue())["vaults"]
+        assert [len(each["silent_nodes"]) for each in vaults] == [3] * Vault.objects.count()
+
+    counts = []
+    for count in (1, 2):
+        VaultRestore.objects.all().delete()
+        add_vaults(pipeline.coordinator, count)
+        state.enter_all(SYSTEM, RestoreCause.LOST_COMMITS)
+        show_status()
+        counts.append(count_queries(show_status))
     assert counts[0] == counts[1]
 
 

@@ -73,14 +73,14 @@ def _expire_each(request_ids: list[str]) -> None:
             logger.exception("request %s could not be expired", request_id)
 
 
-def recheck_requests(vault: Vault) -> None:
-    """Update whose approvals count, and end the vault's waiting requests whose preconditions fail.
+def recheck_requests(*vaults: Vault) -> None:
+    """Update whose approvals count, and end the vaults' waiting requests whose preconditions fail.
 
-    Call it last in the transaction that changed the vault, before the audit event.
+    Call it last in the transaction that changed the vaults, before the audit event.
     """
-    changed = update_exclusions(vault.pk)
-    stoppable = TssRequest.objects.filter(vault=vault, state__in=CANCELLABLE_STATES).select_related(
-        "target_group"
+    changed = update_exclusions([each.pk for each in vaults])
+    stoppable = TssRequest.objects.filter(vault__in=vaults, state__in=CANCELLABLE_STATES).select_related(
+        "target_group", "vault"
     )
     for _ in range(_MAX_TRIES):
         if not (waiting := list(stoppable.order_by("pk"))):

@@ -6,10 +6,10 @@ that signing needs no further query, and the console reads what the votes are co
 """
 
 import uuid
-from collections import Counter
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
 
-from django.db.models import Q
+from django.db.models import F, Q
 from django.utils import timezone
 
 from tss import history
@@ -28,18 +28,21 @@ REPLACING_TYPES = (RequestType.RESHARE, RequestType.RECOVERY)
 REFRESH_NEEDED = "refresh_needed"
 
 
-def update_exclusions(vault_id: uuid.UUID) -> set[str]:
-    """Store whose approvals count in the locked vault, and return the ids of the changed requests."""
-    in_use = Holder.objects.filter(group__in=groups_in_use().filter(vault=vault_id))
-    holders = list(in_use.select_related("group").defer("group__manifest"))
-    _update_holders(vault_id, holders)
-    has_replaced = not all(holder.can_approve for holder in holders)
+def update_exclusions(vault_ids: Sequence[uuid.UUID]) -> set[str]:
+    """Store whose approvals count in the locked vaults, and return the ids of the changed requests."""
+    groups = groups_in_use().filter(vault__in=vault_ids).only("vault", "type", "threshold").in_bulk()
+    holders = defaultdict[uuid.UUID, list[Holder]](list)
+    for holder in Holder.objects.filter(group__in=groups):
+        holder.group = groups[holder.group_id]
+        holders[holder.group.vault_id].append(holder)
+    _update_holders(holders)
+    with_replaced = [key for key, own in holders.items() if not all(each.can_approve for each in own)]
     may_run = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True, expires_at__gt=timezone.now())
-    requests, changed = TssRequest.objects.filter(may_run, vault=vault_id), set()
-    for request in (requests if has_replaced else requests.exclude(excluded_nodes="")).order_by("pk"):
+    requests, changed = TssRequest.objects.filter(may_run, vault__in=vault_ids), set()
+    for request in requests.filter(Q(vault__in=with_replaced) | ~Q(excluded_nodes="")).order_by("pk"):
         before = set(request.excluded_nodes.split())
         unable = Refusal.objects.filter(request=request, node__in=before, code=REFRESH_NEEDED)
-        after = {*list_excluded(request, holders), *unable.values_list("node", flat=True)}
+        after = {*list_excluded(request, holders[request.vault_id]), *unable.values_list("node", flat=True)}
         if after != before:
             TssRequest.objects.filter(pk=request.pk).update(excluded_nodes=" ".join(sorted(after)))
             changed.add(request.pk)
@@ -74,23 +77,33 @@ def recount_votes(request: TssRequest, actor: Actor) -> bool:
     return True
 
 
-def _update_holders(vault_id: uuid.UUID, holders: Sequence[Holder]) -> None:
-    replaced = {holder.node_id for holder in holders if holder.status == HolderStatus.CHANGED}
-    replaced |= find_revoked(vault_id, {holder.node_id for holder in holders})
-    required = parse_policy(Vault.objects.get(pk=vault_id).policy).required_approvals if replaced else 0
-    others = Counter(holder.group_id for holder in holders if holder.node_id not in replaced)
-    for holder in holders:
-        group = holder.group
-        is_needed = group.type != GroupType.SIGNING and others[group.pk] < max(group.threshold, required)
-        if holder.replaced_elsewhere != (holder.node_id in replaced and not is_needed):
-            holder.replaced_elsewhere = not holder.replaced_elsewhere
-            holder.save(update_fields=["replaced_elsewhere"])
+def _update_holders(holders: Mapping[uuid.UUID, Sequence[Holder]]) -> None:
+    replaced = load_revoked({key: {each.node_id for each in own} for key, own in holders.items()})
+    for key, own in holders.items():
+        replaced[key] |= {each.node_id for each in own if each.status == HolderStatus.CHANGED}
+    vaults = Vault.objects.filter(pk__in=[key for key in replaced if replaced[key]])
+    required = {
+        key: parse_policy(text).required_approvals for key, text in vaults.values_list("pk", "policy")
+    }
+    changed = []
+    for key, own in holders.items():
+        others = Counter(holder.group_id for holder in own if holder.node_id not in replaced[key])
+        for holder in own:
+            group, needed = holder.group, max(holder.group.threshold, required.get(key, 0))
+            is_needed = group.type != GroupType.SIGNING and others[group.pk] < needed
+            if holder.replaced_elsewhere != (holder.node_id in replaced[key] and not is_needed):
+                holder.replaced_elsewhere = not holder.replaced_elsewhere
+                changed.append(holder.pk)
+    Holder.objects.filter(pk__in=changed).update(replaced_elsewhere=~F("replaced_elsewhere"))
 
 
-def find_revoked(vault_id: uuid.UUID, node_ids: set[str]) -> set[str]:
-    """Return those of the nodes that a request has replaced, unless a conflict disputes or has dropped it."""
-    sets = ShareSet.objects.filter(group__vault=vault_id, ceremony__request__type__in=REPLACING_TYPES)
-    intents = map(parse_intent, sets.values_list("ceremony__request__intent", flat=True))
-    revoked = node_ids & {each.old for intent in intents for each in intent.replaces}
-    state = history.load_state(vault_id) if revoked else None
-    return revoked.difference(*(side.unrevoked for side in state.sides)) if state else revoked
+def load_revoked(node_ids: Mapping[uuid.UUID, set[str]]) -> dict[uuid.UUID, set[str]]:
+    """Return each vault's nodes that a request has replaced, unless a conflict disputes or dropped it."""
+    sets = ShareSet.objects.filter(group__vault__in=node_ids, ceremony__request__type__in=REPLACING_TYPES)
+    revoked = {key: set[str]() for key in node_ids}
+    for key, intent in sets.values_list("group__vault", "ceremony__request__intent"):
+        revoked[key] |= node_ids[key] & {each.old for each in parse_intent(intent).replaces}
+    for key, own in revoked.items():
+        if own and (state := history.load_state(key)):
+            own.difference_update(*(side.unrevoked for side in state.sides))
+    return revoked

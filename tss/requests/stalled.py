@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from mpc.dealing_messages import ROUND_ACTIVATED
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, RequestType, TssRequest
-from tss.requests.replaced_nodes import find_revoked
+from tss.requests.replaced_nodes import load_revoked
 from tss.vault_snapshot import MAIN_CHANGING_TYPES
 from vaults.models import Group, Holder, HolderStatus
 from vaults.selectors import groups_in_use, usable_nodes
@@ -81,7 +81,7 @@ class Stall:
         return (
             any(each.status == HolderStatus.CHANGED for each in own)
             or (was_replacement and not is_replacement.exists())
-            or bool(find_revoked(vault.pk, {node_id}))
+            or bool(load_revoked({vault.pk: {node_id}})[vault.pk])
             or not usable_nodes(organisation=vault.organisation).filter(pk=node_id).exists()
         )
 

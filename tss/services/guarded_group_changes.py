@@ -4,7 +4,7 @@
 that it invalidates.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from django.db import transaction
@@ -90,15 +90,21 @@ def upgrade_group(
 
 
 def replace_holder(*, actor: Actor, holder: Holder, new_tss_node_id: str) -> Holder:
-    """Set the node that will replace a holder, and end the waiting requests that this invalidates.
+    """Call `replace_holders` for one holder, and return that holder."""
+    replace_holders(actor=actor, holders=[holder], new_tss_node_id=new_tss_node_id)
+    return holder
+
+
+def replace_holders(*, actor: Actor, holders: Sequence[Holder], new_tss_node_id: str) -> None:
+    """Set the node that will replace one node's holders, and end the waiting requests that this invalidates.
 
     Raises ServiceError like `vaults.services.replace_holder`.
     """
-    return vaults.replace_holder(
+    group_changes.replace_holders(
         actor=actor,
-        holder=holder,
+        holders=holders,
         new_tss_node_id=new_tss_node_id,
-        rows=lambda: recheck_requests(holder.group.vault),
+        rows=lambda: recheck_requests(*(each.group.vault for each in holders)),
     )
 
 

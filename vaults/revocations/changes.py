@@ -2,7 +2,7 @@
 
 import logging
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from uuid import uuid4
@@ -34,15 +34,19 @@ def note(kind: str, subject: object, value: str = kinds.NOTHING) -> None:
 
     Neither argument may be a secret. A later note with the same kind and subject supersedes this one.
     """
-    name = kinds.identify_user(subject) if isinstance(subject, User) else subject
+    note_all(kind, [kinds.identify_user(subject) if isinstance(subject, User) else subject], value)
+
+
+def note_all(kind: str, names: Iterable[object], value: str) -> None:
+    """Do what `note` does for several subjects, which are not users."""
     # The clocks of two machines may differ.
     latest = AccessChange.objects.aggregate(latest=Max("time", default=0))["latest"]
-    entries = {f"{kind} {name} {value}": max(time.time_ns() // 1000, latest + 1)}
+    entries = {f"{kind} {name} {value}": max(time.time_ns() // 1000, latest + 1) for name in names}
     store(entries)
 
     def copy() -> None:
         if not record.add(entries) and kind in kinds.APPLY and value != kinds.GRANTED:
-            logger.warning("%s The entry is: %s", UNRECORDED, *entries)
+            logger.warning("%s The entry is: %s", UNRECORDED, ", ".join(entries))
             request_warnings.get(set()).add(UNRECORDED)
 
     transaction.on_commit(lambda: copy(), robust=True)

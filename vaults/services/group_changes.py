@@ -5,20 +5,21 @@ action writes the audit event. `tss.services.guarded_group_changes` checks for c
 it calls these services.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.utils import timezone
 
+from foundation.db import batched_writes
 from vaults import row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, NodeKind
 from vaults.revocations import changes
 from vaults.services.groups import count_group, is_usable, record_group_change, unavailable_node_ids
-from vaults.services.vaults import lock_vault
+from vaults.services.vaults import lock_vaults
 
 MAX_REFRESH_DAYS = 365
 _CONFLICT_MESSAGE = "The group was just changed by another request. Reload the group and try again."
@@ -29,7 +30,7 @@ def retire_group(*, actor: Actor, group: Group, rows: Callable[[], None] | None 
 
     Raises ServiceError 2029 for the active Main group, without which nobody could approve changes to the
     vault. A vault with a key therefore always has an active Main group that can sign. `rows` is a callback,
-    as in `replace_holder`.
+    as in `replace_holders`.
     """
     if group.type == GroupType.MAIN and group.status == GroupStatus.VALID:
         raise wrong_state("The vault's active MainGroup cannot be deleted. Promote another group first.")
@@ -78,37 +79,46 @@ def promote_group(*, group: Group, main: Group, keep_main: bool) -> None:
 
 
 def replace_holder(
+    *, actor: Actor, holder: Holder, new_tss_node_id: str, rows: Callable[[], None] | None = None
+) -> Holder:
+    """Call `replace_holders` for one holder, and return that holder."""
+    replace_holders(actor=actor, holders=[holder], new_tss_node_id=new_tss_node_id, rows=rows)
+    return holder
+
+
+def replace_holders(
     *,
     actor: Actor,
-    holder: Holder,
+    holders: Sequence[Holder],
     new_tss_node_id: str,
     rows: Callable[[], None] | None = None,
-) -> Holder:
-    """Choose the node that replaces `holder` in the next Recovery or change of members (R6).
+) -> None:
+    """Choose the node that replaces `holders` of one node in the next Recovery or change of members (R6).
 
-    Passing the holder's own node id cancels an earlier choice. `rows` is a callback that writes related
-    changes. It runs before the audit event, which must wait for all other writers of the audit log. Raises
-    ServiceError 2006 with the invalid field, or 2029 if the group has no shares or the holder has already
-    been replaced.
+    Passing that node's own id cancels an earlier choice. `rows` is a callback that writes related changes.
+    It runs before the audit event, which must wait for all other writers of the audit log. Raises
+    ServiceError 2006 with the invalid field, or 2029 if a group has no shares or a holder's row is gone.
     """
-    group = holder.group
+    [old_id] = {each.node_id for each in holders}
+    groups = [each.group for each in holders]
     with transaction.atomic():
-        lock_vault(group.vault)
-        _check_active(group)
-        replacement = (
-            None if new_tss_node_id == holder.node_id else _validate_replacement(holder, new_tss_node_id)
-        )
-        holder.replacement = replacement
-        holder.status = HolderStatus.VALID if replacement is None else HolderStatus.CHANGED
-        # The row may be gone, because a change of shares recreates the group's holder rows.
-        if not Holder.objects.filter(pk=holder.pk).update(replacement=replacement, status=holder.status):
+        lock_vaults([each.vault for each in groups])
+        _check_active(*groups)
+        node = None if new_tss_node_id == old_id else _validate_replacement(holders, new_tss_node_id)
+        status = HolderStatus.VALID if node is None else HolderStatus.CHANGED
+        stored = Holder.objects.filter(pk__in=[each.pk for each in holders])
+        # A row may be gone, because a change of shares recreates the group's holder rows.
+        if stored.update(replacement=node, status=status) < len(holders):
             raise wrong_state(_CONFLICT_MESSAGE)
-        changes.note("holder", name_holder(holder), new_tss_node_id)
+        changes.note_all("holder", map(name_holder, holders), new_tss_node_id)
         if rows is not None:
             rows()
-        detail = {"tss_node_id": holder.node_id, "new_tss_node_id": new_tss_node_id}
-        record_group_change(actor=actor, group=group, action="holder_changed", detail=detail)
-    return holder
+        detail = {"tss_node_id": old_id, "new_tss_node_id": new_tss_node_id}
+        with batched_writes():
+            for group in groups:
+                record_group_change(actor=actor, group=group, action="holder_changed", detail=detail)
+    for holder in holders:
+        holder.replacement, holder.status = node, status
 
 
 def name_holder(holder: Holder) -> str:
@@ -128,7 +138,7 @@ def schedule_refresh(*, actor: Actor, group: Group, every_days: int | None) -> G
     group.next_refresh_at = None if group.refresh_every is None else timezone.now() + group.refresh_every
     with transaction.atomic():
         _compare_and_swap(
-            _active_row(group), refresh_every=group.refresh_every, next_refresh_at=group.next_refresh_at
+            _select_active(group), refresh_every=group.refresh_every, next_refresh_at=group.next_refresh_at
         )
         record_group_change(
             actor=actor, group=group, action="refresh_scheduled", detail={"every_days": every_days}
@@ -136,18 +146,19 @@ def schedule_refresh(*, actor: Actor, group: Group, every_days: int | None) -> G
     return group
 
 
-def _validate_replacement(holder: Holder, tss_node_id: str) -> Node:
-    """Return the node `tss_node_id` if it may replace `holder`. Raises ServiceError 2006 otherwise."""
-    group = holder.group
-    others = Holder.objects.filter(group=group).exclude(pk=holder.pk).select_related("node", "replacement")
+def _validate_replacement(holders: Sequence[Holder], tss_node_id: str) -> Node:
+    """Return the node `tss_node_id` if it may replace all `holders`. Raises ServiceError 2006 otherwise."""
+    groups = [each.group for each in holders]
+    others = Holder.objects.filter(group__in=groups).exclude(pk__in=[each.pk for each in holders])
     node = Node.objects.filter(pk=tss_node_id).first()
-    if node is None or not is_usable(node, group.vault):
+    if node is None or not all(is_usable(node, each.vault) for each in groups):
         raise invalid("new_tss_node_id", "the node does not exist or is not available to this organisation")
-    if any(node in (other.node, other.replacement) for other in others):
+    if others.filter(Q(node=node) | Q(replacement=node)).exists():
         raise invalid("new_tss_node_id", "the node is already a holder or a replacement in this group")
-    if node.kind == NodeKind.SERVICE and any(other.node.kind == NodeKind.SERVICE for other in others):
+    if node.kind == NodeKind.SERVICE and others.filter(node__kind=NodeKind.SERVICE).exists():
         raise invalid("new_tss_node_id", "the group already has a service signer (a holder of type Cobo)")
-    if node.pk in unavailable_node_ids(group.vault, group.type):
+    held = set(Holder.objects.filter(node=node).values_list("group__vault", flat=True))
+    if any(x.vault_id in held and node.pk in unavailable_node_ids(x.vault, x.type) for x in groups):
         raise invalid(
             "new_tss_node_id",
             "the node is in another group of the vault, and the vault policy forbids shared nodes",
@@ -155,12 +166,14 @@ def _validate_replacement(holder: Holder, tss_node_id: str) -> Node:
     return node
 
 
-def _active_row(group: Group) -> QuerySet[Group]:
-    return Group.objects.filter(pk=group.pk, status=GroupStatus.VALID, retired_at=None)
+def _select_active(*groups: Group) -> QuerySet[Group]:
+    return Group.objects.filter(
+        pk__in=[each.pk for each in groups], status=GroupStatus.VALID, retired_at=None
+    )
 
 
-def _check_active(group: Group) -> None:
-    if not _active_row(group).exists():
+def _check_active(*groups: Group) -> None:
+    if _select_active(*groups).count() < len(groups):
         raise wrong_state("The group has no active key shares.")
 
 
@@ -182,7 +195,7 @@ def _retire(group: Group, *, status: str) -> None:
 
 
 def _change_type(group: Group, type: GroupType) -> None:
-    _compare_and_swap(_active_row(group).filter(type=group.type), type=type)
+    _compare_and_swap(_select_active(group).filter(type=group.type), type=type)
     row_counts.increment(selectors.groups_scope(group.vault_id, group.type), -1)
     row_counts.increment(selectors.groups_scope(group.vault_id, type))
     group.type = type

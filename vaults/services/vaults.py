@@ -1,7 +1,7 @@
 """Services for projects and vaults, and the vault lock."""
 
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from django.db import IntegrityError, connection, transaction
 from django.db.models import F
@@ -119,6 +119,14 @@ def lock_vault(vault: Vault) -> None:
     """
     Vault.objects.filter(pk=vault.pk).update(type=F("type"))
     vault.refresh_from_db(fields=["policy"])
+
+
+def lock_vaults(vaults: Sequence[Vault]) -> None:
+    """Do what `lock_vault` does for several vaults, in the order of their ids to avoid a deadlock."""
+    rows = Vault.objects.filter(pk__in=[each.pk for each in vaults]).select_for_update(no_key=True)
+    stored = dict(rows.order_by("pk").values_list("pk", "policy"))
+    for vault in vaults:
+        vault.policy = stored[vault.pk]
 
 
 def lock_vault_sql(vault_id: uuid.UUID) -> tuple[RawSql, ...]:

@@ -88,7 +88,7 @@ class BitcoinOrder:
                 target_group_id=terms.target_group_id,
                 signed_call=signed_call,
             )
-            lifecycle.announce(transfer, [attempt], "created", actor)
+            lifecycle.announce({transfer: [attempt]}, "created", actor)
         return transfer
 
     def create_in_parts(self, rate: int, actor: Actor) -> list[BitcoinTransfer]:

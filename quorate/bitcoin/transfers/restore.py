@@ -140,7 +140,7 @@ def rebuild_request(request: TssRequest) -> None:
     output_ids.store(transfer, details.output_ids)
     attempt = signing.add_attempt(transfer, request, state=AttemptState.LOST, finding=RestoreFinding.SIGNED)
     if transfer is reported:
-        lifecycle.announce(transfer, [attempt], "created", state.ACTOR)
+        lifecycle.announce({transfer: [attempt]}, "created", state.ACTOR)
 
 
 def _watch_inputs(account: BitcoinAccount, spend: BitcoinSpend, request: TssRequest) -> None:

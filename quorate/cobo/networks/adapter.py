@@ -70,8 +70,8 @@ class CoboAdapter(ABC):
         """Return the balances by token, or None for an unknown address. The client asks for `named`."""
 
     @abstractmethod
-    def link_transfer(self, transfer: Any) -> Entry | None:
-        """Return the entry with a fresh copy of the transfer, or None if no wallet has made the transfer."""
+    def link_transfers(self, transfers: Sequence[Any]) -> Iterable[Entry]:
+        """Return the entries of the transfers of one vault that a wallet has made, with fresh copies."""
 
     @abstractmethod
     def describe_fee(

@@ -113,7 +113,10 @@ class BitcoinCoboAdapter(CoboAdapter):
                 balances[name] = _load_balance(wallet, network, script)
         return balances
 
-    def link_transfer(self, transfer: BitcoinTransfer) -> Entry | None:
+    def link_transfers(self, transfers: Sequence[BitcoinTransfer]) -> Iterator[Entry]:
+        return filter(None, map(self._link_transfer, transfers))
+
+    def _link_transfer(self, transfer: BitcoinTransfer) -> Entry | None:
         """Return the entry. A native transfer is listed in the wallet of its coins, if there is one."""
         if (entry := Entry.objects.filter(pk=transfer.pk).first()) is None:
             anchor = transfer.account.coins.filter(outpoint=transfer.anchor)

@@ -114,14 +114,19 @@ class EvmCoboAdapter(CoboAdapter):
         rows = _select_address(address).filter(wallet=wallet) if address else wallet.addresses.all()
         return None if address and not rows else _load_balances(wallet.vault, rows)
 
-    def link_transfer(self, transfer: Transfer) -> Entry | None:
-        owner = _select_address(transfer.account.address).filter(watched__vault=transfer.vault_id).first()
-        if owner is None:
-            return None
-        transfer = Transfer.objects.select_related("account").prefetch_related("attempts").get(pk=transfer.pk)
-        entry = Entry.objects.filter(pk=transfer.pk).first() or _describe_native(transfer, owner.wallet_id)
-        entry.transfer = transfer
-        return entry
+    def link_transfers(self, transfers: Sequence[Transfer]) -> Iterator[Entry]:
+        senders = {each.pk: each.account.address.lower() for each in transfers}
+        rows = WalletAddress.objects.filter(
+            watched__address__in=set(senders.values()), watched__vault=transfers[0].vault_id
+        )
+        owners = dict(rows.values_list("watched__address", "wallet"))
+        ids = [key for key, address in senders.items() if address in owners]
+        fresh = Transfer.objects.select_related("account").prefetch_related("attempts").in_bulk(ids)
+        entries = Entry.objects.in_bulk(ids)
+        for key in ids:
+            entry = entries.get(key) or _describe_native(fresh[key], owners[senders[key]])
+            entry.transfer = fresh[key]
+            yield entry
 
     def describe_fee(
         self, transfer: Transfer, attempt: Attempt, *, is_mined: bool

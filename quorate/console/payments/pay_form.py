@@ -339,8 +339,7 @@ def _find_earlier_request(form: TransferForm, sender: accounts.Sender) -> TssReq
     used = {each.external_id: each for each in form.vault.transfers.filter(external_id__in=ids)}
     if len(used) == len(ids):
         try:
-            for order in form.orders:
-                services.find_by_external_id(form.vault, form.chain_id, sender, order)
+            services.find_existing(form.vault, form.chain_id, sender, form.orders)
             requests = set(map(_original_request, used.values()))
             if len(requests) == 1:
                 return requests.pop()

@@ -78,7 +78,7 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
         vault=vault,
         restore=restore,
         is_open=is_open,
-        quorums=progress.list_quorums(asking) if asking else (),
+        quorums=progress.load_answers([asking])[0].quorums if asking else (),
         reported=rebuild.select_reported(vault).count(),
         transfer_count=sum(each.count() for each in transfers),
         lines=describe_transfers(

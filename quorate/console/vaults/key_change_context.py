@@ -21,7 +21,7 @@ from tss.documents import parse_intent, parse_policy
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, RequestType, State, TssRequest
 from tss.reports.labels import label_for
 from tss.requests.preconditions import find_unsatisfiable_reason
-from tss.requests.replaced_nodes import find_revoked
+from tss.requests.replaced_nodes import load_revoked
 from vaults.models import Group, GroupType, Holder, Member, Node, Role, Vault
 from vaults.representation import is_online
 from vaults.selectors import groups_in_use, signing_groups
@@ -227,8 +227,10 @@ def load_key_change_contexts(ctx: MemberContext, vaults: Iterable[Vault]) -> lis
     # The states share this query, which runs once and only if an obstacle names members.
     members = Member.objects.filter(organisation=ctx.organisation, user__is_active=True).order_by("name")
     states = {vault.pk: KeyChangeContext(ctx, vault, members) for vault in vaults}
-    holders = Prefetch("holders", Holder.objects.select_related("node", "replacement").order_by("index"))
-    for group in groups_in_use().filter(vault__in=states).prefetch_related(holders).order_by("created_at"):
+    holders = Prefetch("holders", Holder.objects.select_related("replacement").order_by("index"))
+    # A node holds shares in many groups, so it is loaded once instead of with each holder.
+    groups = groups_in_use().filter(vault__in=states).prefetch_related(holders, "holders__node")
+    for group in groups.order_by("created_at"):
         group.vault = states[group.vault_id].vault
         states[group.vault_id].groups.append(group)
     requests = TssRequest.objects.filter(organisation=ctx.organisation, vault__in=states)
@@ -241,7 +243,7 @@ def load_key_change_contexts(ctx: MemberContext, vaults: Iterable[Vault]) -> lis
     replacing = requests.filter(type__in=(RequestType.RECOVERY, RequestType.RESHARE), state=State.SUCCEEDED)
     for vault_id, intent in replacing.values_list("vault", "intent"):
         states[vault_id].replaced.update(each.old for each in parse_intent(intent).replaces)
-    for state in states.values():
-        if state.replaced and state.vault.history_tip:
-            state.replaced = find_revoked(state.vault.pk, state.replaced)
+    proved = {key: each.replaced for key, each in states.items() if each.replaced and each.vault.history_tip}
+    for vault_id, revoked in load_revoked(proved).items():
+        states[vault_id].replaced = revoked
     return list(states.values())

@@ -1,12 +1,10 @@
 """Pages that guide the replacement of a lost node in every group in which it holds a share (R28)."""
 
 from collections.abc import Iterator
-from copy import copy
 from dataclasses import dataclass
 from typing import Any
 
 from django import forms
-from django.db import transaction
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
@@ -228,12 +226,8 @@ def _set_replacement(ctx: MemberContext, positions: list[Position], new_id: str)
     """Set the replacement of all positions or of none. Raises ServiceError."""
     if not positions:
         raise wrong_state("Nothing was changed, because this page was out of date. Check it again.")
-    with transaction.atomic():
-        for position in positions:
-            # A copy is changed, so that the page shows the stored state if a later position fails.
-            guarded_group_changes.replace_holder(
-                actor=ctx.actor, holder=copy(position.holder), new_tss_node_id=new_id
-            )
+    holders = [each.holder for each in positions]
+    guarded_group_changes.replace_holders(actor=ctx.actor, holders=holders, new_tss_node_id=new_id)
 
 
 def _list_steps(chosen: list[Position], vacant: list[Position]) -> list[Step]:

@@ -1,5 +1,7 @@
 """The API view for batches of transfers, which exist only on EVM chains."""
 
+from django.db.models import prefetch_related_objects
+
 from quorate.evm.api import bodies
 from quorate.evm.transfers.orders import OrderedTransfers, Plan
 from quorate.evm.transfers.representation import serialize_transfer
@@ -34,4 +36,6 @@ class TransferBatchView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TransferBatch:
         ordered, plan = self.prepared()
         with bodies.naming_rows():
-            return {"data": [serialize_transfer(each) for each in ordered.create(plan, request.actor)]}
+            transfers = ordered.create(plan, request.actor)
+        prefetch_related_objects(transfers, "attempts")
+        return {"data": [serialize_transfer(each) for each in transfers]}

@@ -1,5 +1,6 @@
 """Internal deposits whose transfers a restore may have lost, and which therefore may be gas."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from django.db import transaction
@@ -32,10 +33,8 @@ def awaits_transfer(deposit: Deposit) -> bool:
     )
 
 
-def judge_again_soon(transfer: Transfer, **_: Any) -> None:
-    """End the backoff of the held deposits of a transfer that was found. This receives a Django signal."""
-    if transfer.state == TransferState.MINED:
-        held = Deposit.objects.filter(
-            transaction_hash=transfer.included_hash, hold_reason=HoldReason.UNKNOWN_TRANSFER
-        )
+def judge_again_soon(transfers: Sequence[Transfer], **_: Any) -> None:
+    """End the backoff of the held deposits of transfers that were found. This receives a Django signal."""
+    if hashes := [each.included_hash for each in transfers if each.state == TransferState.MINED]:
+        held = Deposit.objects.filter(transaction_hash__in=hashes, hold_reason=HoldReason.UNKNOWN_TRANSFER)
         transaction.on_commit(lambda: held.update(reread_at=db_clock.now_for_write()), robust=True)

@@ -8,7 +8,7 @@ from itertools import islice
 from uuid import uuid4
 
 from django.db import IntegrityError, connection, transaction
-from django.db.models import QuerySet
+from django.db.models import QuerySet, prefetch_related_objects
 
 from chains.addresses import evm_checksum_address
 from chains.amounts import format_decimal
@@ -79,26 +79,6 @@ def locked_account(vault: Vault, chain_id: int, sender: Sender) -> Iterator[Acco
     with transaction.atomic():
         lock_vault_shared(vault)
         yield accounts.lock_account(vault, chain_id, sender)
-
-
-def find_by_external_id(vault: Vault, chain_id: int, sender: Sender, order: TransferOrder) -> Transfer | None:
-    """Return the transfer that already has the order's `external_id`, whatever its state and age.
-
-    Raises ServiceError 2040 if that transfer pays something else. Its fees may differ, and so may its amount
-    if the order sends the whole balance.
-    """
-    if not order.external_id:
-        return None
-    external_ids.check_other_networks(vault, Transfer, [order.external_id])
-    existing = vault.transfers.filter(external_id=order.external_id).first()
-    if existing is not None and not (
-        (existing.account.chain_id, existing.account.address) == (chain_id, sender.address)
-        and (with_amount(order.call, existing.amount) if order.sends_all else order.call) == existing.call
-        and order.nonce in (None, existing.nonce)
-        and order.gas_for == existing.gas_for
-    ):
-        raise external_ids.pays_something_else(existing)
-    return existing
 
 
 def create_transfers(
@@ -179,12 +159,16 @@ def request_transfers(
         origin=origin,
     )
     Transfer.objects.bulk_create(transfers)
+    attempts = []
     for position, (transfer, (_, prepared, row)) in enumerate(zip(transfers, rows, strict=True)):
         details = AttemptDetails(prepared.l1_reserve, row.order.fees.gas is not None, row.warnings)
-        attempt = add_attempt(
-            transfer, request, row.transaction, position, details, withheld=prepared.chain is None
+        attempts.append(
+            build_attempt(
+                transfer, request, row.transaction, position, details, withheld=prepared.chain is None
+            )
         )
-        lifecycle.announce(transfer, [attempt], "created", actor)
+    Attempt.objects.bulk_create(attempts)
+    lifecycle.announce({each.transfer: [each] for each in attempts}, "created", actor)
     for each in reserved:
         wake_account(each.account)
     return transfers
@@ -277,11 +261,26 @@ def build_attempt(
 def find_existing(
     vault: Vault, chain_id: int, sender: Sender, orders: Sequence[TransferOrder]
 ) -> list[Transfer]:
-    """Return the transfers that already have the orders' external ids. Raises 2040 if only some do."""
-    found = []
-    for position, order in enumerate(orders):
+    """Return the transfers that already have the orders' external ids, whatever their state and age.
+
+    Raises ServiceError 2040 if only some orders have a transfer, or if a transfer pays something else. Its
+    fees may differ, and so may its amount if the order sends the whole balance.
+    """
+    owners = external_ids.list_owners(vault, [each.external_id for each in orders])
+    own = {each.external_id: each for each in owners if isinstance(each, Transfer)}
+    prefetch_related_objects(list(own.values()), "account")
+    found = [own.get(order.external_id) for order in orders]
+    for position, (order, same) in enumerate(zip(orders, found, strict=True)):
         with row_errors(position, len(orders)):
-            found.append(find_by_external_id(vault, chain_id, sender, order))
+            if order.external_id and len(own) < len(owners):
+                external_ids.check_other_networks(vault, Transfer, [order.external_id])
+            if same is not None and not (
+                (same.account.chain_id, same.account.address) == (chain_id, sender.address)
+                and (with_amount(order.call, same.amount) if order.sends_all else order.call) == same.call
+                and order.nonce in (None, same.nonce)
+                and order.gas_for == same.gas_for
+            ):
+                raise external_ids.pays_something_else(same)
     existing = [transfer for transfer in found if transfer is not None]
     if existing and len(existing) < len(found):
         with row_errors(found.index(existing[0]), len(found)):

@@ -39,7 +39,7 @@ def test_a_restore_wakes_all_nodes_and_a_worker_goes_on_after_each_due_vault(pip
 def test_an_end_by_hand_records_whether_the_nodes_had_answered(pipeline, monkeypatch, silence, finding):
     transfer = pipeline.create()
     state.enter_all(SYSTEM, RestoreCause.LOST_COMMITS)
-    monkeypatch.setattr(progress, "explain_silence", Mock(return_value=silence))
+    monkeypatch.setattr(progress.Answers, "silence", silence)
     assert not held.can_be_released(transfer)
     end_by_hand()
     transfer.refresh_from_db()
@@ -81,5 +81,5 @@ def test_a_failure_to_wake_held_deposits_does_not_fail_the_committed_transfer(
 ):
     monkeypatch.setattr(lost_transfers.db_clock, "now_for_write", clock := Mock(side_effect=OperationalError))
     with django_capture_on_commit_callbacks(execute=True):
-        lost_transfers.judge_again_soon(Transfer(state="Mined", included_hash=f"0x{'ab' * 32}"))
+        lost_transfers.judge_again_soon([Transfer(state="Mined", included_hash=f"0x{'ab' * 32}")])
     clock.assert_called_once()

@@ -72,7 +72,7 @@ def _rebuild_attempt(
     )
     attempt.save()
     if is_new:
-        lifecycle.announce(transfer, [attempt], "created", ACTOR)
+        lifecycle.announce({transfer: [attempt]}, "created", ACTOR)
     if details.origin:
         transfer_rebuilt.send(Transfer, attempt=attempt, origin=details.origin)
 

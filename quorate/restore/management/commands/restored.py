@@ -176,8 +176,9 @@ class Command(QuorateCommand):
 
     def _show_status(self) -> None:
         obstacle = access.find_obstacle()
-        vaults = list(map(_describe, state.select_open().order_by("pk")))
-        vaults += map(_describe, RestartWait.objects.order_by("pk"))
+        tables = state.select_open(), RestartWait.objects.all()
+        restores = [row for each in tables for row in each.select_related("vault").order_by("pk")]
+        vaults = list(map(_describe, restores, progress.load_answers(restores), strict=True))
         offers = [
             {
                 "vault_id": str(offer.vault_id),
@@ -216,16 +217,15 @@ def _end(vault_id: str, reason: str) -> None:
     ending.end_by_hand(actor=shell_actor(), restore=restore, reason=reason)
 
 
-def _describe(restore: VaultRestore | RestartWait) -> dict[str, Any]:
+def _describe(restore: VaultRestore | RestartWait, answers: progress.Answers) -> dict[str, Any]:
     cause, unknown = (
         (restore.cause, restore.waits_for) if isinstance(restore, VaultRestore) else ("restart", "")
     )
-    quorums = progress.list_quorums(restore)
-    silent = {node: problem for each in quorums for node, problem in each.rows if problem}
+    silent = {node: problem for each in answers.quorums for node, problem in each.rows if problem}
     return {
         "vault_id": str(restore.vault_id),
         "name": restore.vault.name,
         "cause": cause,
-        "waits_for": progress.explain_silence(restore, quorums) or unknown,
+        "waits_for": answers.silence or unknown,
         "silent_nodes": [{"name": node.name, "problem": problem} for node, problem in silent.items()],
     }
