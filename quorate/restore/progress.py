@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import chain
+from typing import Any
+from uuid import UUID
 
 from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.utils import timezone
@@ -82,7 +84,7 @@ def load_answers(restores: Sequence[VaultRestore | RestartWait]) -> list[Answers
     groups = Group.objects.filter(vault__in=vaults).exclude(type=GroupType.RECOVERY)
     since = min((each.complete_until for each in restores), default=timezone.now())
     sets = ShareSet.objects.filter(Q(active=True) | Q(superseded_at__gt=since), group__in=groups)
-    used, planned = defaultdict(list), defaultdict(list)
+    used, planned = defaultdict[UUID, list[Any]](list), defaultdict(list)
     for vault, *row in sets.order_by("pk").values_list("group__vault", "manifest", "active", "superseded_at"):
         used[vault].append(row)
     for vault, text in groups.filter(retired_at=None).values_list("vault", "manifest"):

@@ -7,6 +7,7 @@ from django.core.management import CommandError, call_command
 from django.db import transaction
 
 from foundation.audit import services as audit
+from foundation.audit.hash_chain import entry_hash
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
 from tests.vaults.conftest import Tenant
