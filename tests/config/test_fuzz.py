@@ -23,8 +23,9 @@ from schemathesis.core.result import Ok
 
 from tests.vaults.api.endpoints import ids_of
 from tests.vaults.client import SignedApiRequest
-from tests.vaults.conftest import Tenant
+from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.openapi_conformance import document
+from vaults.services import generate_api_key
 
 BASE_URL = "http://127.0.0.1"
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE)
@@ -45,7 +46,11 @@ class Fuzz:
 
     def __init__(self, tenant: Tenant) -> None:
         self._tenant = tenant
-        self._ids = ids_of(tenant)
+        # A case revokes the key that it names, which must not be the one that signs the other cases.
+        spare = generate_api_key(
+            actor=ACTOR, organisation=tenant.organisation, name="spare", scopes=["mpc_vault.read"]
+        )
+        self._ids = ids_of(tenant) | {"api_key_id": str(spare.api_key.pk)}
         self._turn = itertools.count()
         self.statuses: Counter[int] = Counter()
 
