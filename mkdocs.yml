@@ -37,6 +37,7 @@ nav:
       - operators/containers.md
       - operators/members.md
       - operators/many-vaults.md
+      - operators/approvers.md
       - operators/network.md
       - operators/high-availability.md
       - operators/providers.md

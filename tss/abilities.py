@@ -76,9 +76,13 @@ class Proposal:
         return has_other and len(counting) >= self.needed
 
 
-def list_abilities(member: Member | None, proposal: Proposal) -> list[Ability]:
-    """Return what an active member can do. `SUBMIT` means that their request could also be approved."""
+def list_abilities(member: Member | None, proposal: Proposal, *, is_listed: bool = False) -> list[Ability]:
+    """Return what an active member can do. `SUBMIT` means that their request could also be approved.
+
+    `is_listed` means that the request asks the member as a listed approver (R42).
+    """
     abilities = {find_holder_ability(each) for each in proposal.voters if owns(member, each.node)}
+    abilities |= {Ability.VOTE} if is_listed else set()
     if may_request(member, proposal.policy, proposal.type) and proposal.can_be_approved(member):
         abilities.add(Ability.SUBMIT)
     return [each for each in Ability if each in (*abilities, Ability.WATCH)]
@@ -91,7 +95,7 @@ def list_submitters(members: Iterable[Member], proposal: Proposal) -> list[Membe
 def find_holder_ability(voter: Voter) -> Ability:
     """Return `VOTE` if the approval of a holder who has received a request counts, and otherwise `OBJECT`."""
     is_excluded = voter.node_id in voter.request.excluded_nodes.split()
-    return Ability.VOTE if (voter.target or voter.counts_as_source) and not is_excluded else Ability.OBJECT
+    return Ability.VOTE if voter.may_approve and not is_excluded else Ability.OBJECT
 
 
 def may_request(member: Member | None, policy: VaultPolicy, type: str) -> bool:

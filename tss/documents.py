@@ -14,14 +14,18 @@ from mpc.signing import SigningContext
 from tss.archive import list_participants
 from tss.errors import ItemRefused
 from tss.models import Ceremony, ShareSet, TssRequest
+from tss.outside_voters import load_roster, parse_asked
 from vaults import policies
 from wire.ceremonies import ceremony_context
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
-from wire.policy.required_approvals import RequiredVote, required_votes
+from wire.policy.required_approvals import OUTSIDE, RequiredVote, outside_approvals_needed, required_votes
+from wire.votes.outside_votes import OutsideVoters
 from wire.votes.vote_checks import holder_cards
+
+_NOBODY = OutsideVoters({}, {})
 
 
 @lru_cache(maxsize=512)
@@ -41,17 +45,42 @@ parse_policy = policies.parse_policy
 
 def get_required_votes(request: TssRequest) -> tuple[RequiredVote, ...]:
     """Return the votes that the request must win. Raises CanonicalError or WireError."""
-    return _compute_votes(request.intent, request.manifest, request.policy)
+    return _compute_votes(request.intent, request.manifest, request.policy, request.outside_voters)
 
 
 @lru_cache(maxsize=512)
-def _compute_votes(intent: str, manifest: str, policy: str) -> tuple[RequiredVote, ...]:
-    return required_votes(parse_intent(intent), parse_manifest(manifest), parse_policy(policy))
+def _compute_votes(intent: str, manifest: str, policy: str, outside: str) -> tuple[RequiredVote, ...]:
+    votes = required_votes(parse_intent(intent), parse_manifest(manifest), parse_policy(policy))
+    if not outside:
+        return votes
+    needed = outside_approvals_needed(parse_intent(intent), parse_policy(policy))
+    return (*votes, RequiredVote(OUTSIDE, tuple(parse_asked(outside).people), needed))
+
+
+def get_outside_voters(request: TssRequest) -> OutsideVoters:
+    """Return the Main holders and listed approvers whom a payment has asked (R42). Other requests ask none.
+
+    Raises CanonicalError or WireError.
+    """
+    if not request.outside_voters:
+        return _NOBODY
+    return _collect_outside_voters(request.manifest, request.policy, request.outside_voters)
+
+
+@lru_cache(maxsize=512)
+def _collect_outside_voters(manifest: str, policy: str, outside: str) -> OutsideVoters:
+    asked = parse_asked(outside)
+    voters = OutsideVoters.of(parse_policy(policy), parse_manifest(manifest), load_roster(asked.main_set))
+    return OutsideVoters(
+        {node_id: card for node_id, card in voters.holders.items() if node_id in asked.people},
+        {id: approver for id, approver in voters.approvers.items() if id in asked.people},
+    )
 
 
 def get_holder_cards(request: TssRequest) -> Mapping[str, HolderCard]:
     """Return the card of every holder that may vote, by node id. Raises CanonicalError or WireError."""
-    return _collect_cards(request.manifest, request.source_manifest)
+    cards = _collect_cards(request.manifest, request.source_manifest)
+    return {**cards, **get_outside_voters(request).holders} if request.outside_voters else cards
 
 
 @lru_cache(maxsize=512)
@@ -59,16 +88,6 @@ def _collect_cards(manifest: str, source_manifest: str) -> Mapping[str, HolderCa
     return holder_cards(
         parse_manifest(manifest), parse_manifest(source_manifest) if source_manifest else None
     )
-
-
-@lru_cache(maxsize=512)
-def find_passkey_holders(manifest: str, source_manifest: str) -> frozenset[str]:
-    """Return the node ids in these manifests whose approval also needs a passkey signature (R7).
-
-    Raises CanonicalError or WireError.
-    """
-    cards = _collect_cards(manifest, source_manifest)
-    return frozenset(node_id for node_id, card in cards.items() if card.needs_passkey)
 
 
 def get_ceremony_context(ceremony: Ceremony) -> SessionContext | SigningContext:

@@ -1,6 +1,7 @@
 """Serializer that builds `tss.responses.TSSRequest`, for the API, webhook payloads and the console."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
@@ -8,6 +9,7 @@ from django.urls import get_script_prefix, reverse
 
 from foundation.app_settings import app_settings
 from tss.approval_cache import get_voters
+from tss.documents import get_outside_voters
 from tss.models import Decision, Objection, State, TssRequest
 from tss.responses import (
     COMPATIBLE_STATUS,
@@ -18,7 +20,7 @@ from tss.responses import (
     TSSRequest,
     VoteCount,
 )
-from tss.vote_tally import Tally, get_holder_decisions, tally_votes
+from tss.vote_tally import Tally, get_holder_decisions, list_awaited, tally_votes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 
@@ -116,9 +118,18 @@ def _source(request: TssRequest) -> SourceGroup | None:
 def _list_missing(request: TssRequest, tallies: Sequence[Tally]) -> list[MissingApprover]:
     if request.state != State.AWAITING_APPROVAL:
         return []
-    awaited = {x for each in tallies if not each.won for x in each.counting if x not in each.received}
-    voters = sorted(get_voters(request).values(), key=lambda each: (each.name, each.node_id))
-    return [{"tss_node_id": each.node_id, "name": each.name} for each in voters if each.node_id in awaited]
+    names = get_voter_names(request) if tallies else {}
+    awaited = sorted((names[each], each) for each in list_awaited(tallies) if each in names)
+    return [{"tss_node_id": voter_id, "name": name} for name, voter_id in awaited]
+
+
+def get_voter_names(request: TssRequest) -> dict[str, str]:
+    """Return the display names of the request's voters, notified holders and listed approvers, by id."""
+    voters = sorted(get_voters(request).values(), key=lambda each: each.pk or 0)
+    names = {each.node_id: each.name for each in voters}
+    with suppress(CanonicalError, WireError):
+        names |= {id: each.name for id, each in get_outside_voters(request).approvers.items()}
+    return names
 
 
 def _approvals(

@@ -66,16 +66,22 @@ class SourceGroup(TypedDict):
 class ApprovalCount(TypedDict):
     needed: Count
     received: Count
-    by: Annotated[list[NodeId], doc("The nodes that have approved")]
+    by: Annotated[list[NodeId], doc("The nodes and the listed approvers that have approved")]
 
 
 class VoteCount(ApprovalCount):
-    side: Annotated[str, one_of("source", "target")]
-    of: Annotated[list[NodeId], doc("The nodes that may vote")]
+    side: Annotated[
+        str,
+        one_of("source", "target", "outside"),
+        doc("`outside` is a vote of Main holders and listed approvers"),
+    ]
+    of: Annotated[list[NodeId], doc("The nodes and the listed approvers that may vote")]
 
 
 class MissingApprover(TypedDict):
-    tss_node_id: NodeId
+    tss_node_id: Annotated[
+        NodeId, doc("For an approver whom the vault policy lists, this is the member's id")
+    ]
     name: str
 
 

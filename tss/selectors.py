@@ -166,7 +166,8 @@ def open_votes() -> QuerySet[Voter]:
     """Return the voters whose vote is needed and who have not decided yet.
 
     The requester's own source holders are excluded (R14). If a holder's card requires a passkey's signature
-    as well as the node's, an approval is complete only with both (R7).
+    as well as the node's, an approval is complete only with both (R7). Signers wait for the outside
+    approvals of a payment (R42).
     """
     signed = Approval.objects.filter(request=OuterRef("request"), node=OuterRef("node"))
     by_node, by_passkey = (signed.filter(kind=kind) for kind in (SignedBy.NODE, SignedBy.PASSKEY))
@@ -174,15 +175,23 @@ def open_votes() -> QuerySet[Voter]:
     decided = Exists(by_node) & (node_alone | Exists(by_passkey))
     refused = Exists(signed.exclude(decision=Decision.APPROVE))
     excluded = Q(request__excluded_nodes__contains=F("node_id"))
-    return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(
-        refused | decided | excluded
-    )
+    inside = Q(Q(target=True) | Q(counts_as_source=True), request__awaited_outside="")
+    outside = Q(outside=True, request__awaited_outside__contains=F("node_id"))
+    return Voter.objects.filter(inside | outside).exclude(refused | decided | excluded)
+
+
+def list_open_approvers(requests: QuerySet[TssRequest]) -> set[tuple[str, uuid.UUID]]:
+    """Return each request's id with the id of each listed approver for whom it waits (R42)."""
+    rows = requests.exclude(awaited_outside="").values_list("pk", "awaited_outside")
+    return {(pk, member) for pk, awaited in rows for each in awaited.split() if (member := parse_id(each))}
 
 
 def select_vaults_awaiting(member: Member) -> QuerySet[TssRequest, uuid.UUID]:
-    """Select the ids of the vaults with an open request that a node of the member has received."""
+    """Select the ids of the vaults with an open request that has asked the member, or a node of theirs."""
     voters = Voter.objects.filter(request=OuterRef("pk"), node__owner=member)
     rows = TssRequest.objects.filter(
-        Exists(voters), organisation=member.organisation_id, state__in=OPEN_STATES
+        Exists(voters) | Q(outside_voters__contains=str(member.pk)),
+        organisation=member.organisation_id,
+        state__in=OPEN_STATES,
     )
     return rows.values_list("vault", flat=True)

@@ -4,11 +4,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from tss.approval_cache import get_approvals, get_voters
-from tss.documents import find_passkey_holders, get_required_votes
+from tss.documents import get_holder_cards, get_outside_voters, get_required_votes
 from tss.models import Decision, SignedBy, TssRequest
+from tss.outside_voters import parse_asked
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.policy.required_approvals import SOURCE, RequiredVote
+from wire.policy.required_approvals import OUTSIDE, SOURCE, RequiredVote
 from wire.votes.approval import REJECT, WITHDRAW
 
 
@@ -28,18 +29,26 @@ class Tally:
     def won(self) -> bool:
         return len(self.received) >= self.vote.needed
 
+    @property
+    def voters_title(self) -> str:
+        side = self.vote.side
+        return "people outside the group that signs" if side == OUTSIDE else f"holders of the {side} group"
+
 
 def get_holder_decisions(request: TssRequest) -> dict[str, str]:
     """Return each holder's effective decision, by node id. Reads the request's approvals.
 
     An approval is effective once it has every signature that the holder's card requires. A rejection or
-    withdrawal needs only one signature (R13).
+    withdrawal needs only one signature (R13). A listed approver decides by passkey alone, under their own id.
     """
     by_node: dict[str, dict[str, str]] = {}
+    decisions: dict[str, str] = {}
     for row in get_approvals(request):
-        by_node.setdefault(row.node_id, {})[row.kind] = row.decision
+        if row.node_id is None:
+            decisions[row.approver] = row.decision
+        else:
+            by_node.setdefault(row.node_id, {})[row.kind] = row.decision
     by_passkey = _get_passkey_holders(request)
-    decisions = {}
     for node_id, by_kind in by_node.items():
         vetoes = [each for each in (REJECT, WITHDRAW) if each in by_kind.values()]
         kinds = {SignedBy.NODE, SignedBy.PASSKEY} if node_id in by_passkey else {SignedBy.NODE}
@@ -54,7 +63,7 @@ def find_missing_signatures(request: TssRequest) -> dict[str, str]:
     """Return the missing kind of signature (`SignedBy`) of each half-signed approval, by node id."""
     approved_kinds: dict[str, set[str]] = {}
     for row in get_approvals(request):
-        if row.decision == Decision.APPROVE:
+        if row.decision == Decision.APPROVE and row.node_id:
             approved_kinds.setdefault(row.node_id, set()).add(row.kind)
     by_passkey = _get_passkey_holders(request)
     return {
@@ -75,9 +84,21 @@ def tally_votes(request: TssRequest, decisions: Mapping[str, str] | None = None)
     refused = {node_id for node_id, decision in decisions.items() if decision != Decision.APPROVE}
     refused.update(request.excluded_nodes.split())
     return tuple(
-        _tally_vote(vote, refused | _find_requester_nodes(request, vote), decisions)
+        _tally_outside_vote(request, vote, refused, decisions)
+        if vote.side == OUTSIDE
+        else _tally_vote(vote, refused | _find_requester_nodes(request, vote), decisions)
         for vote in get_required_votes(request)
     )
+
+
+def list_awaited(tallies: Collection[Tally]) -> list[str]:
+    """Return the ids of the voters for whom a request waits.
+
+    The signers of a payment may be servers that wait for the outside approvals, so those people come first.
+    """
+    open_votes = [each for each in tallies if not each.won]
+    first = [each for each in open_votes if each.vote.side == OUTSIDE] or open_votes
+    return list(dict.fromkeys(x for each in first for x in each.counting if x not in each.received))
 
 
 def count_minimum_voters(votes: Collection[RequiredVote]) -> int:
@@ -95,9 +116,20 @@ def _tally_vote(vote: RequiredVote, excluded: Collection[str], decisions: Collec
     return Tally(vote, counting, tuple(node_id for node_id in counting if node_id in decisions))
 
 
+def _tally_outside_vote(
+    request: TssRequest, vote: RequiredVote, refused: Collection[str], decisions: Collection[str]
+) -> Tally:
+    """Count each person once, and no more than the nodes do (R42)."""
+    asked, tally = parse_asked(request.outside_voters), _tally_vote(vote, refused, decisions)
+    received = asked.keep_one_each(get_outside_voters(request).count(tally.received))
+    done = {asked.people[each] for each in tally.received}
+    counting = (each for each in tally.counting if each in received or asked.people[each] not in done)
+    return Tally(vote, tuple(counting), received)
+
+
 def _get_passkey_holders(request: TssRequest) -> Collection[str]:
     try:
-        return find_passkey_holders(request.manifest, request.source_manifest)
+        return {node_id for node_id, card in get_holder_cards(request).items() if card.needs_passkey}
     except CanonicalError, WireError:
         return set()  # The documents are corrupt, so no vote on this request counts anyway.
 

@@ -5,7 +5,6 @@ states and public data.
 """
 
 from foundation.events import outbox
-from tss.approval_cache import get_voters
 from tss.models import Approval, Decision, Objection, SetStatement, ShareSet, TssRequest
 from vaults.models import Group
 
@@ -16,7 +15,7 @@ _DECISION_EVENTS = {
 }
 
 
-def emit_decision(request: TssRequest, approval: Approval) -> None:
+def emit_decision(request: TssRequest, approval: Approval, name: str) -> None:
     """Emit the event for a holder's approval, rejection or withdrawal."""
     outbox.emit(
         organisation_id=str(request.organisation_id),
@@ -26,8 +25,8 @@ def emit_decision(request: TssRequest, approval: Approval) -> None:
             "tss_request_id": request.id,
             "vault_id": str(request.vault_id),
             "vault_name": request.vault.name,
-            "tss_node_id": approval.node_id,
-            "name": (get_voters(request).get(approval.node_id) or approval.node).name,
+            "tss_node_id": approval.voter_id,
+            "name": name,
             "signed_by": approval.kind,
             "decision": approval.decision,
             "digest": request.digest,

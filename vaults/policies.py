@@ -7,6 +7,8 @@ from typing import Any
 from uuid import UUID
 
 from foundation.app_settings import app_settings
+from vaults import upgrades
+from vaults.approvers import complete_approvers
 from vaults.descriptor_input import extract_descriptors
 from vaults.errors import invalid, wrong_state
 from vaults.models import PolicyAttachment, Vault
@@ -33,6 +35,7 @@ RULES = (
     "book",
     "spending",
     "calls",
+    "approvers",
 )
 _DURATION_RULES = ("request_lifetime", "erase_grace")
 
@@ -171,6 +174,8 @@ def apply_changes(
     elif policy.book.is_missing:
         policy = replace(policy, book=EMPTY_ADDRESS_BOOK)
     updates = normalize_rules(typed, policy.book, at(""))
+    if "approvers" in updates:
+        updates["approvers"] = complete_approvers(updates["approvers"], policy, at("approvers"))
     for name in _DURATION_RULES:
         # This detects a value in seconds: whole hours in seconds are rarely also whole minutes in
         # milliseconds.
@@ -180,7 +185,7 @@ def apply_changes(
     document = policy.to_json() | updates | {"predecessor": predecessor.hex()}
     # The canonical form, which is hashed, omits an empty address book, empty lists and an option that is off.
     document.pop("book", None)
-    for name in ("spending", "calls"):
+    for name in ("spending", "calls", "approvers"):
         if document.get(name) == []:
             del document[name]
     for name in OPTIONS:
@@ -197,6 +202,8 @@ def apply_changes(
         raise invalid(at(error.field.removeprefix("policy.")), error.message) from None
     if len(changed.encode()) > VaultPolicy.MAX_BYTES:
         raise invalid(at("book"), f"makes the vault policy larger than {VaultPolicy.MAX_BYTES} bytes")
+    if changed.min_software:
+        upgrades.require_finished(changed.min_software, "A policy with approvers or outside approvals")
     return changed
 
 

@@ -13,7 +13,7 @@ from chains.evm_networks import NATIVE_SYMBOLS
 from vaults.errors import invalid
 from wire.policy.address_book import MAX_CONTRACTS, MAX_RECIPIENTS, MAX_TOKENS, AddressBook
 from wire.policy.recipient_names import MAX_NAME_LENGTH
-from wire.policy.vault_policy import MAX_CALLS, MAX_SPENDING_TIERS
+from wire.policy.vault_policy import MAX_CALLS, MAX_SPENDING_TIERS, MIN_APPROVALS
 from wire.signing.transfer_request import format_amount
 from wire.typed_input import normalize_name, parse_address, parse_amount, parse_chain, parse_symbol
 from wire.user_input import UserInputError
@@ -117,6 +117,11 @@ def _normalize_call(entry: dict[str, Any], path: str) -> None:
 
 
 def _normalize_tier(symbols: Iterable[str], tier: dict[str, Any], path: str) -> None:
+    people = tier.pop("outside_approvals", None)
+    # The signed form omits a zero. No signature needs fewer holders than the minimum.
+    if people is not None and (people != 0 or isinstance(people, bool)):
+        tier["outside_approvals"] = people
+        tier.setdefault("approvals", MIN_APPROVALS)
     if not isinstance(typed := tier.get("above"), Mapping):
         return
     _check_count(typed, f"{path}.above")

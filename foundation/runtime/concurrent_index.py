@@ -1,4 +1,4 @@
-"""Migration operations that add and drop indexes while the previous release keeps writing to the table.
+"""Migration operations that change indexes and columns while the previous release keeps writing.
 
 Unlike Django's own operations, they also run on SQLite, and can be repeated after an interruption. Their
 migration needs `atomic = False`, and should change the database in no other way.
@@ -53,6 +53,21 @@ class DropIndexesConcurrently(Operation):
         ):
             if str(statement.parts["name"]) in names:
                 schema_editor.execute(statement)
+
+
+class AllowNull(migrations.AlterField):
+    """An operation that makes a column nullable. Django's own would scan the table for a foreign key."""
+
+    def database_forwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
+        if schema_editor.connection.vendor != "postgresql":
+            super().database_forwards(app_label, schema_editor, from_state, to_state)
+            return
+        meta = to_state.apps.get_model(app_label, self.model_name)._meta
+        field, quote = meta.get_field(self.name), schema_editor.quote_name
+        change = "DROP" if field.null else "SET"
+        schema_editor.execute(
+            f"ALTER TABLE {quote(meta.db_table)} ALTER {quote(field.column)} {change} NOT NULL"
+        )
 
 
 def _drop_index(schema_editor: Any, name: str) -> None:

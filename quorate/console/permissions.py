@@ -28,6 +28,7 @@ class Viewer:
     * `comments_in` are those in which the user may comment without a limit.
     * `limited` has the vaults that the user sees in each organisation where they have a limit.
     * `managed` has the user's role in each vault that such a limit covers.
+    * `member_ids` are the ids of the user's memberships, by which vault policies list approvers.
     * `time_zones` are those of the organisations that the user sees.
     """
 
@@ -40,6 +41,7 @@ class Viewer:
     limited: Mapping[uuid.UUID, limits.VaultIds] = field(default_factory=dict)
     managed: Mapping[uuid.UUID, str] = field(default_factory=dict)
     comments_in: frozenset[uuid.UUID] = frozenset()
+    member_ids: frozenset[str] = frozenset()
 
     def may_work_on(self, row: Any) -> bool:
         """Return whether the viewer may create and cancel requests in a vault, or in that of a row."""
@@ -106,11 +108,13 @@ def _load_viewer(request: HttpRequest) -> Viewer | None:
     visible = Organisation.objects.alias(own=FilteredRelation("members", condition=Q(members__user=user)))
     if not user.is_superuser:
         visible = visible.filter(own__isnull=False)
-    rows = visible.values_list("pk", "own__role", "own__vault_ids", "own__vault_labels", "time_zone")
+    rows = visible.values_list(
+        "pk", "own__role", "own__vault_ids", "own__vault_labels", "own__pk", "time_zone"
+    )
     roles, zones = {key: role for key, role, *_ in rows if role}, {zone for *_, zone in rows}
     if not (roles or user.is_superuser or user.is_staff):
         return None
-    with_limit = [key for key, _, vault_ids, labels, _ in rows if vault_ids or labels]
+    with_limit = [key for key, _, vault_ids, labels, *_ in rows if vault_ids or labels]
     members = Member.objects.filter(user=user, organisation__in=with_limit)
     unlimited = {key: role for key, role in roles.items() if key not in with_limit}
     return Viewer(
@@ -123,4 +127,5 @@ def _load_viewer(request: HttpRequest) -> Viewer | None:
         {each.organisation_id: limits.find_visible(each) for each in members},
         {key: each.role for each in members for key in limits.find_managed(each) or ()},
         frozenset(key for key, role in unlimited.items() if role_allows(role, COMMENT_SCOPE)),
+        frozenset(str(member) for *_, member, _ in rows if member),
     )

@@ -22,7 +22,7 @@ from quorate.waas.models import Environment
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, ShareSet, State, TssRequest, Voter
 from tss.nodes import backup_status
 from tss.reports.summaries import summary_sentence
-from tss.representation import tallies_or_empty
+from tss.representation import get_voter_names, tallies_or_empty
 from tss.selectors import open_votes
 from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, Role, Vault
@@ -39,14 +39,14 @@ _LIST_LIMIT = 100
 class InboxItem:
     """A request in the inbox.
 
-    `sentence` is its summary, or "" if its documents are corrupt. `mine` are the viewer's nodes that have not
-    voted yet.
+    `sentence` is its summary, or "" if its documents are corrupt. `mine` are the names under which it waits
+    for the viewer.
     """
 
     request: TssRequest
     sentence: str
     tallies: tuple[Tally, ...]
-    mine: tuple[Voter, ...]
+    mine: tuple[str, ...]
 
 
 def inbox(viewer: Viewer, *, page: int = 1, size: int = INBOX_PAGE_SIZE) -> tuple[list[InboxItem], bool]:
@@ -76,12 +76,13 @@ def _waiting_requests(viewer: Viewer) -> QuerySet[TssRequest]:
 
 
 def filter_awaiting_own_vote(viewer: Viewer, rows: QuerySet[TssRequest]) -> QuerySet[TssRequest]:
-    """Filter requests to those that wait for the vote of one of the viewer's nodes."""
+    """Filter requests to those that wait for the vote of the viewer, or of one of their nodes."""
     return rows.filter(_has_own_open_vote(viewer), state=State.AWAITING_APPROVAL)
 
 
-def _has_own_open_vote(viewer: Viewer) -> Exists:
-    return Exists(open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user))
+def _has_own_open_vote(viewer: Viewer) -> Q:
+    by_node = Exists(open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user))
+    return Q(by_node, *(Q(awaited_outside__contains=each) for each in viewer.member_ids), _connector=Q.OR)
 
 
 def open_requests(viewer: Viewer, vault: Vault, size: int) -> tuple[list[InboxItem], bool]:
@@ -105,7 +106,7 @@ def _inbox_item(viewer: Viewer, request: TssRequest) -> InboxItem:
         sentence = re.sub(r"(?<= on )chain \d+", lambda x: chain_name(x[0]), summary_sentence(request))
     except CanonicalError, WireError:
         sentence = ""
-    return InboxItem(request, sentence, tallies_or_empty(request), own_open_votes(viewer, request))
+    return InboxItem(request, sentence, tallies_or_empty(request), list_own_awaited(viewer, request))
 
 
 def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
@@ -114,10 +115,17 @@ def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
     return tuple(
         voter
         for voter in request.voters.all()
-        if (voter.target or voter.counts_as_source)
-        and voter.node_id not in decided
-        and viewer.owns(voter.node)
+        if voter.may_approve and voter.node_id not in decided and viewer.owns(voter.node)
     )
+
+
+def list_own_awaited(viewer: Viewer, request: TssRequest) -> tuple[str, ...]:
+    """Return the names under which the request waits for the viewer, as `tss.selectors.open_votes` does."""
+    voters, awaited = own_open_votes(viewer, request), request.awaited_outside.split()
+    if not awaited:
+        return tuple(each.name for each in voters if not each.outside)
+    own = viewer.member_ids.union(each.node_id for each in voters).intersection(awaited)
+    return tuple(name for voter_id, name in get_voter_names(request).items() if voter_id in own)
 
 
 def find_request(viewer: Viewer, request_id: str) -> TssRequest | None:

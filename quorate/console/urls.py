@@ -38,6 +38,7 @@ from quorate.console.payments import (
 from quorate.console.requests import request_actions, sign_forms
 from quorate.console.statements import rates_form
 from quorate.console.vaults import (
+    approvers_form,
     archive_forms,
     history_forms,
     key_import_export,
@@ -190,6 +191,7 @@ urlpatterns = [
     path(f"{_VAULT}tools/new/", rpc_keys.new_rpc_key, name="new_tool"),
     path("tool/<id:tool_id>/revoke/", rpc_keys.revoke_rpc_key, name="revoke_tool"),
     path(f"{_VAULT}rules/", policy_form.edit_policy, name="rules"),
+    path(f"{_VAULT}approvers/", approvers_form.edit_approvers, name="approvers"),
     path("request/<id:request_id>/cancel/", request_actions.cancel, name="cancel"),
     path("request/<id:request_id>/comment/", request_actions.comment, name="comment"),
     path("request/<id:request_id>/remind/", request_actions.remind, name="remind"),

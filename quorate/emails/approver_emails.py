@@ -42,8 +42,9 @@ from tss.reports.labels import request_title
 from tss.reports.summaries import summary_sentence
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
-from tss.selectors import open_votes, select_awaiting
+from tss.selectors import list_open_approvers, open_votes, select_awaiting
 from vaults import upgrades
+from vaults.approvers import select_voting_members
 from vaults.models import Node
 from vaults.untrusted_text import reveal
 from wire.codec.canonical_json import CanonicalError
@@ -70,6 +71,7 @@ def queue_due_emails() -> int:
     """
     return (
         _queue_emails(LetterKind.WAITING, _list_owners(_select_unnotified()[:_BATCH]))
+        + _queue_emails(LetterKind.WAITING, _list_unnotified_approvers())
         + _queue_reminders()
         + _queue_emails(LetterKind.OFFLINE, offline_emails.list_due())
         + _queue_alerts()
@@ -90,6 +92,7 @@ def _queue_reminders() -> int:
     if upgrades.is_finished("0.8.0"):
         Letter.objects.filter(request__in=reminded, kind=LetterKind.REMINDER, sent_at__isnull=False).delete()
     holders = _list_owners(_select_reachable().filter(request__in=reminded))
+    holders |= _list_approvers(select_awaiting().filter(pk__in=reminded))
     administrators = waiting_requests.list_administrators(TssRequest.objects.filter(pk__in=overdue))
     return _queue_emails(LetterKind.REMINDER, holders) + _queue_emails(LetterKind.OVERDUE, administrators)
 
@@ -135,6 +138,20 @@ def _select_unnotified() -> QuerySet[Voter]:
 def _list_owners(voters: QuerySet[Voter]) -> set[tuple[str, UUID]]:
     # Queue one e-mail per member and request, even if the member owns several of the voting nodes.
     return set(voters.values_list("request", "node__owner"))
+
+
+def _list_approvers(requests: QuerySet[TssRequest]) -> set[tuple[str, UUID]]:
+    """Return the open votes of those listed approvers who have an e-mail address (R42)."""
+    votes = list_open_approvers(requests)
+    members = select_voting_members().filter(pk__in=[member for _, member in votes], user__email__gt="")
+    reachable = set(members.values_list("pk", flat=True))
+    return {each for each in votes if each[1] in reachable}
+
+
+def _list_unnotified_approvers() -> set[tuple[str, UUID]]:
+    votes = _list_approvers(select_awaiting())
+    queued = Letter.objects.filter(request__in=[request for request, _ in votes], kind=LetterKind.WAITING)
+    return votes.difference(queued.values_list("request", "member"))
 
 
 def _queue_emails(kind: LetterKind, recipients: set[tuple[str, UUID]]) -> int:
@@ -198,6 +215,7 @@ def _list_needed(queued: list[Letter]) -> set[str]:
         pairs = waiting_requests.list_administrators(requests)
     else:
         pairs = _list_owners(_select_reachable().filter(request__in=requests, node__owner=first.member_id))
+        pairs |= _list_approvers(requests)
     return {request for request, member in pairs if member == first.member_id}
 
 
@@ -238,6 +256,14 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
     if email.kind == LetterKind.REMINDER:
         ends_soon = request.expires_at < timezone.now() + timedelta(seconds=app_settings.REMIND_BEFORE_S)
         subject_suffix = "request expires soon" if ends_soon else "your approval is still needed"
+    subject = f"{request_title(request)}: {subject_suffix}"
+    if str(email.member_id) in request.awaited_outside.split():
+        return subject, (
+            f"{sentence}\n\nRead the payment, and approve or reject it with your passkey:\n"
+            f"{request_url(request)}\n\nRequest {request.id} expires at {expiry}.\n\n"
+            "Opening the link does not approve anything. Check the recipient and the amount against your\n"
+            "own records, because this e-mail could be forged.\n"
+        )
     obstacles, takes_code = _advise_recipient(email)
     in_console = (
         "With a confirmation code from your node, you can use" if takes_code else "You can follow it in"
@@ -251,7 +277,7 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
         "Opening a link does not approve anything. Decide by what your own node shows, because this\n"
         "e-mail and the web console could be forged.\n"
     )
-    return f"{request_title(request)}: {subject_suffix}", body
+    return subject, body
 
 
 def _advise_recipient(email: Letter) -> tuple[str, bool]:

@@ -17,6 +17,7 @@ class Verdict:
     passkey vote with a confirmation code, R33) or `ON_NODE`. `rule` is the matching local rule, or None if
     the node has no vote. `node_only_reason` explains `ON_NODE` to the holder. `warnings` is empty if a rule
     approves unattended. `silent_nodes` has the ids in `not_frozen_by` that lack a recent statement.
+    `awaits_people` means that the rule may approve when the tier's outside approvals have arrived (R42).
     """
 
     action: str = ON_NODE
@@ -24,6 +25,7 @@ class Verdict:
     node_only_reason: str = "your node has no vote on the request"
     warnings: tuple[str, ...] = ()
     silent_nodes: tuple[str, ...] = ()
+    awaits_people: bool = False
 
 
 @dataclass(frozen=True)
@@ -54,6 +56,10 @@ class CheckedRequest:
     @property
     def digest(self) -> bytes:
         return self.intent.digest()
+
+    def is_outside(self, node_id: str) -> bool:
+        """Return whether this is a payment by a group in which the node has no share (R42)."""
+        return self.intent.sign is not None and node_id not in self.manifest.node_ids
 
     @property
     def automatic(self) -> bool:

@@ -7,8 +7,9 @@ from functools import partial
 from signers.checks import decision_facts, request_warnings
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import load_context
-from signers.checks.governance import acceptances, approvals, pending_restrictions
+from signers.checks.governance import acceptances, approvals, outside_approvals, pending_restrictions
 from signers.checks.governance.freeze_checks import list_binding_freezes, load_not_frozen_times
+from signers.checks.governance.outside_approvals import OutsideCount
 from signers.checks.governance.pending_restrictions import PendingState
 from signers.checks.governance.seen_policies import load_seen_book
 from signers.checks.governance.vote_counting import Exclusions
@@ -29,6 +30,7 @@ from signers.store.tables.history import HistoryStatus
 from signers.store.tables.shares import Quarantine
 from wire.holders.holder_card import HolderCard
 from wire.policy.address_book import AddressBook
+from wire.policy.required_approvals import outside_approvals_needed
 from wire.summaries.documents import VaultContext
 from wire.votes.freeze import SignedFreeze
 
@@ -86,6 +88,8 @@ class NodeSnapshot:
     signing_obstacle: RefusalError | None = None
     # This is the part of the address book that rules may use, or None if they may use all of it.
     seen_book: AddressBook | None = None
+    # These are a payment's outside approvals under its policy and each pending one, if any requires them.
+    outside: Sequence[OutsideCount] = ()
 
 
 def take_snapshot(
@@ -101,6 +105,8 @@ def take_snapshot(
         if certificate is not None and any(each.old in holders_of(certificate) for each in intent.replaces):
             main = certificate.statement.context.threshold, frozenset(holders_of(certificate))
     payment = payment_memory.examine(store, intent, now)
+    pending = pending_restrictions.load_pending_states(store, intent) if request.voter else ()
+    outside = outside_approvals.count_stored(store, data_key, request, pending)
     return NodeSnapshot(
         now=now,
         rules=rules,
@@ -116,7 +122,8 @@ def take_snapshot(
         and not acceptances.may_use_ended_source(store, intent),
         freezes=list_binding_freezes(store, intent),
         quarantine=store.shares.quarantine(vault_id),
-        pending=pending_restrictions.load_pending_states(store, intent) if request.voter else (),
+        pending=pending,
+        outside=outside,
         context=load_context(store, intent),
         main=main,
         rule_input=_load_rule_input(store, request, rules, payment.requester, now),
@@ -130,7 +137,9 @@ def take_snapshot(
             *list_roster_warnings(store, intent, request.manifest),
         ],
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
-        signing_obstacle=None if request.attempt else find_signing_obstacle(store, intent),
+        signing_obstacle=None
+        if request.attempt or request.is_outside(card.node_id)
+        else find_signing_obstacle(store, intent),
         not_frozen_at=load_not_frozen_times(store, intent, rules),
         returning=list_returning_nodes(store, intent, request.manifest),
         automatic_refreshes=decision_facts.count_automatic_refreshes(store, intent, now),
@@ -164,4 +173,5 @@ def _load_rule_input(
         card.kind == "service",
         spent=spent,
         daily_gas=load_daily_gas(store, intent, now),
+        needs_outside_approvals=outside_approvals_needed(intent, request.policy) > 0,
     )

@@ -19,9 +19,9 @@ from signers.checks import decision_facts, verdict
 from signers.checks import intent_checks as intents
 from signers.checks.checked_request import Attempt, CheckedRequest
 from signers.checks.description_context import parse_documents
-from signers.checks.governance import approvals, vote_counting
+from signers.checks.governance import approvals, outside_approvals, vote_counting
 from signers.checks.governance.freeze_checks import check_not_frozen
-from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.governance.vote_counting import Exclusions, PresentedDecisions
 from signers.checks.history.proved_history import (
     CONFLICT,
     UNKNOWN_HISTORY,
@@ -51,7 +51,7 @@ from wire.codec.fields import WireError
 from wire.history.proofs import needs_target_proof, needs_vote_proof
 from wire.history.state import Entry, list_chain
 from wire.holders.manifest import Manifest
-from wire.intents.intent import GroupReference, Intent
+from wire.intents.intent import SIGN, GroupReference, Intent
 from wire.policy.required_approvals import all_voters, required_votes
 from wire.signing.conflict_keys import recorded_keys
 from wire.summaries.documents import VaultContext
@@ -100,7 +100,9 @@ class RequestChecks:
         intent = request.intent
         if not intent.runs_ceremony:
             raise RefusalError("no_ceremony", f"requests of type {intent.type} have no ceremony to start")
-        approvers = approvals.verify_approvers(self._store, request, start.documents.decisions)
+        presented = vote_counting.parse_decisions(start.documents.decisions)
+        outside_approvals.store_votes(self._store, self._data_key, request, presented)
+        approvers = approvals.verify_approvers(self._store, request, presented)
         checked = self.decide(replace(request, attempt=Attempt(approvers, start.dealers)), policy)
         # R20: attempt numbers only increase, up to five. In a Sign, attempt `EARLY` replaces attempt 1.
         if not (EARLY if intent.sign else 1) <= attempt <= MAX_ATTEMPTS:
@@ -141,7 +143,9 @@ class RequestChecks:
             # A move to a collection address costs only its fees, also if the holder has approved it.
             if any(each.collects(spending) and each.applies_to(intent) for each in policy.rules):
                 spending = replace(spending, fees_only=True)
-            store.payments.add(digest, intent.vault_id, spending.list_log_entries())
+            is_approved = bool(rule and rule.outside_approvals)
+            entries = spending.list_approved_entries() if is_approved else spending.list_log_entries()
+            store.payments.add(digest, intent.vault_id, entries)
             sweeps.record_signed(store, intent)
             requesters.bind_external_id(store, intent)
             if keys := recorded_keys(intent):
@@ -154,11 +158,18 @@ class RequestChecks:
         """
         for documents in self._store.history.get([digest]):
             request = self._parse_verified(documents)
-            approvers = approvals.verify_approvers(self._store, request, documents.decisions)
+            presented = vote_counting.parse_decisions(documents.decisions)
+            approvers = approvals.verify_approvers(self._store, request, presented)
             return replace(request, attempt=Attempt(approvers, dealers))
         raise RefusalError(
             "request_missing", "the request of this session is missing from the node's database"
         )
+
+    @refuse_on_error()
+    def store_outside_votes(self, record: RequestRecord, presented: PresentedDecisions) -> bool:
+        """Store the valid outside votes on a checked request, and return whether any was new (R42)."""
+        request = self._parse_verified(record)
+        return outside_approvals.store_votes(self._store, self._data_key, request, presented)
 
     def is_due(self, record: RequestRecord, policy: LocalPolicy) -> bool:
         """Return whether the wait of a request that was refused for the time being is over."""
@@ -268,6 +279,9 @@ class RequestChecks:
                     "revoked_node", "the node that would receive the private key was replaced in this vault"
                 )
         voter = self._own_id in all_voters(required_votes(intent, manifest, vault_policy))
+        # R42: this depends on the amount too, so the verdict refuses the other nodes.
+        may_be_asked = intent.type == SIGN and vault_policy.outside_approvals > 0
+        voter |= may_be_asked and self._own_id not in manifest.node_ids
         if needs_vote_proof(intent, self._own_id):
             self.open_source_share(intent)
         if needs_target_proof(intent, manifest, self._own_id):

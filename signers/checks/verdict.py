@@ -6,6 +6,7 @@ and under the database's lock just before a signature share or key share leaves.
 """
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 
 from chains.decoders.effects import OperationEffect, OwnerChangeEffect
@@ -75,6 +76,7 @@ def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
     if not request.voter:
         verdict = Verdict()
     else:
+        _check_outside_vote(request, known)
         # R30: a node that is behind its peers may only receive a new share.
         if known.quarantine is not None and known.card.node_id not in request.manifest.node_ids:
             raise RefusalError("quarantined", known.quarantine.message)
@@ -110,6 +112,15 @@ def check_not_ended(final_state: str, exclusions: Exclusions, own_id: str) -> No
         raise RefusalError(
             ALREADY_ENDED,
             f"this request has ended ({name_state(final_state)}) and cannot run again: create a new request",
+        )
+
+
+def _check_outside_vote(request: CheckedRequest, known: NodeSnapshot) -> None:
+    """Refuse a payment of another group, unless its tier counts this node's approval (R42)."""
+    own_id, count = known.card.node_id, next(iter(known.outside), None)
+    if request.is_outside(own_id) and not (count and count.needed and own_id in count.voters.holders):
+        raise RefusalError(
+            "not_a_member", "this node does not sign this payment, and no tier counts its holder's approval"
         )
 
 
@@ -187,7 +198,10 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     """Return the least that approves a request which the `rules` allow (R10, R11, R33)."""
     action = max((rule.action for rule in rules), key=BY_STRICTNESS.index)
     passkey_alone = known.card.method == PASSKEY and request.intent.rule_type in known.rules.passkey_alone
-    unattended = action in (AUTO, BY_PASSKEY)
+    if request.is_outside(known.card.node_id):
+        # R42: the signers cannot see how an approval came about, so it is always a person's.
+        action, passkey_alone = max(action, ASK, key=BY_STRICTNESS.index), False
+    unattended, awaits_people = action in (AUTO, BY_PASSKEY), False
     trusts_external_id = not all(rule.for_any_requester for rule in rules) and known.card.kind != "service"
     if silent := _find_silent_nodes(known, rules) if request.intent.sign else ():
         reason = "a holder in `not_frozen_by` has not recently stated that the vault is not frozen"
@@ -207,6 +221,8 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         reason = "the order is older than your node's records"
     elif known.restored and (unattended or passkey_alone):
         reason = "your node was restored from a backup, and you have not resumed its rules"
+    elif shortfall := _explain_shortfall(known, rules) if unattended else "":
+        reason, awaits_people = shortfall, not known.outside[0].is_met
     elif unattended and not (known.decided_payment and trusts_external_id):
         return Verdict(action, rules[0], "")
     else:
@@ -217,7 +233,12 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         return Verdict(BY_PASSKEY, rules[0], "", warnings)
     if not reason and not known.fits_notification:
         reason = "the request is too long for a notification"
-    return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings, silent)
+    return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings, silent, awaits_people)
+
+
+def _explain_shortfall(known: NodeSnapshot, rules: Sequence[LocalRule]) -> str:
+    """Return why a rule has too few outside approvals under any of the policies, or "" if none has (R42)."""
+    return next(filter(None, (each.explain_shortfall(rule) for each in known.outside for rule in rules)), "")
 
 
 def _uses_unread_entries(known: NodeSnapshot, rule: LocalRule) -> bool:
@@ -316,6 +337,9 @@ def _check_attempt(request: CheckedRequest, attempt: Attempt, known: NodeSnapsho
         if state.policy is not None:
             with pending_restrictions.blame(state.change):
                 count(intent, request.manifest, state.policy, attempt.approvers, known.exclusions)
+    for each in known.outside:  # R42
+        with pending_restrictions.blame(each.change) if each.change else nullcontext():
+            each.check()
     vote_counting.check_dealers(intent, attempt.dealers, approved)
     if known.quarantine is not None and known.card.node_id in attempt.dealers:
         raise RefusalError("quarantined", known.quarantine.message)

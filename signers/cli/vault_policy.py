@@ -52,7 +52,7 @@ def show(context: CliContext, vault: str | None) -> None:
 def confirm(context: CliContext, vault: str | None, all_vaults: bool, yes: bool) -> None:
     """Show the policy of VAULT, and confirm that you have read it.
 
-    Your rules use only the address book entries that you have read.
+    Your rules use only the approvers and the address book entries that you have read.
     """
     require_vault_or_all(vault, all_vaults)
     with context.unlock_node() as node:
@@ -62,7 +62,9 @@ def confirm(context: CliContext, vault: str | None, all_vaults: bool, yes: bool)
             for each in equal[1:]:
                 click.echo(sanitize(f"  The same in vault {store.vault_names.with_id(each.policy.vault_id)}"))
             if not yes:
-                click.confirm("Have you checked every address and every token's decimals?", abort=True)
+                click.confirm(
+                    "Have you checked every approver, every address and every token's decimals?", abort=True
+                )
             for each in equal:
                 seen_policies.record_read(store, each.policy, each.shown)
     click.echo("Confirmed. Your rules can use the entries that you have read.")

@@ -368,6 +368,11 @@ class NodeSyncResponse(ResponseRecord):
     objections: Annotated[
         tuple[NodeApproval, ...], replace(list_of(NodeApproval, _MAX_ITEMS), sparse=True)
     ] = ()
+    # These are the decisions of people outside the groups that sign this node's payments (R42).
+    outside_votes: Annotated[
+        tuple[Json, ...],
+        Codec(lambda fields, name: tuple(fields.list(name, max_length=_MAX_ITEMS)), sparse=True),
+    ] = ()
     # A restored coordinator asks what this node has signed. The node's answer repeats this number.
     restore_question: Annotated[int, Codec(FieldReader.integer, sparse=True)] = 0
     # These are the digests of the open requests in which the coordinator ignores this node's approval.

@@ -15,9 +15,10 @@ from wire.user_input import UserInputError
 
 _FEES = {"fee": "Highest fee", "fees_per_day": "Daily gap fees"}
 AMOUNTS = {"most": "Per payment", "per_day": "Per 24 hours", **_FEES}
-LABELS = {**AMOUNTS, "hours": "Hours", "to": "Recipients", "requesters": "Who may ask"}
+_PEOPLE = "outside_approvals"
+LABELS = {**AMOUNTS, "hours": "Hours", "to": "Recipients", "requesters": "Who may ask", _PEOPLE: "Approvals"}
 # The form sets these entries of a rule.
-ENTRIES = ("types", "vaults", "requesters", "to", *AMOUNTS, "hours", "fill_gaps", "action")
+ENTRIES = ("types", "vaults", "requesters", "to", *AMOUNTS, "hours", "fill_gaps", _PEOPLE, "action")
 _FIELDS = ("vault", "action", "to", "any_recipient", "requesters", "any_requester", "hours", "fill_gaps")
 _COLUMNS = ("asset", *AMOUNTS)
 
@@ -33,6 +34,7 @@ def list_fields(form: Mapping[str, str]) -> list[str]:
         "rule",
         "remove",
         *_FIELDS,
+        _PEOPLE,
         *(f"{name}_{row}" for row in range(count_rows(form)) for name in _COLUMNS),
     ]
 
@@ -54,6 +56,8 @@ def read_rule(form: Mapping[str, str], book: AddressBook) -> RuleTable:
     """Return the rule that a form describes. The policy's parser checks the rest. Raises NodeError."""
     if form.get("action") not in (AUTO, BY_PASSKEY):
         raise NodeError("bad_rule", "choose how the payments are approved")
+    if not re.fullmatch("[0-9]{0,3}", people := form.get(_PEOPLE, "").strip()):
+        raise NodeError("bad_rule", "the number of approvals must be a whole number, or empty")
     rule: RuleTable = {
         "types": ["Sign"],
         "vaults": [form["vault"]],
@@ -62,6 +66,7 @@ def read_rule(form: Mapping[str, str], book: AddressBook) -> RuleTable:
         **_read_amounts(form, book),
         "hours": form.get("hours", "").strip(),
         "fill_gaps": bool(form.get("fill_gaps")),
+        _PEOPLE: int(people or 0),
         "action": form["action"],
     }
     names = {ANYBODY, *(each.name for each in book.payees), *(each.name for each in book.contracts)}
@@ -80,6 +85,7 @@ def fill_form(rule: RuleTable) -> dict[str, str]:
     """Return the fields for a rule that the form `can_show`."""
     form = {"vault": "".join(rule["vaults"]), "action": rule["action"], "hours": rule.get("hours", "")}
     form["fill_gaps"] = "on" * rule.get("fill_gaps", False)
+    form[_PEOPLE] = str(rule.get(_PEOPLE, ""))
     for entry, noun in (("to", "recipient"), ("requesters", "requester")):
         values = rule.get(entry, [])
         form |= {f"any_{noun}": "on"} if ANYBODY in values else {entry: "\n".join(values)}

@@ -94,4 +94,7 @@ OVERSTATED = {
 
 
 def tier_approvals(policy, intent):
-    return policy.approvals_to_pay(each for payload in intent.decoded_payloads for each in payload.effects)
+    tiers = policy.list_exceeded_tiers(
+        each for payload in intent.decoded_payloads for each in payload.effects
+    )
+    return max((tier.approvals for tier in tiers), default=0)

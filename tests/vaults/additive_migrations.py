@@ -2,7 +2,7 @@
 
 from django.db import migrations
 
-from foundation.runtime.concurrent_index import AddIndexConcurrently, DropIndexesConcurrently
+from foundation.runtime.concurrent_index import AddIndexConcurrently, AllowNull, DropIndexesConcurrently
 
 # The previous release deletes no row of these tables. Django cascades in Python, so a foreign key that the
 # release does not know would make its DELETE fail.
@@ -24,7 +24,7 @@ def find_breaking(steps):
 def _only_adds(app, operation, new_tables):
     if isinstance(operation, migrations.RunPython):
         return operation.code.__name__ in _FILL_NEW_TABLES
-    if isinstance(operation, DropIndexesConcurrently):
+    if isinstance(operation, DropIndexesConcurrently | AllowNull):
         return True
     if isinstance(operation, migrations.SeparateDatabaseAndState):
         return not operation.database_operations

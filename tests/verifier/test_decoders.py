@@ -140,7 +140,8 @@ def test_r35_both_decoders_use_the_address_book_and_require_the_same_approvals()
     for message in (usdc_transfer(), usdc_transfer(12_500_000_001), *EVM, *OTHERS):
         found = [reader.DecodedPayload([], reader.decode_message(*ETHEREUM, message))]
         wanted.append(reader.approvals_to_pay(RULES.to_json(), found))
-        assert wanted[-1] == RULES.approvals_to_pay(decode_effects(*ETHEREUM, message)), message.hex()
+        tiers = RULES.list_exceeded_tiers(decode_effects(*ETHEREUM, message))
+        assert wanted[-1] == max((tier.approvals for tier in tiers), default=0), message.hex()
     assert wanted[:2] == [0, 3]
 
 

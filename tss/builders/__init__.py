@@ -9,7 +9,7 @@ from functools import partial
 
 from django.db import transaction
 
-from tss.builders import admission
+from tss.builders import admission, outside_approvals
 from tss.builders.context import CreationContext, lock_and_load_context
 from tss.builders.draft import Draft
 from tss.builders.erase import build_erase
@@ -45,6 +45,7 @@ def build_draft(context: CreationContext) -> Draft:
     """Validate the request against its vault, and return the draft. Raises ServiceError."""
     admission.check_vault_allows(context)
     draft = _BY_TYPE[RequestType(context.type)](context)
+    outside_approvals.check_tiers_stay_possible(context, draft)
     admission.check_no_open_request(context, draft)
     admission.check_not_stalled(context, draft)
     return draft

@@ -15,9 +15,9 @@ from wire.policy.required_approvals import RequiredVote, all_voters
 from wire.software_version import parse_version
 
 
-def find_min_software(feature: str = "") -> str:
-    """Return the oldest node version for a new request. `feature` is the release of its newest feature."""
-    return max(PREVIOUS_VERSION, app_settings.MIN_SOFTWARE, feature, key=parse_version)
+def find_min_software(*features: str) -> str:
+    """Return the oldest node version for a new request. `features` are the releases of its features."""
+    return max(PREVIOUS_VERSION, app_settings.MIN_SOFTWARE, *features, key=parse_version)
 
 
 def supports(node: Node, version: str) -> bool:

@@ -8,6 +8,7 @@ from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.intents import build_intent
 from tss.builders.node_versions import RequestVoters
+from tss.builders.outside_approvals import choose_outside_voters
 from tss.builders.signed_requests import encode_signed_request
 from tss.models import TssRequest, Voter
 from tss.representation import milliseconds
@@ -17,7 +18,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from wire.codec.canonical_json import CanonicalError
 from wire.intents.intent import Intent, intent_digest
-from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters
+from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, outside_approvals_needed
 from wire.signing.conflict_keys import recorded_keys
 
 
@@ -29,7 +30,18 @@ def build_rows(
     now = now.replace(microsecond=now.microsecond // 1000 * 1000)
     intent, voters = build_intent(context, draft, request_id, milliseconds(now))
     request = _build_request_row(context, draft, intent, voters.votes, now)
-    return request, _build_voter_rows(request, context.params.actor, draft, voters)
+    rows = _build_voter_rows(request, context.params.actor, draft, voters)
+    if needed := outside_approvals_needed(intent, context.policy):
+        outside = choose_outside_voters(context, draft.manifest, needed)
+        request.outside_voters, request.awaited_outside = (
+            outside.asked.encode(),
+            " ".join(outside.asked.people),
+        )
+        request.approvals_needed += needed
+        rows += (
+            Voter(request_id=request.pk, node=x.node, name=x.name, outside=True) for x in outside.holders
+        )
+    return request, rows
 
 
 def _build_request_row(

@@ -41,7 +41,7 @@ def find_early_round(request: TssRequest) -> FirstRound | None:
     """Return the first signer set whose recent early messages are complete, or None. Reads the approvals."""
     cutoff = timezone.now() - _MAX_AGE
     early_texts = {
-        row.node_id: row.early for row in get_approvals(request) if row.early and row.received_at > cutoff
+        row.voter_id: row.early for row in get_approvals(request) if row.early and row.received_at > cutoff
     }
     if not early_texts:
         return None

@@ -39,8 +39,8 @@ def choose_lineup(request: TssRequest, earlier: Collection[Ceremony], now: datet
     """Choose the next attempt's dealers, preferring nodes that are online. `now` is the database's time."""
     approvals, cutoff = get_approvals(request), timezone.now() - online_window()
     # A node's fresh approval shows that it is online, which saves automatic signatures a query.
-    fresh = {row.node_id for row in approvals if row.kind == SignedBy.NODE and row.received_at > cutoff}
-    offline = _find_offline({row.node_id for row in approvals} - fresh, now)
+    fresh = {row.voter_id for row in approvals if row.kind == SignedBy.NODE and row.received_at > cutoff}
+    offline = _find_offline({row.voter_id for row in approvals if row.node_id} - fresh, now)
     blame = attempts.collect_blame(earlier)
     left_out = replace(blame, guilty=blame.guilty.union(request.excluded_nodes.split()))
     dealers = attempts.choose_next_dealers(request, left_out, offline)

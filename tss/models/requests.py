@@ -79,6 +79,10 @@ class TssRequest(models.Model):
     source_node_ids = models.JSONField(default=list)
     # These voters' approvals do not count (`tss.requests.replaced_nodes`). Spaces separate the node ids.
     excluded_nodes = models.TextField(blank=True, default="", db_default="")
+    # If a payment needs outside approvals, the first has the people who are asked (`tss.outside_voters`). The
+    # second has the ids of those who have yet to vote, and is empty once enough of them have approved.
+    outside_voters = models.TextField(blank=True, default="", db_default="")
+    awaited_outside = models.TextField(blank=True, default="", db_default="")
     type = models.CharField(max_length=20, choices=RequestType.choices)
     state = models.CharField(max_length=20, choices=State.choices, default=State.AWAITING_APPROVAL)
     state_reason = models.CharField(max_length=500, blank=True)

@@ -25,7 +25,8 @@ class Proofs(models.TextChoices):
 class Voter(models.Model):
     """A holder that receives a request.
 
-    It votes as a source holder, as a target holder, or as both. If it is neither, it is only notified (R17).
+    It votes as a source holder, as a target holder, as both, or from `outside` the group that pays (R42).
+    Otherwise it is only notified (R17).
     """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="voters", db_index=False)
@@ -33,6 +34,7 @@ class Voter(models.Model):
     name = models.CharField(max_length=100)
     source = models.BooleanField(default=False)
     target = models.BooleanField(default=False)
+    outside = models.BooleanField(default=False, db_default=False)
     # R14: this is false for the requester's own nodes, unless their approvals count (`tss.abilities`).
     counts_as_source = models.BooleanField(default=False)
     # For a target holder, this becomes `Holder.signer` in the new roster.
@@ -57,6 +59,14 @@ class Voter(models.Model):
     def __str__(self) -> str:
         return self.name
 
+    @property
+    def has_vote(self) -> bool:
+        return self.source or self.target or self.outside
+
+    @property
+    def may_approve(self) -> bool:
+        return self.counts_as_source or self.target or self.outside
+
 
 class Decision(models.TextChoices):
     APPROVE = "approve"
@@ -74,13 +84,18 @@ class SignedBy(models.TextChoices):
 class Approval(models.Model):
     """A holder's signed decision. `signed` is the wire form, which every node verifies for itself.
 
-    A withdrawal or a node's rejection overwrites the holder's approval.
+    A withdrawal or a node's rejection overwrites the holder's approval. The decision of an approver whom the
+    vault policy lists has that entry's id in `approver`, and no `node` (R42). The lock on the request's row
+    keeps it unique.
     """
 
     request = models.ForeignKey(
         TssRequest, on_delete=models.CASCADE, related_name="approvals", db_index=False
     )
-    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="approvals", db_index=False)
+    node = models.ForeignKey(
+        Node, null=True, on_delete=models.PROTECT, related_name="approvals", db_index=False
+    )
+    approver = models.CharField(max_length=36, blank=True, default="", db_default="")
     kind = models.CharField(max_length=7, choices=SignedBy.choices, default=SignedBy.NODE)
     decision = models.CharField(max_length=8, choices=Decision.choices)
     reason = models.CharField(max_length=500, blank=True)
@@ -96,7 +111,11 @@ class Approval(models.Model):
         ]
 
     def __str__(self) -> str:
-        return f"{self.decision} by {self.node_id}"
+        return f"{self.decision} by {self.voter_id}"
+
+    @property
+    def voter_id(self) -> str:
+        return self.node_id or self.approver
 
 
 class Objection(models.Model):

@@ -25,6 +25,7 @@ from tss.models import (
 )
 from tss.nodes import confirmation_codes, share_updates, sync_rows
 from tss.nodes.sync_rows import FullRequest, SyncCursor, SyncRows
+from tss.outside_voters import parse_asked
 from tss.proofs import to_base64
 from tss.sync import node_capacity, proof_cache, push_events
 from vaults.models import Node
@@ -36,6 +37,8 @@ from wire.node_api.node_api_limits import (
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
 _MAX_RESPONSE_BYTES = 8 << 20
+# A node accepts this many in one response.
+_MAX_OUTSIDE_VOTES = 4096
 
 
 @dataclass
@@ -55,6 +58,7 @@ class SyncResponse:
     policy_news: list[str] = field(default_factory=list)
     erasures: list[dict[str, Any]] = field(default_factory=list)
     objections: list[dict[str, Any]] = field(default_factory=list)
+    outside_votes: list[dict[str, Any]] = field(default_factory=list)
     uncounted: list[str] = field(default_factory=list)
     epochs_wanted: list[str] = field(default_factory=list)
     not_frozen: bool = False
@@ -79,6 +83,7 @@ class SyncResponse:
             "erasures",
             "not_frozen",
             "objections",
+            "outside_votes",
             "restore_question",
             "uncounted",
         )
@@ -108,16 +113,35 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
         response.objections = rows.objections
         signatures = frozenset(each["signature"] for each in rows.objections)
         response.urgent |= throttle.should_record((node.pk, "objections"), signatures)
+    _add_outside_votes(node, {digest: outside for digest, *_, outside in rows.closed if outside}, response)
     if node.restore_question:
         response.restore_question = node.restore_question
         response.urgent |= throttle.should_record((node.pk, "restore"), node.restore_question)
     uncounted = sorted(
-        digest for digest, state, nodes in rows.closed if state in OPEN_STATES and node.pk in nodes.split()
+        digest for digest, state, nodes, _ in rows.closed if state in OPEN_STATES and node.pk in nodes.split()
     )
     if uncounted:
         response.uncounted = uncounted
         response.urgent |= throttle.should_record((node.pk, "uncounted"), tuple(uncounted))
     return response
+
+
+def _add_outside_votes(node: Node, asked: Mapping[str, str], response: SyncResponse) -> None:
+    """Add the outside votes on the payments that the node would sign (R42). `asked` is by digest.
+
+    Every response repeats them, but only a new one ends a long poll at once.
+    """
+    digests = [digest for digest, text in asked.items() if node.pk not in parse_asked(text).people]
+    rows = Approval.objects.filter(request__digest__in=digests).order_by("pk")
+    votes = [
+        signed
+        for digest, signed in rows.values_list("request__digest", "signed")
+        if signed["node_id"] in parse_asked(asked[digest]).people
+    ]
+    if votes:
+        response.outside_votes = votes[:_MAX_OUTSIDE_VOTES]
+        signatures = frozenset(each["signature"] for each in votes)
+        response.urgent |= throttle.should_record((node.pk, "outside votes"), signatures)
 
 
 def _add_new_requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], response: SyncResponse) -> None:
@@ -141,7 +165,7 @@ def _add_request_updates(node: Node, cursor: SyncCursor, rows: SyncRows, respons
     if not cursor.known:
         return
     response.closed = [
-        {"digest": digest, "state": state} for digest, state, _ in rows.closed if state not in OPEN_STATES
+        {"digest": digest, "state": state} for digest, state, *_ in rows.closed if state not in OPEN_STATES
     ]
     # These requests are still open. Listing them makes the node forget them and fetch them again with more
     # proofs.

@@ -98,8 +98,8 @@ _CLOSED = CompiledQuery(
     lambda node, known: (
         TssRequest.objects.alias(place=_membership_subquery(Voter, request=OuterRef("pk"), node=node))
         .filter(digest__in=known, place__isnull=False)
-        .exclude(state__in=OPEN_STATES, excluded_nodes="")
-        .values_list("digest", "state", "excluded_nodes")
+        .exclude(state__in=OPEN_STATES, excluded_nodes="", outside_voters="")
+        .values_list("digest", "state", "excluded_nodes", "outside_voters")
     )
 )
 _PARTICIPATIONS = CompiledQuery(
@@ -197,7 +197,8 @@ class SyncRows(NamedTuple):
 
     * `participations`: the node's places in open ceremonies and in those that it has joined.
     * `awaiting`: the id and vault id of the oldest open requests that the node does not know.
-    * `closed`: the digest, state and excluded nodes of the known requests that have ended or exclude a node.
+    * `closed`: the digest, state, excluded nodes and outside voters of the known requests that have ended,
+      or that have any of these.
     * `sent_proofs`: the node's rows in the known requests whose proofs are not confirmed yet.
     * `freezes`: the id and time of the active freezes of the node's vaults.
     * `policy_news`: the ids of the vaults that have policy updates for the node.
@@ -209,7 +210,7 @@ class SyncRows(NamedTuple):
 
     participations: list[Participant]
     awaiting: list[tuple[str, uuid.UUID]]
-    closed: list[tuple[str, str, str]]
+    closed: list[tuple[str, str, str, str]]
     sent_proofs: list[Voter]
     freezes: list[tuple[int, datetime]]
     policy_news: list[uuid.UUID]

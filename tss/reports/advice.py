@@ -14,7 +14,7 @@ from tss.documents import load_participant_ids, parse_intent, parse_manifest
 from tss.models import NodeSetup, Refusal, SignedBy, State, TssRequest
 from tss.reports import advice_table
 from tss.reports.advice_table import ADVICE, DECIDE_ON_NODE, UNKNOWN, Retry, Who
-from tss.reports.verification_documents import get_voter_names
+from tss.representation import get_voter_names
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.responses import AdviceStep
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS

@@ -40,15 +40,14 @@ from tss.reports.advice import (
 from tss.reports.advice_table import ADVICE, DATABASE_BEHIND, DECIDE_ON_NODE, FROZEN, UNKNOWN, Retry
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, list_erasure_progress, list_other_memberships
 from tss.reports.review_flags import list_review_flags
-from tss.reports.verification_documents import get_voter_names
-from tss.representation import milliseconds, tallies_or_empty
+from tss.representation import get_voter_names, milliseconds, tallies_or_empty
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.stalled import list_contradicting
 from tss.responses import AdviceStep, Explanation, RetryPlan, WaitReason, WaitReasonDetails
 from tss.signals import waits_for_restore
 from tss.sync import node_capacity, reported_epochs
 from tss.vault_snapshot import load_vault_snapshot
-from tss.vote_tally import Tally, find_missing_signatures
+from tss.vote_tally import Tally, find_missing_signatures, list_awaited
 from vaults import limits
 from vaults.models import Node
 from vaults.representation import is_online
@@ -58,12 +57,21 @@ from wire.codec.fields import WireError
 from wire.intents.erase_proof import valid_until
 from wire.node_api.node_api_limits import WRONG_CODE
 from wire.node_api.setup_report import OUTDATED_RULES
+from wire.policy.required_approvals import OUTSIDE
 from wire.software_version import parse_version
 
 _STALLED_ADVICE = (
     "Bring the missing nodes online. The unfinished request then completes, and you may have to create this "
     "request again. If a node is lost or hostile, name its replacement, or request a Recovery or a change of "
     "the Main group that leaves it out. If the node was only joining, retire it or delete its new group."
+)
+_ASK_PEOPLE = (
+    "Main holders approve on their nodes, and listed approvers in the web console. The signers' rules decide "
+    "after that."
+)
+_ASK_SIGNERS = (
+    "Enough people have approved for the vault's policy. A signer's own rule may need more, or count only "
+    "Main holders, and its node says so."
 )
 # These refusals say nothing about the next request.
 _OF_ONE_REQUEST = (WRONG_CODE, "expired", "not_automatic")
@@ -134,20 +142,27 @@ def _explain_awaiting(request: TssRequest) -> _StateReport:
     waiting: list[WaitReason] = []
     if problem := find_unsatisfiable_reason(request):
         waiting.append(_build_reason("obstacle", problem))
-    missing: dict[str, None] = {}
-    for tally in (tallies := tallies_or_empty(request)):
+    missing = dict.fromkeys(list_awaited(tallies := tallies_or_empty(request)))
+    # The signers of a payment wait for its outside approvals.
+    for tally in tallies[::-1] if request.awaited_outside else tallies:
         open_ids = [node_id for node_id in tally.counting if node_id not in tally.received]
         if not tally.won:
-            missing |= dict.fromkeys(open_ids)
             needed = tally.vote.needed - len(tally.received)
             message = (
                 f"the {tally.vote.side} group has {len(tally.received)} of {tally.vote.needed} approvals "
                 f"and needs {needed} more; holders who can still approve: "
                 f"{_join_names(open_ids, names) or 'none'}"
             )
+            if tally.vote.side == OUTSIDE:
+                message = (
+                    f"{len(tally.received)} of {tally.vote.needed} {tally.voters_title} have approved;"
+                    f" those who can still approve: {_join_names(open_ids, names) or 'none'}"
+                )
             waiting.append(_build_reason("approval_missing", message, open_ids, side=tally.vote.side))
-    refusals = _load_refusals(request, missing)
-    waiting += _find_vetoed_id(request) + _find_node_problems(request, list(missing), names, refusals)
+    # A signer's problem matters before its turn has come.
+    involved = [x for each in tallies if not each.won for x in each.counting if x not in each.received]
+    refusals = _load_refusals(request, involved)
+    waiting += _find_vetoed_id(request) + _find_node_problems(request, involved, names, refusals)
     if full_nodes := node_capacity.find_full_nodes(request, missing):
         full_ids = [node.pk for node in full_nodes]
         message = (
@@ -184,6 +199,8 @@ def _explain_awaiting(request: TssRequest) -> _StateReport:
         )
         waiting.append(_build_reason(OUTDATED_RULES, message, paused))
     approve = _advise_on_approving(tallies, steps, is_behind=bool(behind))
+    if request.outside_voters and not steps:
+        approve = _ASK_PEOPLE if request.awaited_outside else f"{_ASK_SIGNERS} {approve}"
     # These holders can still approve, so their advice has no bearing on what follows it.
     steps += [advise(request, OUTDATED_RULES, paused)] if paused else []
     return _StateReport(summary, waiting, _full_node_advice(full_nodes, names) or approve, steps)
@@ -468,6 +485,7 @@ def _find_node_problems(
 ) -> list[WaitReason]:
     """Return the wait reasons for those of the nodes that are offline, are outdated or have refused."""
     nodes = Node.objects.in_bulk(node_ids)
+    node_ids = [each for each in dict.fromkeys(node_ids) if each in nodes]  # A listed approver has no node.
     minimum = find_needed_version(request)
     old = [node_id for node_id in node_ids if not supports(nodes[node_id], minimum)]
     offline = [node_id for node_id in node_ids if not is_online(nodes[node_id]) and node_id not in old]

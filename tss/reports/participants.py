@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from tss.abilities import Ability, Proposal, find_holder_ability, list_abilities
-from tss.documents import get_required_votes, parse_manifest, parse_policy
+from tss.documents import get_outside_voters, get_required_votes, parse_manifest, parse_policy
 from tss.models import OPEN_STATES, TssRequest
 from tss.responses import Abilities
 from vaults import limits
@@ -17,6 +17,7 @@ def report_abilities(request: TssRequest) -> Abilities:
     voters = list(request.voters.select_related("node").order_by("pk")) if is_open else []
     proposal = replace(_build_proposal(request), voters=voters)
     members = Member.objects.filter(organisation=request.organisation_id, user__is_active=True)
+    listed = get_outside_voters(request).approvers if is_open else {}
     return {
         "tss_request_id": request.pk,
         "members": [
@@ -25,7 +26,7 @@ def report_abilities(request: TssRequest) -> Abilities:
                 "name": each.name,
                 "can": [
                     str(ability)
-                    for ability in list_abilities(each, proposal)
+                    for ability in list_abilities(each, proposal, is_listed=str(each.pk) in listed)
                     if ability != Ability.SUBMIT
                     or limits.includes(limits.find_managed(each), request.vault_id)
                 ],

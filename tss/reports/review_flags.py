@@ -12,6 +12,7 @@ from tss.responses import Notice
 from tss.selectors import NEW_GROUP_TYPES, list_replaced_nodes
 from vaults.models import ApiKey, Member, Node
 from vaults.scopes import VOTING_ROLES
+from vaults.selectors import parse_id
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.summaries.warnings import warn_of_large_group
@@ -54,7 +55,7 @@ def _flag_replaced_nodes(request: TssRequest) -> list[Notice]:
 
 
 def _flag_approvers(request: TssRequest) -> list[Notice]:
-    approved = {row.node_id for row in get_approvals(request) if row.decision == Decision.APPROVE}
+    approved = {row.voter_id for row in get_approvals(request) if row.decision == Decision.APPROVE}
     owned = Node.objects.filter(pk__in=approved, owner__isnull=False)
     notices = []
     for node in owned.select_related("owner__user").order_by("pk"):
@@ -62,6 +63,11 @@ def _flag_approvers(request: TssRequest) -> list[Notice]:
             code, reason = lost_rights
             message = f"the node {node.name} has approved, but its owner, {node.owner.name}, {reason}"
             notices.append(_build_flag(f"approver_{code}", message, [node.pk]))
+    listed = Member.objects.filter(pk__in=[*filter(None, map(parse_id, approved))])
+    for member in listed.select_related("user").order_by("pk"):
+        if lost_rights := _explain_lost_rights(member):
+            message = f"{member.name} has approved, but {lost_rights[1]}"
+            notices.append(_build_flag(f"approver_{lost_rights[0]}", message, [str(member.pk)]))
     return notices
 
 

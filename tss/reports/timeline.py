@@ -6,8 +6,7 @@ from foundation.audit.display_names import resolve_labels
 from tss.archive import list_events
 from tss.ceremonies import rounds
 from tss.models import Comment, Erasure, Message, Reminder, RequestType, SetStatement, State, TssRequest
-from tss.reports.verification_documents import get_voter_names
-from tss.representation import milliseconds
+from tss.representation import get_voter_names, milliseconds
 from tss.responses import Timeline, TimelineEntry
 from wire.ceremonies.envelope import ROUND_MESSAGE
 

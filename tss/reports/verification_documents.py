@@ -2,7 +2,6 @@
 
 import json
 from contextlib import suppress
-from operator import attrgetter
 from typing import Any
 
 from tss import responses
@@ -22,7 +21,7 @@ from tss.models import (
 )
 from tss.proofs import load_certificates_for, to_base64
 from tss.reports.review_flags import list_review_flags
-from tss.representation import milliseconds, serialize_request
+from tss.representation import get_voter_names, milliseconds, serialize_request
 from vaults.errors import wrong_state
 from vaults.models import ApiKey, GroupType, PolicyAttachment, Vault
 from vaults.policies import parse_policy
@@ -147,12 +146,12 @@ def serialize_decisions(request: TssRequest) -> responses.Approvals:
         **serialize_request(request)["approvals"],
         "decisions": [
             {
-                "name": names.get(row.node_id, ""),
-                "tss_node_id": row.node_id,
+                "name": names.get(row.voter_id, ""),
+                "tss_node_id": row.voter_id,
                 "kind": row.kind,
                 "decision": row.decision,
                 "reason": row.reason,
-                "flag": flagged.get(row.node_id, ""),
+                "flag": flagged.get(row.voter_id, ""),
                 "received_timestamp": milliseconds(row.received_at),
                 "signed": row.signed,
             }
@@ -191,11 +190,6 @@ def serialize_evidence(request: TssRequest) -> responses.Evidence:
             for row in rows
         ]
     }
-
-
-def get_voter_names(request: TssRequest) -> dict[str, str]:
-    """Return the display names of the request's voters and notified holders, by node id."""
-    return {voter.node_id: voter.name for voter in sorted(request.voters.all(), key=attrgetter("pk"))}
 
 
 def _sort_decisions(request: TssRequest) -> list[Any]:

@@ -6,6 +6,7 @@ from tss import history
 from tss.documents import parse_intent, parse_manifest
 from tss.freezes import is_stopped_by_freeze
 from tss.models import CeremonyState, RequestType, ShareSet, State, TssRequest
+from tss.outside_voters import parse_asked
 from tss.requests.erase_safety import find_erase_risk
 from tss.requests.stalled import find_unfinished_dealing
 from tss.vault_snapshot import VaultSnapshot, load_live_sets, load_vault_snapshot
@@ -16,7 +17,7 @@ from wire.ceremonies.ceremony_context import protocol_for
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import Intent
-from wire.policy.required_approvals import SOURCE
+from wire.policy.required_approvals import OUTSIDE, SOURCE
 
 # These are the group types that the source group may have, by request type.
 _SOURCE_GROUP_TYPES = {
@@ -48,6 +49,7 @@ def find_unsatisfiable_reason(request: TssRequest, vault: VaultSnapshot | None =
             or _find_policy_problem(request, vault)
             or _find_history_problem(request, intent, vault)
             or _find_roster_problem(request, intent)
+            or _find_outside_problem(request, vault)
             or _find_vote_problem(request, vault)
         )
         return "" if problem and is_past_commit_point(request) else problem
@@ -213,15 +215,33 @@ def _find_roster_problem(request: TssRequest, intent: Intent) -> str:
     return f"node {min(still_listed)} is now being replaced" if still_listed else ""
 
 
+def _find_outside_problem(request: TssRequest, vault: VaultSnapshot) -> str:
+    """Return a reason if the Main group is no longer the one that a payment has asked (R42), else ""."""
+    if not request.outside_voters:
+        return ""
+    if vault.history_conflict:
+        return "the vault's history has a conflict, during which no Main holder's approval counts"
+    asked = parse_asked(request.outside_voters)
+    main = ShareSet.objects.filter(certificate_hash=asked.main_set, active=True, group__type=GroupType.MAIN)
+    holders = list(Holder.objects.filter(group__in=main.values("group"), group__retired_at=None))
+    if not holders or any(each.node_id in asked.people and not each.can_approve for each in holders):
+        return (
+            "the Main group, whose holders were asked to approve, has changed since the request was created"
+        )
+    return ""
+
+
 def _find_vote_problem(request: TssRequest, vault: VaultSnapshot) -> str:
     """Return a reason if too few holders remain to win one of the request's votes, else ""."""
     for tally in tally_votes(request):
         usable = tally.counting
         if tally.vote.side == SOURCE:
             usable = tuple(each for each in usable if (request.source_group_id, each) in vault.valid_holders)
+        elif tally.vote.side == OUTSIDE:
+            usable = parse_asked(request.outside_voters).keep_one_each(usable)
         if len(usable) < tally.vote.needed:
             return (
                 f"the request needs the approval of {tally.vote.needed} of {len(tally.vote.node_ids)} "
-                f"holders of the {tally.vote.side} group, but only {len(usable)} can still be counted"
+                f"{tally.voters_title}, but only {len(usable)} can still be counted"
             )
     return ""

@@ -14,7 +14,7 @@ from foundation.db import batched_writes
 from tss import job_queue, webhook_events
 from tss.approval_cache import cache_approvals, get_approvals
 from tss.ceremonies import startup
-from tss.documents import parse_intent
+from tss.documents import get_outside_voters, parse_intent
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import Approval, Decision, RequestType, SignedBy, State, TssRequest, Voter
 from tss.representation import milliseconds
@@ -23,11 +23,12 @@ from tss.requests.locking import lock_and_retry
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.writes import defer_insert, defer_update
 from tss.sync import notify_nodes, push_events
-from tss.vote_tally import tally_votes
+from tss.vote_tally import list_awaited, tally_votes
 from vaults.actors import Actor
 from vaults.models import Holder, HolderStatus
 from wire.intents.intent import GOVERNANCE_TYPES
 from wire.node_api.node_request_signature import MAX_SKEW_MS
+from wire.policy.required_approvals import OUTSIDE
 
 logger = logging.getLogger(__name__)
 
@@ -139,7 +140,7 @@ def _start_approved(approved: Sequence[startup.StartContext]) -> None:
 def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> None:
     """Validate and store one decision, and make the transition that it causes. Raises ItemRefused."""
     holder_rows = (
-        row for row in get_approvals(request) if (row.node_id, row.kind) == (voter.node_id, ballot.kind)
+        row for row in get_approvals(request) if (row.voter_id, row.kind) == (voter.node_id, ballot.kind)
     )
     earlier = next(holder_rows, None)
     if earlier is not None and ballot.is_same_as(earlier.signed):
@@ -148,14 +149,16 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
         raise ItemRefused("already_decided", f"this holder has already voted (decision: {earlier.decision})")
     _check_open(request, ballot.decision)
     _check_time(request, ballot.time)
-    if ballot.decision == Decision.APPROVE and not voter.target and not voter.counts_as_source:
+    if ballot.decision == Decision.APPROVE and not voter.may_approve:
         raise ItemRefused(
             "own_request", "the requester's own approval does not count for this request"
         )  # R14
     if ballot.decision == Decision.REJECT and has_lost_veto(request, voter):
         raise ItemRefused("no_vote", "this node is being replaced, so it cannot reject this change")
     _store_decision(request, voter, ballot, earlier)
-    if ballot.kind == SignedBy.PASSKEY and ballot.decision == Decision.APPROVE:
+    if voter.outside:
+        _announce_outside_vote(request)
+    elif ballot.kind == SignedBy.PASSKEY and ballot.decision == Decision.APPROVE:
         # The holder's node may be configured to follow the passkey's vote.
         notify_nodes.wake_nodes(
             [voter.node_id], push_events.build_passkey_events(voter.node_id, ballot.signed)
@@ -173,6 +176,15 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
             )
         case _:
             _withdraw(request, voter, ballot)
+
+
+def _announce_outside_vote(request: TssRequest) -> None:
+    """Record who is still awaited, and make the nodes fetch the vote, which their rules may need (R42)."""
+    request.awaited_outside = " ".join(
+        list_awaited([x for x in tally_votes(request) if x.vote.side == OUTSIDE])
+    )
+    defer_update(TssRequest, {"id": request.pk}, {"awaited_outside": request.awaited_outside})
+    notify_nodes.wake_holders(request)
 
 
 def _can_replace(earlier: Approval, ballot: VerifiedDecision) -> bool:
@@ -257,7 +269,9 @@ def _store_decision(
 ) -> None:
     """Queue the write of the decision, which overwrites `earlier`, and update the cached approvals."""
     others = [each for each in get_approvals(request) if each is not earlier]
-    row = earlier or Approval(request_id=request.pk, node_id=voter.node_id, kind=ballot.kind)
+    is_listed = voter.node_id in get_outside_voters(request).approvers
+    owner = {"approver" if is_listed else "node_id": voter.node_id}
+    row = earlier or Approval(request_id=request.pk, kind=ballot.kind, **owner)
     row.decision, row.reason, row.signed = ballot.decision, ballot.reason, ballot.signed
     # Only a Sign request uses early messages, and only its transitions delete them.
     accepts_early = request.type == RequestType.SIGN and request.state == State.AWAITING_APPROVAL
@@ -267,10 +281,14 @@ def _store_decision(
         defer_insert(row)
     # Otherwise the row is from this batch, and its queued INSERT will write the new values.
     elif not row._state.adding:
-        row_key = {"request": request.pk, "node": row.node_id, "kind": row.kind}
+        row_key = {
+            "request": request.pk,
+            "approver" if is_listed else "node": voter.node_id,
+            "kind": row.kind,
+        }
         defer_update(Approval, row_key, {name: getattr(row, name) for name in _WITHDRAWAL_FIELDS})
     cache_approvals(request, [*others, row])
-    webhook_events.emit_decision(request, row)
+    webhook_events.emit_decision(request, row, voter.name)
 
 
 def _check_time(request: TssRequest, time: int) -> None:

@@ -82,7 +82,7 @@ def accept_decisions(
             if approval.decision == wire_approval.REJECT and not _has_veto(voter):
                 _verify_decision(voter, approval, "")
                 record_objection(voter, approval)
-                if voter.source or voter.target:
+                if voter.has_vote:
                     # The node takes itself for a voter, so its holder must learn that the request goes on.
                     raise ItemRefused(
                         "no_vote", "this node is being replaced, so its rejection is only an objection"
@@ -204,7 +204,7 @@ def accept_refusal(*, node: Node, value: Json) -> None:
             )
 
     # A holder who is only notified needs the proofs too, but nobody waits for that holder.
-    if proof_cache.retry_with_more_proofs(voter, code) or not (voter.source or voter.target):
+    if proof_cache.retry_with_more_proofs(voter, code) or not voter.has_vote:
         return
     retry_on_conflict(voter.request_id, step)
     if code == WRONG_CODE:  # This is only feedback, which the holder's approval may have overtaken.
@@ -256,19 +256,19 @@ def _require_recipient(voter: Voter | None, node: Node) -> Voter:
 
 
 def _check_can_vote(voter: Voter) -> Voter:
-    if not (voter.source or voter.target):
+    if not voter.has_vote:
         raise ItemRefused("no_vote", "this node is only notified of the request and cannot vote on it")
     return voter
 
 
 def _has_veto(voter: Voter) -> bool:
-    return (voter.source or voter.target) and not has_lost_veto(voter.request, voter)
+    return voter.has_vote and not has_lost_veto(voter.request, voter)
 
 
 def require_voter_card(voter: Voter) -> HolderCard:
     """Return the voter's card from the request's rosters. Raises ItemRefused if it is not listed."""
     card = get_holder_cards(voter.request).get(voter.node_id)
-    if card is None and not (voter.source or voter.target):
+    if card is None and not voter.has_vote:
         return HolderCard.from_json(voter.node.holder_card)  # No roster lists a former Main group.
     if card is None:
         raise ItemRefused("unknown_digest", "this node is not a voter in any request with this digest")

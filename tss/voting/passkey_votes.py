@@ -6,7 +6,7 @@ from dataclasses import replace
 from django.utils import timezone
 
 from foundation.audit import throttle
-from tss.documents import get_holder_cards, parse_intent
+from tss.documents import get_holder_cards, get_outside_voters, parse_intent
 from tss.errors import ItemRefused
 from tss.models import SignedBy, TssRequest, Voter
 from tss.requests import expiry
@@ -51,6 +51,27 @@ def accept_passkey_vote(*, actor: Actor, node: Node, value: Json, on_counted: Ca
             approval,
             PasskeyError("former_credential", "the passkey has been removed from the holder's card"),
         )
+    _count(actor, voter, approval, lambda: on_counted(counter))
+
+
+def accept_approver_vote(
+    *, actor: Actor, request: TssRequest, approval: PasskeyApproval, on_counted: Callable[[int], None]
+) -> None:
+    """Verify and count the vote of a listed approver (R42), as `accept_passkey_vote` does for a holder."""
+    approvers = get_outside_voters(request).approvers
+    try:
+        intent = parse_intent(request.intent)
+        counter = verify_passkey_for_intent(approval, intent, intent.digest(), approvers)
+    except PasskeyError as error:
+        raise ItemRefused(error.code, error.message) from None
+    # An approver has no node, so this row is never stored.
+    name = approvers[approval.node_id].name
+    voter = Voter(request=request, node_id=approval.node_id, name=name, outside=True)
+    _count(actor, voter, approval, lambda: on_counted(counter))
+
+
+def _count(actor: Actor, voter: Voter, approval: PasskeyApproval, on_counted: Callable[[], None]) -> None:
+    request = voter.request
     if timezone.now() >= request.expires_at:
         expiry.expire_request(request.id)
     ballot = VerifiedDecision(
@@ -61,7 +82,7 @@ def accept_passkey_vote(*, actor: Actor, node: Node, value: Json, on_counted: Ca
         reason=approval.reason,
         signed=approval.to_json(),
     )
-    count_decision(voter, ballot, lambda: on_counted(counter))
+    count_decision(voter, ballot, on_counted)
 
 
 def _report_invalid_vote(voter: Voter, approval: PasskeyApproval, error: PasskeyError) -> ItemRefused:

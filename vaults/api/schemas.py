@@ -21,6 +21,7 @@ from vaults.models import MAX_REMINDER_HOURS, REMINDER_FIELDS, GroupType, VaultT
 from vaults.policies import RULES
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.intents.intent import REQUEST_TYPES
+from wire.policy.approvers import MAX_APPROVERS
 from wire.policy.vault_policy import CREATORS, MAX_GRACE_MS, MIN_APPROVALS
 
 _NAME = {"type": "string", "minLength": 1, "maxLength": 100}
@@ -88,7 +89,30 @@ _RULES: dict[str, Schema] = {
         {}, {"payees": array(_RECIPIENT), "tokens": array(_TOKEN), "contracts": array(_CONTRACT)}
     ),
     "spending": array(
-        strict_object({"above": {"type": "object", "additionalProperties": _AMOUNT}, "approvals": _APPROVALS})
+        strict_object(
+            {"above": {"type": "object", "additionalProperties": _AMOUNT}},
+            {
+                "approvals": _APPROVALS
+                | {"description": "Holders of the group that signs; optional beside `outside_approvals`"},
+                "outside_approvals": {
+                    "type": "integer",
+                    "minimum": 0,
+                    "maximum": MAX_PARTICIPANTS,
+                    "description": "Main holders and `approvers` outside the group that signs",
+                },
+            },
+        )
+    ),
+    "approvers": array(
+        strict_object(
+            {"id": UUID | {"description": "The id of a member who has a passkey"}},
+            {
+                "name": TEXT | {"description": "The name that nodes show. The default is the member's name"},
+                "credentials": array({"type": "object"})
+                | {"description": "The default is the member's four newest passkeys"},
+            },
+        ),
+        maxItems=MAX_APPROVERS,
     ),
     "calls": array(
         strict_object(

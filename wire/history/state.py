@@ -156,7 +156,7 @@ class VaultState:
             numbers.append(policy.required_approvals)
             if own is not None and role != "recovery":
                 numbers += [policy.export_approvals] * (policy.export_approvals > own.export_approvals)
-                numbers += (tier.approvals for tier in policy.spending if tier not in own.spending)
+                numbers += (tier.highest_number for tier in policy.spending if tier not in own.spending)
         return min(holders, max(numbers))
 
 

@@ -10,7 +10,7 @@ The coordinator counts the approvals, and every node counts them again.
 * Sign and Export need enough holders of the group whose shares are used.
 
 The policy has separate numbers for an Export, for a Sign above a spending tier, and for a PolicyChange, which
-could lower those numbers.
+could lower those numbers. A tier can also require people outside the group (`wire/votes/outside_votes.py`).
 """
 
 from collections.abc import Collection, Iterable
@@ -33,14 +33,14 @@ from wire.intents.payloads import DecodedPayload
 from wire.policy.vault_policy import VaultPolicy
 from wire.software_version import parse_version
 
-SOURCE, TARGET = "source", "target"
+SOURCE, TARGET, OUTSIDE = "source", "target", "outside"
 
 
 @dataclass(frozen=True)
 class RequiredVote:
     """A vote that a request must win: `needed` of the holders `node_ids` must approve.
 
-    `side` is `SOURCE` or `TARGET`.
+    `side` is `SOURCE`, `TARGET` or `OUTSIDE`.
     """
 
     side: str
@@ -138,9 +138,17 @@ def source_approvals_needed(
 
     `threshold` and `holders` are t and n of the source group, and `payloads` is what a Sign request signs.
     """
-    by_tiers = policy.approvals_to_pay(effect for payload in payloads for effect in payload.effects)  # R35
+    tiers = policy.list_exceeded_tiers(effect for payload in payloads for effect in payload.effects)  # R35
     # The result is never below the protocol's threshold, whatever the policy says.
-    return max(threshold, policy.approvals_for(type, holders), by_tiers)
+    return max(threshold, policy.approvals_for(type, holders), *(tier.approvals for tier in tiers))
+
+
+def outside_approvals_needed(intent: Intent, policy: VaultPolicy) -> int:
+    """Return how many people outside the group that signs must approve a request (R42)."""
+    if intent.sign is None or not policy.outside_approvals:
+        return 0
+    tiers = policy.list_exceeded_tiers(effect for each in intent.decoded_payloads for effect in each.effects)
+    return max((tier.outside_approvals for tier in tiers), default=0)
 
 
 def all_voters(all_votes: tuple[RequiredVote, ...]) -> tuple[str, ...]:

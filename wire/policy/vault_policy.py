@@ -15,6 +15,7 @@ from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.intents.intent import EXPORT, MAX_LIFETIME_MS, POLICY_CHANGE, REQUEST_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, AttachedAddressBook
 from wire.policy.allowed_calls import AllowedCall, apply_allowlist
+from wire.policy.approvers import MAX_APPROVERS, OUTSIDE_APPROVALS_SINCE, Approver, check_distinct_approvers
 from wire.policy.attachments import AttachmentLoader
 from wire.policy.spending import amounts_codec, total_spent
 
@@ -67,11 +68,17 @@ _APPROVALS = integer(low=MIN_APPROVALS, high=MAX_PARTICIPANTS)
 class SpendingTier(Record):
     """A spending tier.
 
-    A Sign request that pays more than `above` in any one symbol needs `approvals` source holders.
+    A Sign request that pays more than `above` in any one symbol needs `approvals` source holders, and
+    `outside_approvals` people outside their group (R42).
     """
 
     above: Annotated[Amounts, amounts_codec(canonical=True)]
     approvals: Annotated[int, _APPROVALS]
+    outside_approvals: Annotated[int, replace(integer(low=1, high=MAX_PARTICIPANTS), sparse=True)] = 0
+
+    @property
+    def highest_number(self) -> int:
+        return max(self.approvals, self.outside_approvals)
 
 
 @dataclass(frozen=True)
@@ -94,6 +101,7 @@ class VaultPolicy(Record):
       (`wire/policy/attachments.py`), which a parsed policy can read only after `with_attachments`.
     * `calls` lists the contract calls whose amounts decide their spending tier. Any other call that the
       built-in decoders do not know needs the highest tier, even if a descriptor describes it.
+    * `approvers` are the people who give outside approvals besides the Main group's holders (R42).
     * `predecessor` is the hash of the policy that this one replaces, and is empty for the first policy.
     """
 
@@ -116,6 +124,17 @@ class VaultPolicy(Record):
     calls: Annotated[tuple[AllowedCall, ...], replace(list_of(AllowedCall, MAX_CALLS), sparse=True)] = ()
     erase_after_backup: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
     requester_votes: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
+    approvers: Annotated[tuple[Approver, ...], replace(list_of(Approver, MAX_APPROVERS), sparse=True)] = ()
+
+    @cached_property
+    def outside_approvals(self) -> int:
+        """Return the highest number of outside approvals in any tier."""
+        return max((tier.outside_approvals for tier in self.spending), default=0)
+
+    @property
+    def min_software(self) -> str:
+        """Return the release that nodes need for the policy, or "" if every supported release reads it."""
+        return OUTSIDE_APPROVALS_SINCE if self.approvers or self.outside_approvals else ""
 
     @property
     def request_types(self) -> tuple[str, ...]:
@@ -164,25 +183,21 @@ class VaultPolicy(Record):
             # A policy change needs the highest number in the policy. Otherwise fewer holders could lower that
             # number, and then export or pay. The number is capped at the group's size, or the policy could
             # never change, for example after a withheld change has met a smaller roster.
-            tiers = (tier.approvals for tier in self.spending)
+            tiers = (tier.highest_number for tier in self.spending)
             return min(
                 max(self.required_approvals, self.export_approvals, *tiers), max(holders, MIN_APPROVALS)
             )
         return self.required_approvals
 
-    def approvals_to_pay(self, effects: Iterable[Effect]) -> int:
-        """Return how many source holders the spending tiers require for these effects (R35).
+    def list_exceeded_tiers(self, effects: Iterable[Effect]) -> list[SpendingTier]:
+        """Return the spending tiers that apply to these effects (R35).
 
-        Return 0 if no tier applies. Effects whose total is unknown could pay anything, so they exceed every
-        tier.
+        Effects whose total is unknown could pay anything, so they exceed every tier.
         """
         if not self.spending:
-            return 0
+            return []
         paid = total_spent(apply_allowlist(effects, self.calls, self.book), self.book)
-        return max(
-            (tier.approvals for tier in self.spending if paid is None or not is_within(paid, tier.above)),
-            default=0,
-        )
+        return [tier for tier in self.spending if paid is None or not is_within(paid, tier.above)]
 
     def hash(self) -> bytes:
         return self._hash
@@ -197,6 +212,7 @@ class VaultPolicy(Record):
                 fields.path("export_approvals"),
                 "must be set if the policy allows Export requests, and omitted otherwise",
             )
+        check_distinct_approvers(self.approvers, fields.path("approvers"))
         if not self.attachment_hashes:
             self._check_tiers(self.book.symbols, fields.path("spending"))
             self._check_calls(fields.path("calls"))

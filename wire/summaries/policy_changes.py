@@ -1,14 +1,16 @@
 """The differences between two vault policies, and whether each of them weakens the protection."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 
 from chains import evm_networks
 from chains.amounts import format_amounts, is_within
 from wire.codec.canonical_json import Json
+from wire.holders.fingerprint import grouped_code
 from wire.intents.intent import POLICY_CHANGE
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
+from wire.policy.approvers import Approver
 from wire.policy.recipient_names import name_appearances
 from wire.policy.vault_policy import OPTIONS, SpendingTier, VaultPolicy
 from wire.summaries.documents import ChangeRow, ParsedDocuments
@@ -63,12 +65,21 @@ def describe_settings(policy: VaultPolicy) -> list[tuple[str, str]]:
     ]
 
 
+def describe_approver(approver: Approver) -> tuple[str, str]:
+    """Return the label of a listed approver, and the first 128 bits of each passkey's fingerprint (R4)."""
+    codes = (f"passkey {grouped_code(each.fingerprint()[:16])}" for each in approver.credentials)
+    return f"Approver of payments: {approver.name}", ", ".join(codes)
+
+
 def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iterable[ChangeRow]:
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
         default = False if name in OPTIONS else None
         before, after = old.get(name, default), new.get(name, default)
-        if name not in ("predecessor", "v", "creators", "book", "spending", "calls") and before != after:
+        if (
+            name not in ("predecessor", "v", "creators", "book", "spending", "calls", "approvers")
+            and before != after
+        ):
             # Unless old shares wait for backups, the grace period is the only time in which to make one.
             hurries = name == "erase_grace" and not new_policy.erase_after_backup
             hurries &= new_policy.erase_grace < policy.erase_grace
@@ -97,8 +108,15 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
             _TIERS_LABEL,
             _describe_tiers(policy),
             _describe_tiers(new_policy),
-            not _is_as_strict(new_policy.spending, policy.spending),
+            not all(
+                _is_as_strict(new_policy.spending, policy.spending, attrgetter(number))
+                for number in ("approvals", "outside_approvals")
+            ),
         )
+    for approver in (each for each in policy.approvers if each not in new_policy.approvers):
+        yield ChangeRow(*describe_approver(approver), _NONE)
+    for label, passkeys in (describe_approver(x) for x in new_policy.approvers if x not in policy.approvers):
+        yield ChangeRow(label, _NONE, passkeys, alarm=True, to_verify="the fingerprint with this person")
     # An added entry lowers a call's tier. So can a removed one, if another entry or a decoder takes over.
     if policy.calls != new_policy.calls:
         old_calls, new_calls = ([call.description for call in each.calls] for each in (policy, new_policy))
@@ -217,19 +235,25 @@ def _describe_tokens(book: AddressBook) -> dict[tuple[str, str], str]:
 
 def _describe_tiers(policy: VaultPolicy) -> str:
     tiers = (
-        f"{tier.approvals} for amounts above {format_amounts(tier.above, 'or')}" for tier in policy.spending
+        f"{tier.approvals}"
+        + f", and {tier.outside_approvals} by people outside the group," * bool(tier.outside_approvals)
+        + f" for amounts above {format_amounts(tier.above, 'or')}"
+        for tier in policy.spending
     )
     return "; ".join(tiers) or "the same as for any signature"
 
 
-def _is_as_strict(new: Sequence[SpendingTier], old: Sequence[SpendingTier]) -> bool:
+def _is_as_strict(
+    new: Sequence[SpendingTier], old: Sequence[SpendingTier], number: Callable[[SpendingTier], int]
+) -> bool:
     """Return whether no payment needs fewer approvals under the `new` spending tiers than under the `old`."""
     return all(
         any(
-            new_tier.approvals >= old_tier.approvals and is_within(new_tier.above, old_tier.above)
+            number(new_tier) >= number(old_tier) and is_within(new_tier.above, old_tier.above)
             for new_tier in new
         )
         for old_tier in old
+        if number(old_tier)
     )
 
 

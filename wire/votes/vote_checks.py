@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
+from wire.policy.approvers import Approver
 from wire.votes.approval import APPROVE
 from wire.votes.passkey_approval import PasskeyApproval
 from wire.votes.webauthn_assertion import PasskeyError
@@ -28,7 +29,7 @@ def holder_cards(manifest: Manifest, source_manifest: Manifest | None) -> dict[s
     return cards
 
 
-def verify_passkey(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard]) -> int:
+def verify_passkey(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard | Approver]) -> int:
     """Verify that a passkey vote is for `digest` and signed by a passkey on its holder's card.
 
     Return the signature counter. Raises `PasskeyError` with the code passkey_of_other_request,
@@ -49,7 +50,7 @@ def verify_passkey(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, Hol
 
 
 def verify_passkey_for_intent(
-    vote: PasskeyApproval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
+    vote: PasskeyApproval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard | Approver]
 ) -> int:
     """Verify a passkey vote as `verify_passkey` does, and check the time of an approval.
 

@@ -122,7 +122,7 @@ export type ApiKey = {
 };
 
 export type ApprovalSummary = {
-  /** The nodes that have approved */
+  /** The nodes and the listed approvers that have approved */
   by: Array<string>;
   needed: number;
   received: number;
@@ -130,7 +130,7 @@ export type ApprovalSummary = {
 };
 
 export type Approvals = {
-  /** The nodes that have approved */
+  /** The nodes and the listed approvers that have approved */
   by: Array<string>;
   decisions: Array<HolderDecision>;
   digest: string;
@@ -1447,6 +1447,7 @@ export type MemberAbilities = {
 
 export type MissingApprover = {
   name: string;
+  /** For an approver whom the vault policy lists, this is the member's id */
   tss_node_id: string;
 };
 
@@ -1638,7 +1639,10 @@ export type NewBulkChange = {
     } | null;
     spending?: Array<{
       above: Record<string, string>;
-      approvals: number;
+      /** Holders of the group that signs; optional beside `outside_approvals` */
+      approvals?: number | null;
+      /** Main holders and `approvers` outside the group that signs */
+      outside_approvals?: number | null;
     }> | null;
     calls?: Array<{
       contract: string;
@@ -1646,6 +1650,14 @@ export type NewBulkChange = {
       arguments?: Record<string, unknown> | null;
       payable?: boolean | null;
       suffix?: boolean | null;
+    }> | null;
+    approvers?: Array<{
+      /** The id of a member who has a passkey */
+      id: string;
+      /** The name that nodes show. The default is the member's name */
+      name?: string | null;
+      /** The default is the member's four newest passkeys */
+      credentials?: Array<Record<string, unknown>> | null;
     }> | null;
   } | null;
 };
@@ -1790,7 +1802,10 @@ export type NewRequest = {
     } | null;
     spending?: Array<{
       above: Record<string, string>;
-      approvals: number;
+      /** Holders of the group that signs; optional beside `outside_approvals` */
+      approvals?: number | null;
+      /** Main holders and `approvers` outside the group that signs */
+      outside_approvals?: number | null;
     }> | null;
     calls?: Array<{
       contract: string;
@@ -1798,6 +1813,14 @@ export type NewRequest = {
       arguments?: Record<string, unknown> | null;
       payable?: boolean | null;
       suffix?: boolean | null;
+    }> | null;
+    approvers?: Array<{
+      /** The id of a member who has a passkey */
+      id: string;
+      /** The name that nodes show. The default is the member's name */
+      name?: string | null;
+      /** The default is the member's four newest passkeys */
+      credentials?: Array<Record<string, unknown>> | null;
     }> | null;
   } | null;
   /** Makes a PolicyChange switch an older vault's history */
@@ -3508,13 +3531,14 @@ export type VaultStatusPage = {
 };
 
 export type VoteCount = {
-  /** The nodes that have approved */
+  /** The nodes and the listed approvers that have approved */
   by: Array<string>;
   needed: number;
-  /** The nodes that may vote */
+  /** The nodes and the listed approvers that may vote */
   of: Array<string>;
   received: number;
-  side: "source" | "target";
+  /** `outside` is a vote of Main holders and listed approvers */
+  side: "source" | "target" | "outside";
 };
 
 /** A reason why a request is waiting. */

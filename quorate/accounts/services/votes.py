@@ -2,6 +2,7 @@
 
 import time
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from django.contrib.auth.models import User
@@ -13,7 +14,7 @@ from mpc.encoding import tagged_hash
 from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import passkeys, webauthn
-from tss.documents import get_holder_cards, parse_intent
+from tss.documents import get_holder_cards, get_outside_voters, parse_intent
 from tss.errors import ItemRefused
 from tss.models import Approval, Decision, SignedBy, TssRequest
 from tss.nodes import confirmation_codes
@@ -25,6 +26,7 @@ from vaults.scopes import VOTING_ROLES
 from wire.codec.canonical_json import CanonicalError, Json, canonical_bytes, check_value
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard
+from wire.policy.approvers import Approver
 from wire.votes.passkey_approval import MAX_REASON, PasskeyApproval, build_challenge
 from wire.votes.vote_checks import verify_passkey_for_intent
 from wire.votes.webauthn_assertion import PasskeyError
@@ -51,11 +53,15 @@ _RELAYED_MESSAGE = "Sent to your node. Its response will appear on this page sho
 
 @dataclass(frozen=True)
 class VotingHolder:
-    """A holder node for which a member may vote on a request."""
+    """A holder node for which a member may vote on a request. For a listed approver, `node` is None (R42)."""
 
     request: TssRequest
     member: Member
-    node: Node
+    node: Node | None
+
+    @property
+    def voter_id(self) -> str:
+        return self.node.pk if self.node else str(self.member.pk)
 
 
 def assertion_options(
@@ -83,7 +89,7 @@ def assertion_options(
     fields: dict[str, Any] = {
         "digest": bytes.fromhex(holder.request.digest),
         "decision": decision,
-        "node_id": holder.node.tss_node_id,
+        "node_id": holder.voter_id,
         "credential_id": bytes.fromhex(passkey.credential_id),
         "time": now,
         "reason": reason,
@@ -94,7 +100,7 @@ def assertion_options(
         ),
         "digest": holder.request.digest,
         "time": now,
-        "node_id": holder.node.tss_node_id,
+        "node_id": holder.voter_id,
     }
 
 
@@ -117,6 +123,8 @@ def vote(
     """
     _check_reason(reason)
     holder = _next_voting_holder(user, request_id, node_id, decision)
+    if code and holder.node is None:
+        raise field_error("code", "A listed approver has no node, and needs no confirmation code.")
     code = _parse_code(code) if code else ""
     credential_id, client_data, authenticator_data, signature = webauthn.parse_credential(
         credential_json, "clientDataJSON", "authenticatorData", "signature"
@@ -136,7 +144,7 @@ def vote(
                 "v": 1,
                 "digest": holder.request.digest,
                 "decision": decision,
-                "node_id": holder.node.tss_node_id,
+                "node_id": holder.voter_id,
                 "credential_id": credential_id.hex(),
                 "time": time_ms,
                 "reason": reason,
@@ -146,14 +154,17 @@ def vote(
             },
             "vote",
         )
-        if _roster_card(holder).find_credential(credential_id) is None:
+        actor, on_counted = Actor.of_member(holder.member), partial(passkeys.record_use, passkey)
+        if holder.node is None:
+            passkey_votes.accept_approver_vote(
+                actor=actor, request=holder.request, approval=approval, on_counted=on_counted
+            )
+        elif _list_cards(holder)[0].find_credential(credential_id) is None:
             return _relay_vote_to_node(holder, passkey, approval, code)
-        passkey_votes.accept_passkey_vote(
-            actor=Actor.of_member(holder.member),
-            node=holder.node,
-            value=approval.to_json(),
-            on_counted=lambda counter: passkeys.record_use(passkey, counter),
-        )
+        else:
+            passkey_votes.accept_passkey_vote(
+                actor=actor, node=holder.node, value=approval.to_json(), on_counted=on_counted
+            )
     except ItemRefused as error:
         raise AccountError(
             _HTTP_STATUS.get(error.code, 400), f"Your vote was not accepted: {error.message}."
@@ -165,8 +176,8 @@ def vote(
     holder.request.refresh_from_db()
     return {
         "state": holder.request.state,
-        "message": _DECISION_MESSAGES[decision],
-        "node_id": holder.node.tss_node_id,
+        "message": _DECISION_MESSAGES[decision] if holder.node else "Your decision was recorded.",
+        "node_id": holder.voter_id,
     }
 
 
@@ -184,7 +195,7 @@ def _relay_vote_to_node(
             "This passkey was added after the group's key shares were created. "
             "Enter the confirmation code from your node.",
         )
-    cards = {approval.node_id: HolderCard.from_json(holder.node.holder_card)}
+    cards = {approval.node_id: _list_cards(holder)[-1]}
     try:
         counter = verify_passkey_for_intent(
             approval, parse_intent(holder.request.intent), approval.digest, cards
@@ -195,12 +206,14 @@ def _relay_vote_to_node(
         ) from None
     passkeys.record_use(passkey, counter)
     _send_code_to_node(holder, code, approval)
-    return {"state": holder.request.state, "message": _RELAYED_MESSAGE, "node_id": holder.node.tss_node_id}
+    return {"state": holder.request.state, "message": _RELAYED_MESSAGE, "node_id": holder.voter_id}
 
 
-def _roster_card(holder: VotingHolder) -> HolderCard:
-    """Return the holder's card as it appears in the request's roster."""
-    return get_holder_cards(holder.request)[holder.node.tss_node_id]
+def _list_cards(holder: VotingHolder) -> list[HolderCard | Approver]:
+    """Return the holder's card in the request's roster and the current card, or an approver's entry."""
+    if holder.node is None:
+        return [get_outside_voters(holder.request).approvers[holder.voter_id]]
+    return [get_holder_cards(holder.request)[holder.voter_id], HolderCard.from_json(holder.node.holder_card)]
 
 
 def _parse_code(code: str) -> str:
@@ -213,6 +226,7 @@ def _parse_code(code: str) -> str:
 
 def _send_code_to_node(holder: VotingHolder, code: str, vote: PasskeyApproval | None = None) -> None:
     """Relay a confirmation code and an optional vote to the holder's node. Raises AccountError 503."""
+    assert holder.node is not None  # noqa: S101 - the callers accept no code from a listed approver
     try:
         confirmation_codes.relay_code(holder.node, holder.request.digest, code, vote)
     except ServiceError as error:
@@ -228,7 +242,7 @@ def submit_confirmation_code(*, user: User, request_id: str, code: str, node_id:
     code = _parse_code(code)
     approval_filter = {"request": holders[0].request, "kind": SignedBy.PASSKEY, "decision": Decision.APPROVE}
     nodes = set(Approval.objects.filter(**approval_filter).values_list("node", flat=True))
-    holder = next((candidate for candidate in holders if candidate.node.pk in nodes), None)
+    holder = next((candidate for candidate in holders if candidate.voter_id in nodes), None)
     if holder is None:
         raise AccountError(
             409, "Approve with your passkey first. The confirmation code is not enough by itself."
@@ -243,10 +257,8 @@ def signed_vote_receipt(*, user: User, request_id: str, node_id: str) -> dict[st
     Raises AccountError.
     """
     holders = _voting_holders(user, request_id, node_id)
-    rows = Approval.objects.filter(
-        request=holders[0].request, kind=SignedBy.PASSKEY, node__in=[holder.node for holder in holders]
-    )
-    row = rows.order_by("-received_at").first()
+    rows = Approval.objects.filter(request=holders[0].request, kind=SignedBy.PASSKEY).order_by("-received_at")
+    row = next((row for row in rows if any(row.voter_id == each.voter_id for each in holders)), None)
     if row is None:
         raise AccountError(404, "You have not voted on this request with a passkey.")
     body: dict[str, Any] = {
@@ -274,9 +286,10 @@ def _voting_holders(user: User, request_id: str, node_id: str) -> list[VotingHol
     if request is None or member is None:
         raise AccountError(404, "The request does not exist, or you do not have access to it.")
     nodes = Node.objects.filter(owner=member, votes__request=request).order_by("votes__pk")
-    if node_id:
-        nodes = nodes.filter(pk=node_id)
-    holders = [VotingHolder(request, member, node) for node in nodes]
+    # A listed approver's passkey counts by itself, so that vote comes first.
+    listed = [None] if str(member.pk) in get_outside_voters(request).approvers else []
+    holders = [VotingHolder(request, member, node) for node in (*listed, *nodes)]
+    holders = [each for each in holders if node_id in ("", each.voter_id)]
     if not holders:
         raise AccountError(
             403, "You do not own a node that can vote on this request.", "node_id" if node_id else ""
@@ -290,13 +303,9 @@ def _next_voting_holder(user: User, request_id: str, node_id: str, decision: str
     This is the first holder without a passkey vote or, for a withdrawal, the first holder with one.
     """
     holders = _voting_holders(user, request_id, node_id)
-    voted = set(
-        Approval.objects.filter(request=holders[0].request, kind=SignedBy.PASSKEY).values_list(
-            "node", flat=True
-        )
-    )
+    voted = {x.voter_id for x in Approval.objects.filter(request=holders[0].request, kind=SignedBy.PASSKEY)}
     is_withdrawal = decision == Decision.WITHDRAW
-    return next((holder for holder in holders if (holder.node.pk in voted) == is_withdrawal), holders[0])
+    return next((holder for holder in holders if (holder.voter_id in voted) == is_withdrawal), holders[0])
 
 
 def _choose_passkey(holder: VotingHolder, user: User, preferred: str, *, required: bool) -> Passkey:
@@ -305,11 +314,14 @@ def _choose_passkey(holder: VotingHolder, user: User, preferred: str, *, require
     If the user picked the passkey explicitly (`required`), there is no fallback. Raises AccountError.
     """
     # The card in the roster may be as old as the group's shares, so fall back to the current card.
-    cards = (_roster_card(holder), HolderCard.from_json(holder.node.holder_card))
-    passkeys_by_card = [
-        Passkey.objects.filter(user=user, credential_id__in=_credential_ids(card)) for card in cards
-    ]
-    usable = list(passkeys_by_card[0]) or list(passkeys_by_card[1])
+    owned = (
+        Passkey.objects.filter(user=user, credential_id__in=_credential_ids(x)) for x in _list_cards(holder)
+    )
+    usable = next(filter(None, map(list, owned)), [])
+    if not usable and holder.node is None:
+        raise AccountError(
+            409, "The vault's policy lists none of your passkeys. Ask an administrator to add you again."
+        )
     if not usable:
         raise AccountError(
             409,
@@ -322,7 +334,7 @@ def _choose_passkey(holder: VotingHolder, user: User, preferred: str, *, require
     return match or passkeys.most_recently_used(usable)
 
 
-def _credential_ids(card: HolderCard) -> list[str]:
+def _credential_ids(card: HolderCard | Approver) -> list[str]:
     return [credential.id.hex() for credential in card.credentials]
 
 

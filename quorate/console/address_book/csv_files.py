@@ -7,7 +7,7 @@ from functools import partial
 
 from quorate.console.address_book.drafts import Draft
 from quorate.console.address_book.edits import RowIndex
-from quorate.console.address_book.tables import TIERS, CellError, ParseContext, Row, Table
+from quorate.console.address_book.tables import NUMBER_COLUMNS, TIERS, CellError, ParseContext, Row, Table
 from quorate.networks.files.csv_reader import (
     CsvFileError,
     CsvLayout,
@@ -44,12 +44,12 @@ def _file_cells(table: Table, row: Row) -> Row:
     if table is not TIERS:
         return table.cells(row)
     # With exactly three decimal places, the point could also be a thousands separator.
-    return row[0] + ("0" if re.search(r"\.[0-9]{3}$", row[0]) else ""), *row[1:]
+    return row[0] + ("0" if re.search(r"\.[0-9]{3}$", row[0]) else ""), *table.cells(row)[1:]
 
 
 def _protect(column: str, cell: str) -> str:
-    if column in ("amount", "decimals", "approvals"):
-        return cell if _EXACT_IN_SPREADSHEETS.fullmatch(cell) else mark_as_text(cell)
+    if column in NUMBER_COLUMNS:
+        return cell if not cell or _EXACT_IN_SPREADSHEETS.fullmatch(cell) else mark_as_text(cell)
     return cell if re.fullmatch("0x[0-9a-fA-F]{40}", cell) else mark_as_text(cell)
 
 

@@ -18,6 +18,7 @@ from quorate.console.address_book.presets import PRESETS
 from quorate.console.address_book.table_pages import OUTDATED_ROW, chosen_table, find_row, table_url
 from quorate.console.address_book.tables import (
     CONTRACTS,
+    NUMBER_COLUMNS,
     RECIPIENTS,
     TIERS,
     TOKENS,
@@ -45,7 +46,10 @@ _HELP_TEXTS = {
     "to name the coin of an EVM chain.",
     "decimals": "The issuer's documentation has this number. With a wrong number, every amount is wrong.",
     "amount": "A payment above this amount needs the approvals below. Network fees count too.",
-    "approvals": "Limits with the same number of approvals form one tier.",
+    "approvals": "The holders of the group that signs who must approve, at least 2. Limits with the same "
+    "numbers form one tier.",
+    "people": "Optional: how many people outside that group must approve too. They are Main holders and the "
+    "vault's approvers. Use this if servers sign, and people should decide on large payments.",
 }
 _COIN_SYMBOL_HELP = (
     "Limits add up by symbol, across all networks. If this coin has no value, use a symbol such as testETH, "
@@ -119,7 +123,7 @@ class EntryForm(forms.Form):
             _check_fits(self._draft[self._table], self.row, self._original)
         except CellError as error:
             field = "other_chain" if is_other and error.column == "chain" else error.column
-            subject = "number of " if field in ("decimals", "approvals") else ""
+            subject = "number of " if field in ("decimals", "approvals", "people") else ""
             self.add_error(
                 field, f"The {subject}{self._table.column(error.column).headings[0]} {error.message}."
             )
@@ -153,7 +157,7 @@ def _widget(column: str) -> forms.Widget:
     if column in ("address", "contract"):
         # A text area shows the whole address even on a phone.
         return forms.Textarea(attrs=attributes | {"rows": "2"})
-    is_number = column in ("amount", "decimals", "approvals")
+    is_number = column in NUMBER_COLUMNS
     return forms.TextInput(attrs=attributes | ({"inputmode": "decimal"} if is_number else {}))
 
 

@@ -35,6 +35,7 @@ from wire.user_input import UserInputError
 # A row has one value for each column of its table, spelled as the policy spells it. It ends before an
 # optional column in which it has no value.
 Row = tuple[str, ...]
+NUMBER_COLUMNS = ("amount", "decimals", "approvals", "people")
 _ROUNDED_NUMBER = re.compile(r"[0-9](?:[.,][0-9]+)?E\+[0-9]+")
 _ZERO_ADDRESS = "0x" + "0" * 40
 # A policy's amounts have at most this many digits before the decimal point.
@@ -260,32 +261,37 @@ class _Contracts(Table):
 
 
 class _Tiers(Table):
-    """The limits of the spending tiers. The rows with the same number of approvals form one tier."""
+    """The limits of the spending tiers. The rows with the same numbers of approvals form one tier."""
 
     name, title, noun, max_rows = "tiers", "Spending tiers", "limit", MAX_SPENDING_TIERS * MAX_TOKENS
     columns = (
         Column("amount", ("amount", "above", "amount above", "limit")),
         Column("symbol", ("asset", "symbol", "currency", "token")),
         Column("approvals", ("approvals", "required approvals", "approvals required")),
+        Column("people", ("outside approvals", "people"), is_optional=True),
     )
 
     def rows_of(self, policy: VaultPolicy) -> list[Row]:
         # The API allows several tiers with the same number of approvals. A payment must stay within all of
         # them, and an asset that a tier does not list has a limit of zero there.
-        limits: dict[int, list[Mapping[str, int]]] = {}
+        limits: dict[Row, list[Mapping[str, int]]] = {}
         for tier in policy.spending:
-            limits.setdefault(tier.approvals, []).append(tier.above)
+            numbers = tuple(str(each) for each in (tier.approvals, tier.outside_approvals) if each)
+            limits.setdefault(numbers, []).append(tier.above)
         return [
-            (_plain_amount(min(above.get(symbol, 0) for above in tiers)), symbol, str(approvals))
-            for approvals, tiers in limits.items()
+            (_plain_amount(min(above.get(symbol, 0) for above in tiers)), symbol, *numbers)
+            for numbers, tiers in limits.items()
             for symbol in dict.fromkeys(symbol for above in tiers for symbol in above)
         ]
 
     def to_json(self, rows: Iterable[Row]) -> list[Any]:
-        tiers: dict[int, dict[str, str]] = {}
-        for amount, symbol, approvals in rows:
-            tiers.setdefault(int(approvals), {})[symbol] = amount
-        return [{"above": above, "approvals": approvals} for approvals, above in tiers.items()]
+        tiers: dict[tuple[int, ...], dict[str, str]] = {}
+        for amount, symbol, *numbers in rows:
+            tiers.setdefault(tuple(map(int, numbers)), {})[symbol] = amount
+        names = ("approvals", "outside_approvals")
+        return [
+            {"above": above, **dict(zip(names, numbers, strict=False))} for numbers, above in tiers.items()
+        ]
 
     def parse(self, cells: Mapping[str, str], context: ParseContext) -> Row:
         amount = _read(cells, "amount", lambda text: context.parse_amount(text, MAX_DECIMALS))
@@ -295,19 +301,24 @@ class _Tiers(Table):
         approvals = _read(
             cells, "approvals", lambda text: _parse_whole_number(text, MIN_APPROVALS, MAX_PARTICIPANTS)
         )
-        return _plain_amount(amount), symbol, str(approvals)
+        row: Row = _plain_amount(amount), symbol, str(approvals)
+        if not cells.get("people"):
+            return row
+        people = _read(cells, "people", lambda text: _parse_whole_number(text, 0, MAX_PARTICIPANTS))
+        return (*row, str(people)) if people else row
 
     def keys(self, row: Row) -> tuple[Key, ...]:
         return (Key("symbol", row[1:]),)
 
     def label(self, row: Row) -> str:
-        return f"{row[2]} approvals above {Decimal(row[0]):,f} {row[1]}"
+        people = "".join(f", and {each} by people outside the group," for each in row[3:])
+        return f"{row[2]} approvals{people} above {Decimal(row[0]):,f} {row[1]}"
 
     def cells(self, row: Row) -> Row:
-        return f"{Decimal(row[0]):,f}", *row[1:]
+        return f"{Decimal(row[0]):,f}", *row[1:3], "".join(row[3:])
 
     def sort_key(self, row: Row) -> tuple[Any, ...]:
-        return int(row[2]), row[1].casefold()
+        return [*map(int, row[3:])], int(row[2]), row[1].casefold()
 
 
 RECIPIENTS, TOKENS, CONTRACTS, TIERS = _Recipients(), _Tokens(), _Contracts(), _Tiers()

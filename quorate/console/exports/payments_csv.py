@@ -28,6 +28,7 @@ from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
 from tss.models import Decision, RequestType, State, TssRequest
 from tss.reports.labels import label_for
+from tss.representation import get_voter_names
 from vaults.models import Organisation
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -135,8 +136,8 @@ def _payment_rows(organisation: Organisation, filters: Mapping[str, Any]) -> Ite
 
 def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[str, Any]]:
     """Yield a row for each effect of a Sign request. `newer` is as in `_untracked_outcome`."""
-    names = {voter.node_id: voter.name for voter in request.voters.all()}
-    approved = {row.node_id: None for row in get_approvals(request) if row.decision == Decision.APPROVE}
+    names = get_voter_names(request)
+    approved = {row.voter_id: None for row in get_approvals(request) if row.decision == Decision.APPROVE}
     is_signed = request.state == State.SUCCEEDED and payment_status.request_status(request).meaning
     common: dict[str, Any] = {
         "time (UTC)": request.created_at,

@@ -12,7 +12,7 @@ from quorate.console.onboarding.vault_checklists import list_vault_checklists
 from quorate.console.permissions import Viewer
 from quorate.status.node_setup import NodeProgress, load_progress, node_page_url
 from quorate.vault_setup.key_plans import select_planned_nodes
-from vaults.models import Member, Node, Role
+from vaults.models import Member, Node, Role, Vault
 from vaults.scopes import VOTING_ROLES
 from vaults.selectors import groups_in_use, retired_nodes
 
@@ -110,7 +110,11 @@ def _backup_step(progress: NodeProgress) -> OnboardingStep:
 def _checklists_without_node(viewer: Viewer) -> list[Checklist]:
     """Return the checklist of a viewer who may approve but owns no node, or nothing for other viewers."""
     members = list(Member.objects.filter(user=viewer.user, role__in=VOTING_ROLES).order_by("created_at"))
-    if not members:
+    # A listed approver needs no node (R42).
+    vaults = (
+        Vault.objects.filter(organisation=x.organisation_id, policy__contains=str(x.pk)) for x in members
+    )
+    if not members or any(each.exists() for each in vaults):
         return []
     purpose = "You approve with a signer node, a small program on your own computer."
     if invited := next(filter(invitations.may_add_own_node, members), None):
@@ -120,8 +124,12 @@ def _checklists_without_node(viewer: Viewer) -> list[Checklist]:
         # Administrators and operators can work without a node, so nothing reminds them.
         is_needed = any(member.role == Role.APPROVER for member in members)
         detail = purpose if viewer.administers else f"{purpose} {_ask_administrators(viewer)}"
-        state = StepState.OPEN if is_needed else StepState.LATER
-        first = OnboardingStep(_JOINED, state, detail, new_node_actions(viewer))
+        state, acts = StepState.OPEN if is_needed else StepState.LATER, new_node_actions(viewer)
+        if is_needed:
+            detail += " If you will approve only payments, you need no node: create a passkey, and ask to be"
+            detail += " added to the vault's approvers."
+            acts = (*acts, ActionLink("Create a passkey", account_urls.PASSKEYS))
+        first = OnboardingStep(_JOINED, state, detail, acts)
     later = (OnboardingStep(title, StepState.LATER) for title in (_PINNED, _PASSKEY, _NOTIFICATIONS, _BACKUP))
     return [Checklist("Your node", (first, *later))]
 

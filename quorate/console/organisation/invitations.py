@@ -34,8 +34,8 @@ class InviteMemberForm(forms.Form):
     role = ROLE_FIELD
     may_add_node = forms.BooleanField(
         label="Let this member add one signer node",
-        help_text="Members need their own node to approve requests. Without this, an administrator adds the "
-        "node for them. Auditors cannot approve, so they never add a node.",
+        help_text="Members need their own node to hold a key share. Without this, an administrator adds the "
+        "node for them. Auditors never add a node, and somebody who only approves payments needs none.",
         required=False,
         initial=True,
     )

@@ -237,7 +237,7 @@ def _describe_row(row: TssRequest) -> str:
 
 
 def _needs_vote(viewer: Viewer, request: TssRequest) -> bool:
-    return request.state == State.AWAITING_APPROVAL and bool(selectors.own_open_votes(viewer, request))
+    return request.state == State.AWAITING_APPROVAL and bool(selectors.list_own_awaited(viewer, request))
 
 
 def _list_lifecycle(request: TssRequest) -> list[Step]:

@@ -28,8 +28,8 @@ from tss.reports import labels, summaries
 from tss.reports.advice_table import Retry
 from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
-from tss.reports.verification_documents import get_voter_names, serialize_evidence
-from tss.representation import tallies_or_empty
+from tss.reports.verification_documents import serialize_evidence
+from tss.representation import get_voter_names, tallies_or_empty
 from tss.responses import TimelineEntry
 from tss.vote_tally import Tally, get_holder_decisions
 from vaults.untrusted_text import sanitize_text
@@ -37,6 +37,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import grouped_code
 from wire.node_api.node_api_limits import WRONG_CODE
+from wire.policy.required_approvals import OUTSIDE
 from wire.summaries.changes import MemberChange
 from wire.summaries.descriptor_previews import add_previews, has_unlisted_previews
 from wire.summaries.intent_summary import IntentSummary
@@ -89,8 +90,8 @@ class HolderBallot:
 class VoteMeter:
     """The progress of one vote: `have` of `need` approvals.
 
-    `side` is "source" or "target", and `title` names the voters. `listed_above` names the voters who are
-    left out of `ballots`, because the previous vote shows the same ballot.
+    `side` is "source", "target" or "outside", and `title` names the voters. `listed_above` names the voters
+    who are left out of `ballots`, because the previous vote shows the same ballot.
     """
 
     side: str
@@ -155,7 +156,7 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "timeline": timeline,
         "comments": [each for each in timeline if each["text"]],
         "objections": [each for each in entries if each["kind"] == "objected"],
-        "may_be_objected": is_open and any(not (x.source or x.target) for x in request.voters.all()),
+        "may_be_objected": is_open and not all(x.has_vote for x in request.voters.all()),
         "evidence": _list_evidence(request, ceremonies, names),
     }
 
@@ -259,8 +260,13 @@ def _own_decision_text(meters: tuple[VoteMeter, ...]) -> str:
 
 
 def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
-    own_node_ids = {voter.node_id for voter in request.voters.all() if viewer.owns(voter.node)}
-    return any(row.kind == SignedBy.PASSKEY and row.node_id in own_node_ids for row in get_approvals(request))
+    own_ids = _list_own_ids(viewer, request)
+    return any(row.kind == SignedBy.PASSKEY and row.voter_id in own_ids for row in get_approvals(request))
+
+
+def _list_own_ids(viewer: Viewer, request: TssRequest) -> frozenset[str]:
+    """Return the ids under which the viewer could vote: those of their nodes and of their memberships."""
+    return viewer.member_ids.union(each.node_id for each in request.voters.all() if viewer.owns(each.node))
 
 
 def live_ceremony_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
@@ -286,19 +292,18 @@ def vote_meters(viewer: Viewer, request: TssRequest) -> tuple[VoteMeter, ...]:
     signatures: dict[str, list[VoteSignature]] = {}
     for row in sorted(get_approvals(request), key=lambda row: row.received_at):
         signature = VoteSignature(row.decision, row.kind, row.reason, row.received_at)
-        signatures.setdefault(row.node_id, []).append(signature)
-    voters = {voter.node_id: voter for voter in request.voters.all()}
-    own_node_ids = {node_id for node_id, voter in voters.items() if viewer.owns(voter.node)}
+        signatures.setdefault(row.voter_id, []).append(signature)
+    names, own_ids = get_voter_names(request), _list_own_ids(viewer, request)
 
     def ballot(node_id: str, tally: Tally) -> HolderBallot:
         decision = decisions.get(node_id, "")
         return HolderBallot(
-            voters[node_id].name if node_id in voters else node_id,
+            names.get(node_id, node_id),
             node_id,
             decision,
             tuple(signatures.get(node_id, ())),
             node_id in tally.counting or decision in (Decision.REJECT, Decision.WITHDRAW),
-            node_id in own_node_ids,
+            node_id in own_ids,
             is_excluded=node_id in request.excluded_nodes.split(),
         )
 
@@ -310,7 +315,8 @@ def vote_meters(viewer: Viewer, request: TssRequest) -> tuple[VoteMeter, ...]:
             tuple(ballot(node_id, tally) for node_id in tally.vote.node_ids),
             vote_title(request, tally.vote.side),
         )
-        for tally in tallies_or_empty(request, decisions)
+        # The people outside the group come first, because the signers may wait for them.
+        for tally in sorted(tallies_or_empty(request, decisions), key=lambda each: each.vote.side != OUTSIDE)
     )
 
 

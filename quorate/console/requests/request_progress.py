@@ -14,7 +14,7 @@ from tss.representation import tallies_or_empty
 from tss.responses import Explanation
 from tss.vote_tally import Tally, count_minimum_voters
 from vaults.models import GroupType
-from wire.policy.required_approvals import SOURCE, RequiredVote
+from wire.policy.required_approvals import OUTSIDE, SOURCE, RequiredVote
 
 DONE, CURRENT, STOPPED, LATER = "done", "current", "stopped", "later"
 _CEREMONY_LABELS: dict[str, str] = {
@@ -83,9 +83,9 @@ def work_steps(request_type: str) -> tuple[str, str, str]:
 
 
 def vote_title(request: TssRequest, side: str) -> str:
-    """Return the name of the voters on one side of a request, which is `SOURCE` or `TARGET`."""
+    """Return the name of the voters on one side of a request, such as `SOURCE`."""
     if request.type == RequestType.SIGN:
-        return "Holders who can sign"
+        return "Main holders and approvers" if side == OUTSIDE else "Holders who can sign"
     if side != SOURCE:
         is_promotion = request.type == RequestType.ROLE_CHANGE
         return "Holders of the new Main group" if is_promotion else "Holders who receive a share"

@@ -11,12 +11,12 @@ from quorate.console.actions import PAIRING, ActionLink
 from quorate.console.permissions import Viewer
 from quorate.status.node_setup import card_passkey_ids, has_notifications_off, may_get_code, node_page_url
 from tss.abilities import Ability, find_holder_ability
-from tss.documents import get_holder_cards
-from tss.models import Refusal, SignedBy, State, TssRequest, Voter
+from tss.documents import get_holder_cards, get_outside_voters, parse_policy
+from tss.models import Decision, Refusal, SignedBy, State, TssRequest, Voter
 from tss.reports.advice import load_current_refusals
 from tss.reports.advice_table import NO_ANCHOR, UNPINNED
 from tss.requests.replaced_nodes import REFRESH_NEEDED
-from tss.vote_tally import find_missing_signatures
+from tss.vote_tally import find_missing_signatures, get_holder_decisions
 from vaults.models import Member
 from vaults.scopes import VOTING_ROLES
 from wire.intents.intent import SHARING_TYPES
@@ -43,6 +43,8 @@ class VoteOptions:
     * `needs_only_passkey` is true if a holder's node has approved, and only the passkey's vote is missing.
     * `takes_code` is false if none of the holders' nodes sends or accepts a confirmation code.
     * `can_approve` is false if a passkey's approval would achieve nothing without that code.
+    * `is_approver` is true if the viewer votes as a listed approver (R42), and `has_approved` if they can
+      withdraw. Only `passkey` is set besides.
     """
 
     voters: tuple[Voter, ...] = ()
@@ -53,6 +55,8 @@ class VoteOptions:
     needs_only_passkey: bool = False
     takes_code: bool = True
     can_approve: bool = True
+    is_approver: bool = False
+    has_approved: bool = False
 
 
 def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None:
@@ -63,6 +67,10 @@ def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None
     """
     if request.state != State.AWAITING_APPROVAL:
         return None
+    for voter_id in viewer.member_ids.intersection(get_outside_voters(request).approvers):
+        if (decision := get_holder_decisions(request).get(voter_id)) in (None, Decision.APPROVE):
+            urls = account_urls.vote_urls(request)
+            return VoteOptions(passkey=urls, is_approver=True, has_approved=decision is not None)
     voters = selectors.own_open_votes(viewer, request)
     if not voters:
         obstacle = _explain_no_vote(viewer, request)
@@ -116,6 +124,13 @@ def _explain_no_vote(viewer: Viewer, request: TssRequest) -> VoteObstacle | None
         find_holder_ability(voter) == Ability.VOTE for voter in own
     ):
         return None
+    if viewer.member_ids.intersection(get_outside_voters(request).approvers):
+        return None
+    if not own and viewer.member_ids.intersection(each.id for each in parse_policy(request.policy).approvers):
+        return VoteObstacle(
+            "This request does not ask you. Approvers vote only on payments above a tier, and not if they"
+            " made the request, have a node in the group that signs, or have lost their listed passkeys."
+        )
     if any(voter.source for voter in own):
         return VoteObstacle(
             "You cannot approve this request, because you made it. Other holders must approve it."

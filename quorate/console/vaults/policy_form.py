@@ -1,13 +1,13 @@
 """The form for editing a vault's policy, with a preview of the changes before the request is submitted."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from django import forms
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.base import MemberContext, as_form_errors, form_view
 from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.holder_fields import RequesterVotesField
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
@@ -16,6 +16,7 @@ from tss.models import RequestType, TssRequest
 from tss.reports.labels import label_for
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
+from vaults.models import Vault
 from wire.intents.intent import EXPORT, REQUEST_TYPES
 from wire.policy.vault_policy import CREATORS, VaultPolicy
 from wire.summaries.policy_changes import CREATOR_LABELS
@@ -101,19 +102,29 @@ class VaultPolicyForm(RequestForm):
 def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a PolicyChange request for the edited settings. A vault without a key is changed directly."""
     ctx, vault = require_vault_member(request, vault_id)
-    policy, back = policies.current_policy(vault), reverse("admin:vault_policy", args=[vault.id])
-    form = VaultPolicyForm(ctx.post_data, policy)
-    title = f"Vault policy of {vault.name}"
+    form = VaultPolicyForm(ctx.post_data, policies.current_policy(vault))
+    return save_or_request(ctx, vault, form, form.policy_changes, f"Vault policy of {vault.name}")
+
+
+def save_or_request(
+    ctx: MemberContext,
+    vault: Vault,
+    form: RequestForm,
+    to_changes: Callable[[Mapping[str, Any]], dict[str, Any]],
+    title: str,
+) -> HttpResponse:
+    """Serve a form that edits the policy. `to_changes` turns its values into the API's format."""
+    back = reverse("admin:vault_policy", args=[vault.id])
     if not (has_key := vault.root_keys.exists()):
         del form.fields["description"]
-    merge_edit(request, form)
+    merge_edit(ctx.request, form)
     if has_key:
 
         def create(values: dict[str, Any]) -> TssRequest:
             return ctx.create_request(
                 vault,
                 RequestType.POLICY_CHANGE,
-                policy=form.policy_changes(values),
+                policy=to_changes(values),
                 description=values["description"],
             )
 
@@ -121,7 +132,7 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
         return preview_or_submit(ctx, form, create, title=title, lead=lead, back=back, spares_signed=True)
     if form.is_valid():
         with as_form_errors(form):
-            set_first_policy(actor=ctx.actor, vault=vault, changes=form.policy_changes(form.cleaned_data))
+            set_first_policy(actor=ctx.actor, vault=vault, changes=to_changes(form.cleaned_data))
             return HttpResponseRedirect(back)
     return ctx.render_form(
         form,

@@ -3,29 +3,31 @@
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
+from uuid import UUID
 
 from chains.amounts import format_amounts
 from chains.evm_networks import labelled_name
 from tss.reports.labels import label_for
-from vaults.models import Group, GroupType
+from vaults.approvers import select_able
+from vaults.models import Group, GroupType, Vault
 from vaults.selectors import signing_groups
 from wire.intents.intent import EXPORT, POLICY_CHANGE, REQUEST_TYPES, SIGN
 from wire.policy.required_approvals import source_approvals_needed
 from wire.policy.vault_policy import CREATORS, VaultPolicy
-from wire.summaries.policy_changes import CREATOR_LABELS, format_duration
+from wire.summaries.policy_changes import CREATOR_LABELS, describe_approver, format_duration
 
 # The tab shows this many recipients. The address book's own page has all of them.
 _RECIPIENT_ROWS = 5
 
 
-def context(policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
+def context(vault: Vault, policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
     """Return the tab's template context. `groups` are the vault's groups that are in use."""
     main = next((group for group in groups if group.type == GroupType.MAIN), None)
 
     def approvals(type: str, group: Group) -> int:
         return source_approvals_needed(type, group.threshold, group.participants, policy, ())
 
-    book = policy.book
+    book, able = policy.book, select_able(vault.organisation_id, policy.approvers)
     return {
         "policy": policy,
         "policy_hash": policy.hash().hex(),
@@ -38,8 +40,11 @@ def context(policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
         "payers": _describe_creators(policy, SIGN),
         "permissions": _list_permissions(policy),
         "tiers": [
-            (format_amounts(tier.above, "or"), tier.approvals)
-            for tier in sorted(policy.spending, key=lambda tier: tier.approvals)
+            (format_amounts(tier.above, "or"), tier.approvals, tier.outside_approvals)
+            for tier in sorted(policy.spending, key=lambda tier: (tier.outside_approvals, tier.approvals))
+        ],
+        "approvers": [
+            (each.name, describe_approver(each)[1], UUID(each.id) in able) for each in policy.approvers
         ],
         "calls": [call.description for call in policy.calls],
         "recipient_count": len(book.payees),

@@ -178,7 +178,7 @@ def policy(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndCo
     changes = TssRequest.objects.filter(vault=vault, state__in=OPEN_STATES, type=RequestType.POLICY_CHANGE)
     return "console/vault_policy.html", {
         **_tab_context(viewer, vault, "policy"),
-        **policy_overview.context(policies.current_policy(vault), in_use),
+        **policy_overview.context(vault, policies.current_policy(vault), in_use),
         "waits_for_backups": bool(vault.history_tip) or not vault.root_keys.all(),
         "pending_change": changes.values_list("pk", flat=True).first(),
         "limits": loss_tolerance.spending_limit_factors(in_use),

@@ -4,17 +4,18 @@
 """
 
 from collections.abc import Iterable, Mapping
+from types import MappingProxyType
 
 from signers.checks import decision_facts
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance import vote_counting
 from signers.checks.governance.acceptances import is_waived
-from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.governance.vote_counting import Exclusions, PresentedDecisions
 from signers.store.store import NodeStore
 from signers.store.tables.requests import PEER
-from wire.codec.canonical_json import Json
 from wire.holders.holder_card import HolderCard
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
+from wire.policy.approvers import Approver
 from wire.votes.approval import APPROVE, WITHDRAW, NodeApproval
 from wire.votes.passkey_approval import PasskeyApproval
 from wire.votes.vote_checks import complete_voters, holder_cards, verify_passkey
@@ -24,7 +25,9 @@ from wire.votes.webauthn_assertion import PasskeyError
 _REPAIR_TYPES = (*GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE)
 
 
-def verify_approvers(store: NodeStore, request: CheckedRequest, decisions: Iterable[Json]) -> frozenset[str]:
+def verify_approvers(
+    store: NodeStore, request: CheckedRequest, presented: PresentedDecisions
+) -> frozenset[str]:
     """Verify the presented decisions, store the vetoes among them, and return the ids of the approvers.
 
     Raises RefusalError if a decision is invalid.
@@ -33,8 +36,9 @@ def verify_approvers(store: NodeStore, request: CheckedRequest, decisions: Itera
     own_decision = store.requests.own_decision(digest.hex(), own_card.node_id)
     if own_decision is None or not request.voter:
         return frozenset()  # The verdict refuses the request, whoever else has approved it.
-    presented = vote_counting.parse_decisions(decisions)
     cards = holder_cards(request.manifest, request.source_manifest)
+    if intent.sign and request.policy.outside_approvals:
+        presented = presented.of(cards)  # `outside_approvals` verifies the others.
     record_vetoes(store, cards, digest, presented.by_node, presented.by_passkey)
     # This node's own approval is verified too, because a service signer's database may be a shared server.
     by_node = dict.fromkeys((own_decision, *presented.by_node))
@@ -56,10 +60,11 @@ def record_vetoes(
     digest: bytes,
     decisions: Iterable[NodeApproval],
     passkeys: Iterable[PasskeyApproval],
+    approvers: Mapping[str, Approver] = MappingProxyType({}),
 ) -> bool:
     """Store the validly signed rejections and withdrawals for ever, and return whether a withdrawal was new.
 
-    `cards` holds the cards of all holders who may vote.
+    `cards` holds the cards of all holders who may vote, and `approvers` the listed ones (R42).
     """
     is_new = False
     for decision in decisions:
@@ -69,7 +74,7 @@ def record_vetoes(
             added = store.requests.add_decision(decision, PEER)
             is_new = is_new or (added and decision.decision == WITHDRAW)
     for vote in passkeys:
-        if vote.decision != APPROVE and _is_valid(vote, digest, cards):
+        if vote.decision != APPROVE and _is_valid(vote, digest, {**cards, **approvers}):
             is_new = (store.passkeys.save(vote) and vote.decision == WITHDRAW) or is_new
     decision_facts.record_veto(store, digest.hex())
     return is_new
@@ -97,7 +102,7 @@ def list_replaced_voters(store: NodeStore, intent: Intent) -> list[str]:
     return sorted(voters & store.anchors.revoked(intent.vault_id))
 
 
-def _is_valid(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard]) -> bool:
+def _is_valid(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard | Approver]) -> bool:
     """Return whether a passkey vote is validly signed for `digest` by a holder in `cards`."""
     try:
         verify_passkey(vote, digest, cards)

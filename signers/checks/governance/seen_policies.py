@@ -2,10 +2,10 @@
 
 A node also enforces a policy that its holder was never shown: a first policy that an older release has pinned
 or that a passkey has approved, the policy of a vault that the node has joined, and a change that the other
-holders have approved. The entries of an address book are therefore recorded one by one.
+holders have approved. The approvers and the entries of an address book are therefore recorded one by one.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
 from hashlib import sha256
@@ -18,6 +18,7 @@ from signers.store.store import NodeStore
 from signers.store.tables.facts import Fact
 from wire.codec.canonical_json import canonical_bytes
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
+from wire.policy.approvers import Approver
 from wire.policy.vault_policy import VaultPolicy, policy_hash
 from wire.summaries.descriptor_previews import has_unlisted_previews
 from wire.summaries.policy_changes import MAX_ADDRESS_BOOK_ROWS, address_book_changes
@@ -50,6 +51,8 @@ def record_approved(store: NodeStore, request: CheckedRequest) -> None:
         store.facts.add(Fact(f"read policy {vault_id}", digest, request.intent.request_id, 0))
     if rows:
         _record_entries(store, vault_id, new, old)
+    earlier = () if is_first else request.policy.approvers
+    _record_approvers(store, vault_id, {*(request.new_policy or request.policy).approvers} - {*earlier})
 
 
 def record_read(store: NodeStore, policy: VaultPolicy, shown: AddressBook) -> None:
@@ -57,6 +60,7 @@ def record_read(store: NodeStore, policy: VaultPolicy, shown: AddressBook) -> No
     with store.database.exclusive_transaction():
         store.facts.add(Fact(f"read policy {policy.vault_id}", policy.hash().hex(), "", 0))
         _record_entries(store, policy.vault_id, shown)
+        _record_approvers(store, policy.vault_id, policy.approvers)
         store.log("policy_read", f"the holder read policy {policy.hash().hex()} of vault {policy.vault_id}")
 
 
@@ -93,6 +97,19 @@ def load_seen_book(store: NodeStore, vault_id: str, book: AddressBook) -> Addres
         (*(each for each in book.tokens if each not in hidden), *coins),
         tuple(each for each in book.contracts if each not in hidden),
     )
+
+
+def list_unread_approvers(store: NodeStore, policy: VaultPolicy) -> list[Approver]:
+    """Return the listed approvers that the holder has not seen (R42). A service signer has no holder."""
+    if not policy.approvers or store.card().kind == "service":
+        return []
+    seen = {fact.digest for fact in _about(store, "seen approver", policy.vault_id)}
+    return [each for each in policy.approvers if sha256(each.encode()).hexdigest() not in seen]
+
+
+def _record_approvers(store: NodeStore, vault_id: str, approvers: Iterable[Approver]) -> None:
+    for each in approvers:
+        store.facts.add(Fact(f"seen approver {vault_id}", sha256(each.encode()).hexdigest(), "", 0))
 
 
 def _record_entries(

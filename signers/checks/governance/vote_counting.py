@@ -26,6 +26,13 @@ class PresentedDecisions:
     by_node: tuple[NodeApproval, ...] = ()
     by_passkey: tuple[PasskeyApproval, ...] = ()
 
+    def of(self, voters: Collection[str]) -> PresentedDecisions:
+        """Return the decisions of these voters."""
+        return PresentedDecisions(
+            tuple(each for each in self.by_node if each.node_id in voters),
+            tuple(each for each in self.by_passkey if each.node_id in voters),
+        )
+
 
 @dataclass(frozen=True)
 class Exclusions:

@@ -201,4 +201,5 @@ def _load_equal_requests(store: NodeStore, intent: Intent, now: int) -> Iterator
         decision = store.requests.own_decision(record.digest, store.card().node_id)
         is_approved = decision is not None and decision.decision == APPROVE
         other, order = Intent.parse(record.intent.encode()), store.signed_requests.get(record.digest)
-        yield EqualRequest(other, record.state, bool(record.attempt), is_approved, order)
+        is_outside = store.card().node_id not in other.eligible
+        yield EqualRequest(other, record.state, bool(record.attempt), is_approved, order, is_outside)

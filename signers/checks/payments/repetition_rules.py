@@ -41,6 +41,8 @@ class EqualRequest(NamedTuple):
     was_signed: bool = False
     is_approved: bool = True
     order: SignedRequestRecord | None = None
+    # R42: a node outside the group that pays never learns whether that group has signed.
+    is_outside: bool = False
 
 
 @dataclass(frozen=True)
@@ -274,6 +276,8 @@ def _explain_equal(intent: Intent, other: EqualRequest, memory: PaymentMemory) -
         return ""
     if other.was_signed:
         fact = "this node took part in signing that request"
+    elif other.is_approved and other.is_outside:
+        fact = "you approved that request, and its signers may have signed it"
     elif other.is_approved and memory.now < other.intent.expires:
         fact = f"this node's approval of that request is valid until {format_utc(other.intent.expires)}"
     else:

@@ -35,7 +35,7 @@ A rule has these entries:
   tweak can lead from any key to any other.
 * For Sign only, the spending limits (`signers/checks/rules/spending_limits.py`): `to`, `most`, `per_day`,
   `fee`, `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`, `collect_to`, `gas_per_address`,
-  `cobo_api`, `fees_per_day`.
+  `cobo_api`, `fees_per_day`, `outside_approvals`.
 * For Refresh only, `refreshes_per_day`: how many Refreshes of one group "auto" approves in 24 hours.
 * For Sign only, `not_frozen_by`: the ids of nodes that must each have stated in the last `not_frozen_within`
   seconds (default: 300) that the vault is not frozen. Otherwise the holder decides on the node (R13).
@@ -85,6 +85,10 @@ MAY_BE_AUTO = (REFRESH, SIGN)
 # Export signed, after which nothing is left to protect. An Erase cannot be undone either.
 ON_NODE_ONLY = (EXPORT, ERASE)
 _PASSKEY_TYPES = tuple(type for type in REQUEST_TYPES if type not in ON_NODE_ONLY)
+_NO_TIER = (
+    "a rule with `outside_approvals` is only for payments above a spending tier that requires such approvals,"
+    " and this request is not one of them"
+)
 MAX_DELAY_S = MAX_LIFETIME_MS // 1000
 # The warning about a double payment shows requests that were approved up to seven days ago.
 MIN_KEEP_DAYS, MAX_KEEP_DAYS = 7, 36_500
@@ -235,6 +239,8 @@ class LocalRule(SigningConditions, SpendingLimits):
                 f'"{BY_PASSKEY}" is allowed only in a rule that has types = ["Sign"] and sets both `to` and'
                 " `most`",
             )
+        if self.outside_approvals and (self.action != AUTO or self.per_day is None):
+            raise WireError(fields.path("outside_approvals"), 'needs action = "auto" and `per_day`')
         if self.refreshes_per_day and (self.action != AUTO or REFRESH not in self.types):
             raise WireError(fields.path("refreshes_per_day"), 'is allowed only in an "auto" rule for Refresh')
 
@@ -249,6 +255,11 @@ class LocalRule(SigningConditions, SpendingLimits):
                 fields.path("collect_to"),
                 "cannot be combined with `to`, `calls`, `logins`, `texts_only` or `fill_gaps`: write two"
                 " separate rules",
+            )
+        if self.outside_approvals and (self.collect_to or self.fill_gaps or self.bare_digests):
+            raise WireError(
+                fields.path("outside_approvals"),
+                "cannot be combined with `collect_to`, `fill_gaps` or `bare_digests`: write two rules",
             )
         if self.texts_only and self.for_payments:
             raise WireError(
@@ -400,6 +411,10 @@ class LocalPolicy(TomlTable):
         intent = request.intent
         request = request.with_complete_requester()
         applicable = [rule for rule in self.rules if rule.applies_to(intent)]
+        if applicable and not request.needs_outside_approvals:
+            applicable = [rule for rule in applicable if not rule.outside_approvals]
+            if not applicable:
+                raise RefusalError("no_rule", _NO_TIER)
         candidates = self._list_candidates(applicable, request)
         rule = next((rule for rule in candidates if intent.sign is None or rule.limits_allow(request)), None)
         if rule is None and candidates:

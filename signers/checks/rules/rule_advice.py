@@ -14,7 +14,7 @@ from signers.checks.rules.local_policy import (
     LocalPolicy,
     LocalRule,
 )
-from signers.checks.rules.rule_input import add_up
+from signers.checks.rules.rule_input import add_up, keep_approved
 from signers.checks.rules.rule_refusals import RuleRefusalError
 from signers.errors import RefusalError
 from signers.store.store import NodeStore, clock
@@ -84,6 +84,7 @@ def describe_daily_use(store: NodeStore, rule: LocalRule) -> Iterator[str]:
     for anchor in (each.anchor for each in store.anchors.all()) if rule.per_day else ():
         if {"*", anchor.vault_id} & {*rule.vaults}:
             payments = store.payments.sum_last_24_hours(anchor.vault_id, clock(), "", ())
+            payments = keep_approved(payments) if rule.outside_approvals else payments
             used = rule.describe_use(add_up(payments, find_address_book(store, anchor) or AddressBook()))
             yield f"In vault {store.vault_names.label(anchor.vault_id)}, {used}."
 

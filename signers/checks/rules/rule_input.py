@@ -1,7 +1,8 @@
 """The facts about a request that a node's local rules are matched against (R34, R35)."""
 
+import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import astuple, dataclass, field, replace
 from functools import cached_property
 
 from chains.amounts import Amounts
@@ -37,6 +38,9 @@ from wire.summaries.effects import is_fee, is_fully_decoded
 # The fees of sweeps and gap fillers are their overhead. The spending log has these a second time, as an asset
 # with this chain, whose contract is the real chain. No address book names it, so `per_day` does not count it.
 _OVERHEAD = "overhead"
+# What a rule with `outside_approvals` has signed is logged only with this chain, for the same reason (R42).
+# The asset's contract is the real asset as JSON.
+_APPROVED = "approved"
 _INCOMPLETE_REQUESTER = VerifiedRequester(
     problem="the API client must sign `target_group_id`, and `replaces_hash` in a fee bump;"
     " add these fields, or upgrade the Python client"
@@ -55,7 +59,7 @@ class RuleInput:
     signed for the request's nonces. `is_service_signer` means that the coordinator's operator runs this node.
     `calls` is the allowlist of the rule that is being matched, by which contract calls count as operations.
     `daily_gas` is the result of `sweeps.load_daily_gas`. With `fees_only`,
-    nothing but the fees counts.
+    nothing but the fees counts. `needs_outside_approvals` means that a tier of the vault requires them.
     """
 
     intent: Intent
@@ -70,6 +74,7 @@ class RuleInput:
     spent: Sequence[SignedPayment] | None = None
     daily_gas: Sequence[Sequence[SignedPayment]] = ()
     fees_only: bool = False
+    needs_outside_approvals: bool = False
 
     def with_complete_requester(self) -> RuleInput:
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""
@@ -83,6 +88,14 @@ class RuleInput:
             fees_only=True,
             spent=self.spent and _keep_overhead(self.spent),
             load_recent_payments=lambda: _keep_overhead(self.load_recent_payments()),
+        )
+
+    def as_approved(self) -> RuleInput:
+        """Return the facts with only the earlier payments of rules that have `outside_approvals`."""
+        return replace(
+            self,
+            spent=self.spent and keep_approved(self.spent),
+            load_recent_payments=lambda: keep_approved(self.load_recent_payments()),
         )
 
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> RuleInput:
@@ -244,6 +257,14 @@ class RuleInput:
             entries.append(replace(payment, paid=(*payment.paid, *overhead)))
         return entries
 
+    def list_approved_entries(self) -> Sequence[SignedPayment]:
+        """Return `payments` for the spending log, if a rule with `outside_approvals` has matched."""
+        entries = []
+        for payment in self.payments:
+            paid = ((Asset(_APPROVED, json.dumps(astuple(x))), amount) for x, amount in payment.paid)
+            entries.append(replace(payment, paid=tuple(paid)))
+        return entries
+
     def _list_spending(self, effects: Iterable[Effect]) -> Iterator[tuple[Asset, int]]:
         for effect in effects:
             if isinstance(effect, PaymentEffect | AllowanceEffect):
@@ -261,6 +282,17 @@ def _keep_overhead(payments: Iterable[SignedPayment]) -> list[SignedPayment]:
     for payment in payments:
         fees = ((native_coin(asset.contract), fee) for asset, fee in payment.paid if asset.chain == _OVERHEAD)
         entries.append(replace(payment, paid=tuple(fees)))
+    return entries
+
+
+def keep_approved(payments: Iterable[SignedPayment]) -> list[SignedPayment]:
+    """Return entries of the spending log with only what `list_approved_entries` has written."""
+    entries = []
+    for payment in payments:
+        paid = (
+            (Asset(*json.loads(x.contract)), amount) for x, amount in payment.paid if x.chain == _APPROVED
+        )
+        entries.append(replace(payment, paid=tuple(paid)))
     return entries
 
 

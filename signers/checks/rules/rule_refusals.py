@@ -138,7 +138,7 @@ def _explain_wait(rule: SpendingLimits, request: RuleInput) -> RefusalError:
     until = format_utc(rule.earliest_time(request))
     is_closed = rule.hours is not None and rule.hours.opens_at(request.now) != request.now
     problem = "is not in force at this hour" if is_closed else "has too little of its daily limit left"
-    used = rule.describe_use(add_up(request.load_recent_payments(), request.book))
+    used = rule.describe_use(add_up(rule.view(request).load_recent_payments(), request.book))
     return RuleRefusalError(
         NOT_NOW,
         f"the rule in policy.toml allows this request only{conditions}: this node will check it again"

@@ -25,7 +25,8 @@ from signers.checks.rules.rule_input import RuleInput, add_up
 from signers.checks.rules.toml_file import TomlTable, table_list, text_list
 from signers.store.tables.spending import DAY_MS, SignedPayment
 from wire.codec.fields import FieldReader, WireError
-from wire.codec.record import Codec, integers
+from wire.codec.record import Codec, integer, integers
+from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
 from wire.policy.spending import amounts_codec
@@ -101,6 +102,9 @@ class SpendingLimits(TomlTable):
     domains. `collect_to` allows only moves to the vault's EVM addresses with these indexes, which count with
     their fees alone, and gas top-ups of at most `gas_per_address` in 24 hours, which count in full.
     `fees_per_day` is the maximum of a vault's fees for sweeps and gap fillers in 24 hours.
+
+    `outside_approvals` is the number of people outside the group who must approve first (R42). `per_day` then
+    counts only what rules with that entry have signed, and no other rule counts those payments.
     """
 
     to: Annotated[tuple[str, ...] | None, Codec(_parse_names, list)] = None
@@ -117,6 +121,7 @@ class SpendingLimits(TomlTable):
     collect_to: Annotated[tuple[int, ...] | None, _INDEXES] = None
     gas_per_address: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
     fees_per_day: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
+    outside_approvals: Annotated[int | None, integer(low=1, high=MAX_PARTICIPANTS)] = None
 
     def collects(self, request: RuleInput) -> bool:
         """Return whether the request only moves funds from other addresses to those in `collect_to`."""
@@ -134,7 +139,13 @@ class SpendingLimits(TomlTable):
 
     def view(self, request: RuleInput) -> RuleInput:
         """Return the facts about the request as this rule counts its amounts."""
+        request = request.as_approved() if self.outside_approvals else request
         return replace(request, fees_only=True) if self.collects(request) else request.with_calls(self.calls)
+
+    @property
+    def counts_passkeys(self) -> bool:
+        """Return whether the rule bounds what the coordinator could get with planted passkeys (R42)."""
+        return None not in (self.to, self.most, self.per_day) and ANYBODY not in (self.to or ())
 
     @property
     def pays_nothing(self) -> bool:
@@ -197,6 +208,12 @@ class SpendingLimits(TomlTable):
     def description(self) -> str:
         """Return a description of the limits for the holder."""
         parts = ["plain text messages only"] if self.texts_only else []
+        if self.outside_approvals:
+            people = "Main holders or listed approvers" if self.counts_passkeys else "Main holders"
+            parts.append(
+                f"only payments for which the vault requires outside approvals, after"
+                f" {self.outside_approvals} of the {people} have approved, with their own daily total"
+            )
         if self.logins is not None:
             parts.append(f"logins to {', '.join(self.logins)} only")
         parts += [f"calls of {entry.description}" for entry in self.calls or ()]

@@ -11,7 +11,7 @@ from signers.store.store import NodeStore
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
 from wire.policy.vault_policy import VaultPolicy
 from wire.summaries.descriptor_previews import add_previews, preview_lines
-from wire.summaries.policy_changes import address_book_changes, describe_settings
+from wire.summaries.policy_changes import address_book_changes, describe_approver, describe_settings
 from wire.trust_anchor import TrustAnchor
 
 Rows = list[tuple[str, str]]
@@ -50,7 +50,12 @@ def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
         book.payees, book.tokens, tuple(each for each in book.contracts if each not in absent)
     )
     unread = seen_policies.find_unread(store, anchor.vault_id, shown)
+    strangers = seen_policies.list_unread_approvers(store, policy)
     sections = {
+        "Approvers that you have not read (compare each fingerprint with its owner)": [
+            describe_approver(each) for each in strangers
+        ],
+        "Approvers": [describe_approver(each) for each in policy.approvers if each not in strangers],
         "Address book entries that you have not read": _list_with_previews(store, unread),
         "Address book": _list_with_previews(store, shown, unread),
         "Contracts whose descriptors your node has not received, and which you cannot confirm yet": (
@@ -58,7 +63,7 @@ def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
         ),
         "Settings": describe_settings(policy),
     }
-    is_read = not unread and not seen_policies.list_unread_vaults(store, policy.vault_id)
+    is_read = not (unread or strangers or seen_policies.list_unread_vaults(store, policy.vault_id))
     return PolicyDescription(
         policy, shown, {title: rows for title, rows in sections.items() if rows}, is_read
     )

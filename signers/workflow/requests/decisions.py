@@ -1,7 +1,9 @@
 """The node's verdict on each request, and the decisions of its rules or its holder (R11, R13)."""
 
 import logging
+from collections import defaultdict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from signers.checks import decision_facts
@@ -38,9 +40,11 @@ from signers.workflow.notifications import event_notices
 from signers.workflow.requests import request_status
 from signers.workflow.requests.request_capacity import RequestCapacity
 from signers.workflow.requests.request_description import describe_request
+from wire.codec.canonical_json import Json
 from wire.history.proofs import needs_target_proof, needs_vote_proof, prove_vote
 from wire.holders.manifest import Manifest
 from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
+from wire.policy.required_approvals import outside_approvals_needed
 from wire.policy.vault_policy import list_attachment_hashes
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 
@@ -112,7 +116,7 @@ class RequestDecisions(NodePart):
         (R33).
         """
         # An address book may not have fitted into the notification.
-        if checked.intent.source is None and not checked.policy.book:
+        if checked.intent.source is None and not (checked.policy.book or checked.policy.approvers):
             seen_policies.record_approved(self._store, checked)
         self._approve(checked, CODE)
 
@@ -182,9 +186,33 @@ class RequestDecisions(NodePart):
         if stored is None and not self.capacity.admit(documents, from_sync=from_sync):
             return False
         checked = self._check_and_record(documents, policy)
-        if checked is not None and on_approved is not None:
+        # R42: not even an early message leaves before the outside approvals.
+        if checked and on_approved and not outside_approvals_needed(checked.intent, checked.policy):
             on_approved(checked)
         return True
+
+    def receive_outside_votes(self, shown: Sequence[Json], policy: LocalPolicy) -> bool:
+        """Store the valid outside votes on known payments, and let the rules decide again (R42).
+
+        Return whether anything changed. The coordinator repeats the votes until a payment has ended.
+        """
+        store, has_changed = self._store, False
+        by_digest = defaultdict[str, list[Json]](list)
+        for vote in shown:
+            by_digest[str(vote.get("digest")) if isinstance(vote, dict) else ""].append(vote)
+        for digest, votes in by_digest.items():
+            record = store.requests.get(digest)
+            # Only a request that has passed its checks is known to have the vault's own policy.
+            if record is None or record.verdict not in (ASK, AUTO) or record.state != OPEN:
+                continue
+            with store.database.transaction(), suppress(RefusalError):
+                is_new = self._checks.store_outside_votes(record, parse_decisions_leniently(votes))
+                is_open = store.requests.own_decision(digest, self._identity.node_id) is None
+                # Without a new vote, the holder may have read an approver's entry or changed a rule.
+                if is_open and (is_new or self.check(record, policy).automatic):
+                    self._check_and_record(record.documents(), policy)
+                    has_changed = True
+        return has_changed
 
     def receive_objections(self, shown: Sequence[NodeApproval]) -> None:
         """Store the valid objections to known requests, and notify the holder of each new one (R17)."""
@@ -302,8 +330,9 @@ class RequestDecisions(NodePart):
                 # Other nodes may still need this node's introductions of the new members that it has pinned.
                 self._introductions.sign_introductions(documents)
             return None
-        verdict = NOTICE if not checked.voter else AUTO if checked.automatic else ASK
-        approves = verdict == AUTO and own_decision is None
+        is_for_rule = checked.automatic or checked.verdict.awaits_people
+        verdict = NOTICE if not checked.voter else AUTO if is_for_rule else ASK
+        approves = checked.automatic and own_decision is None
         with self._store.database.transaction():
             self._save(digest, documents, verdict, note=warn_of_silent_nodes(self._store, checked.verdict))
             decision_facts.record_veto(self._store, digest)

@@ -21,7 +21,7 @@ from wire.holders.introduction import SignedIntroduction
 from wire.intents.intent import Intent
 from wire.intents.payloads import DecodedPayload
 from wire.policy.attachments import NO_ATTACHMENTS, AttachmentLoader
-from wire.policy.required_approvals import SOURCE, required_votes
+from wire.policy.required_approvals import SOURCE, outside_approvals_needed, required_votes
 from wire.summaries import intent_summary
 from wire.summaries.approval_summary import summarize_for_approval
 from wire.summaries.changes import JOINS, LEAVES
@@ -270,6 +270,8 @@ def _approver_lines(request: ShownRequest) -> list[str]:
         who = "all" if vote.unanimous else f"{vote.needed}"
         lines += [f"Must approve: {who} of these {len(vote.node_ids)} holders of {side}:"]
         lines += [f"  - {request.node_label(node_id)}" for node_id in vote.node_ids]
+    if people := outside_approvals_needed(request.intent, request.documents.policy):
+        lines += [f"Must also approve: {people} of the Main holders and listed approvers outside that group."]
     source = request.intent.source
     if request.intent.makes_shares and source is not None:
         group = f"{source.role}, {source.threshold} of {source.participants}"

@@ -9,7 +9,7 @@ from signers.checks.payments import payment_memory
 from signers.checks.request_warnings import list_warnings
 from signers.errors import RefusalError, format_utc, name_state, refuse_on_error, sanitize
 from signers.store.store import NodeStore
-from signers.store.tables.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
+from signers.store.tables.requests import ASK, AUTO, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.workflow.history import governance_status
 from signers.workflow.notifications.approval_notification import build_notification
 from signers.workflow.requests.request_description import ShownRequest, describe_request
@@ -144,7 +144,7 @@ def has_vote(store: NodeStore, record: RequestRecord) -> bool:
     """Return whether the request names this node as a voter, whatever the node's verdict is."""
     with suppress(RefusalError), refuse_on_error():
         parsed = parse_documents(record, VaultContext(), store.attachments.loader)
-        return store.card().node_id in all_voters(
+        return parsed.intent.sign is not None or store.card().node_id in all_voters(
             required_votes(parsed.intent, parsed.manifest, parsed.policy)
         )
     return True
@@ -167,6 +167,8 @@ def status_text(store: NodeStore, record: RequestRecord) -> str:
         return "for your information: you have no vote on this request"
     if waits_for_holder(store, record):
         return "awaiting your approval"
+    if record.verdict == AUTO and record.state == OPEN and not decision:
+        return "your rule waits for the approvals of people outside the group"
     if decision and is_uncounted(store, record):
         return UNCOUNTED
     return f"your decision: {decision.decision}; {record.state}" if decision else record.state

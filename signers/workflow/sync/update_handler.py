@@ -91,6 +91,7 @@ class UpdateHandler(NodePart):
         # (R13).
         progressed = self._passkey_handler.receive(response.passkeys) or progressed
         progressed = self._passkey_handler.apply_votes(policy) or progressed
+        progressed = self._decisions.receive_outside_votes(response.outside_votes, policy) or progressed
         progressed = self._notifier.verify_codes(response.codes, policy) or progressed
         for shown in response.freezes:
             try:
@@ -281,6 +282,8 @@ def _needs_another_sync(response: NodeSyncResponse) -> bool:
         # A response holds only a few Erase requests, and the next ones must come before later changes.
         or bool(response.erasures)
         or any(each.documents.certificates or each.documents.decrees for each in response.requests)
+        # Outside votes that came before a request are sent once the node lists it as known (R42).
+        or any(each.documents.decisions for each in response.requests)
         or any(closed.state == _AWAITING_APPROVAL for closed in response.closed)
         or (response.audit is not None and len(response.audit.digests) > MAX_LINKS // 2)
     )

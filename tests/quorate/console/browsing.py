@@ -32,7 +32,7 @@ OF_A_REQUEST = (
 TABS = ("vault", "transfers", "vault_receive", "vault_holders", "vault_policy", "vault_recovery")
 OF_A_VAULT = (*TABS, "vault_addresses", "balances", "vault_statement", "vault_statement_csv")
 _SHOWING_FORMS = {"person", "rename", "time_zone", "owner", "rules", "schedule", "reshare", "edit_webhook"}
-_SHOWING_FORMS |= {"reminders"}
+_SHOWING_FORMS |= {"reminders", "approvers"}
 _SHOWING_FORMS |= {"invited_holders", "delete_group", "replace"}
 
 

@@ -276,6 +276,8 @@ def test_r35_a_signature_records_its_amounts_by_the_matching_rule_its_id_and_its
     pin_anchor(lone, anchor())
     batch, now = batch_of(supply(5)), now_ms()
     asked = request(policy=replace(POLICY, book=BOOK), sign=batch, not_before=now, expires=now + DAY)
+    holders = (store.card(), *asked.manifest.holders[1:])
+    asked = replace(asked, manifest=replace(asked.manifest, holders=holders))
     uncounted = SUPPLY_ENTRY | {"arguments": SUPPLY_ENTRY["arguments"] | {"amount": "any"}}
     local = local_rules.rules({"vaults": ["0" * 32], "calls": [uncounted]}, {"calls": [SUPPLY_ENTRY]})
     digest, record = save(store, asked.intent), identify(store, asked.intent)

@@ -351,3 +351,13 @@ def test_a_fee_limit_in_an_unknown_coin_gets_a_warning():
     (rule,) = rules({"action": "ask", "fee": {"ETH": "1", "EHT": "1"}}).rules
     (warning,) = list_rule_warnings(rule, [AddressBook()])
     assert warning.startswith("`fee` names EHT")
+
+
+def test_r42_the_form_sets_a_rule_for_payments_that_people_approve(holder, keyed):
+    assert "must be a whole number" in review(holder, outside_approvals="two")
+    assert "needs action" in unescape(review(holder, outside_approvals="2", action="passkey"))
+    page = review(holder, outside_approvals=" 2 ")
+    assert "after 2 of the Main holders have approved, with their own daily total" in page
+    assert save(holder, page) == 303
+    assert [rule.outside_approvals for rule in keyed.nodes["a"].policy().rules if rule.per_day] == [2]
+    assert open_change(holder)["outside_approvals"] == "2"

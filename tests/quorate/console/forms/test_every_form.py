@@ -37,6 +37,7 @@ from tests.quorate.restore.conftest import site
 from tests.signers.world import now_ms
 from tests.tss import key_transfers, sign_requests
 from tests.tss.history.sides import fork_policy
+from tests.tss.paying_servers import OFFICERS, add_person
 from tests.tss.request_helpers import (
     create_member,
     group_with_shares,
@@ -129,6 +130,14 @@ HOOK = {"url": "https://hooks.example/hook", "subscribed_events": ["mpc_vaults.c
 of_organisation("set_up_vault", {"name": "New", "holders": "a@example.com\nb@example.com"})
 of_organisation("time_zone", {"time_zone": "Europe/Berlin"}, bobs={"time_zone": "Asia/Tokyo"})
 of_organisation("reminders", {"remind_after_hours": 2}, bobs={"remind_after_hours": 3})
+
+
+@case("approvers")
+def approvers(world, ada):
+    olga, omar = (add_person(world.coordinator, name) for name in OFFICERS)
+    return Case([world.coordinator.vault.pk], {"approvers": [olga.pk]}, {"approvers": [omar.pk]})
+
+
 of_organisation("invite", {"name": "Cy", "username": "cy"})
 of_organisation("new_node", {"name": "Cy"}, outcome=ADDED)
 of_organisation("new_key", {"name": "payouts"}, outcome=ADDED)
