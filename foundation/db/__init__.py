@@ -2,8 +2,8 @@
 
 All other code uses the plain ORM. Only the code that runs for every signature or every sync of a node may use
 this package, because there a round trip and the compilation of a queryset cost more than the query itself.
-That includes the API's authentication, the outbox and the audit log. `pyproject.toml` lists the permitted
-modules.
+That includes the API's authentication, the outbox, the audit log and the results of webhooks. A change of
+hundreds of groups at once also batches its writes. `pyproject.toml` lists the permitted modules.
 
 Each step loads one object and passes it on: `CreationContext` to create a request, `StartContext` to start
 it, and `SyncRows` to answer a node. If a check needs another fact, add it to that object. The objects do not
