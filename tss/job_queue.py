@@ -33,16 +33,17 @@ def enqueue_on_commit(kind: JobKind, reference: str) -> None:
     task_queue.enqueue_on_commit(DO_JOB, kind.value, reference)
 
 
-def enqueue_waiting_on_commit(which: Q, limit: int | None = None) -> None:
+def enqueue_waiting_on_commit(which: Q, limit: int | None = None, *, newest_first: bool = False) -> None:
     """Make the approved requests that match `which` due and enqueue them, after the transaction commits."""
     # The rows are updated after the commit and one at a time, because vote counting locks several requests in
     # a different order.
-    transaction.on_commit(lambda: _enqueue_waiting(which, limit), robust=True)
+    transaction.on_commit(lambda: _enqueue_waiting(which, limit, newest_first), robust=True)
 
 
-def _enqueue_waiting(which: Q, limit: int | None) -> None:
+def _enqueue_waiting(which: Q, limit: int | None, newest_first: bool) -> None:
     waiting = select_open(JobKind.START_CEREMONY)
-    for request_id in waiting.filter(which).values_list("pk", flat=True)[:limit]:
+    ordered = waiting.order_by("-updated_at") if newest_first else waiting
+    for request_id in ordered.filter(which).values_list("pk", flat=True)[:limit]:
         waiting.filter(pk=request_id).update(look_at=db_clock.now_for_write())
         enqueue_job(JobKind.START_CEREMONY, request_id)
 

@@ -1,7 +1,5 @@
 """Django signals through which the apps above `tss` learn about requests."""
 
-from typing import Any
-
 from django.db import transaction
 from django.dispatch import Signal
 
@@ -21,8 +19,6 @@ sign_request_starting = Signal()
 # This is sent with the argument `vault_ids`. A receiver returns a `Batched` set of the vaults that must wait,
 # so that its query shares the round trip in which the start of requests is read.
 starts_read = Signal()
-# This is sent with the argument `request` before a ceremony opens. A receiver returns the seconds to wait.
-start_pause_read = Signal()
 # This is sent with the argument `request` before a PSBT of no transfer is stored. Receivers may refuse it.
 psbt_uploaded = Signal()
 # This is sent with the argument `time` if a node proves that the database lacks a commit of that time.
@@ -40,8 +36,3 @@ def waits_for_restore(request: TssRequest, *, is_waiting: bool | None = None) ->
         return False
     answers = sign_request_starting.send(TssRequest, request=request, is_waiting=is_waiting)
     return any(waits for _, waits in answers)
-
-
-def read_start_pause(request: TssRequest) -> int:
-    answers: list[Any] = start_pause_read.send(TssRequest, request=request)
-    return max((int(seconds) for _, seconds in answers), default=0)

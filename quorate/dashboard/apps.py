@@ -8,15 +8,13 @@ class DashboardConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        from quorate.bulk import changes, pacing
+        from quorate.bulk import changes
         from quorate.vault_setup import key_plans
-        from tss.signals import start_pause_read
         from vaults.revocations import kinds
 
         kinds.APPLY["key_plan"] = key_plans.cancel_again
         kinds.APPLY["bulk_change"] = changes.cancel_again
         kinds.END.append(changes.drop_all_planned)
-        start_pause_read.connect(pacing.find_pause)
 
 
 class QuorateAdminConfig(AdminConfig):

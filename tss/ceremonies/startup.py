@@ -12,14 +12,14 @@ from itertools import starmap
 from typing import Any
 
 from django.db import IntegrityError, transaction
-from django.db.models import Count, Q
+from django.db.models import Q
 
 from foundation.app_settings import app_settings
 from foundation.db import Batched, CompiledQuery, gather, run_batched
 from mpc.signing import EARLY
 from tss import job_queue, proofs
 from tss.approval_cache import get_approvals, get_voters
-from tss.ceremonies import presence, rounds
+from tss.ceremonies import node_room, presence, rounds
 from tss.ceremonies.early_round import FirstRound, find_early_round
 from tss.documents import build_dealing_context, build_signing_context, parse_intent
 from tss.errors import StaleRowError
@@ -38,7 +38,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import recount_votes
 from tss.requests.stalled import Stall, list_contradicting
 from tss.requests.writes import defer_insert
-from tss.signals import read_start_pause, starts_read, waits_for_restore
+from tss.signals import starts_read, waits_for_restore
 from tss.sync import notify_nodes, push_events
 from tss.vault_snapshot import VaultSnapshot, read_vault_snapshot
 from vaults import services as vaults
@@ -53,10 +53,8 @@ _DRIVER = Actor.system("driver")
 _WAIT_S = 5
 # A request may wait for an offline node for days. That node's return triggers an earlier check.
 _OFFLINE_WAIT_S = 30
-# A node ignores a start beyond its 48 ceremonies that create shares, which would then time out. Half of
-# that leaves room for workers that start requests at the same time, and for sessions that are not closed yet.
-MAX_SHARE_CEREMONIES = 24
-_FULL_NODE_WAIT_S = 15
+# The end of a ceremony triggers an earlier check (`node_room`).
+_FULL_NODE_WAIT_S = 60
 _RELATED_CEREMONIES = CompiledQuery(
     lambda request, vault: Ceremony.objects.filter(
         Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
@@ -141,8 +139,6 @@ def start_approved(start: StartContext) -> datetime | None:
     if stalled is not None:
         _reopen_ceremony(request, stalled, vault.now)
     elif intent.runs_ceremony:
-        if pause := read_start_pause(request):
-            return vault.now + timedelta(seconds=pause)
         return _start_attempt(start, rivals)
     else:
         _apply_governance_change(request, rivals)
@@ -193,7 +189,7 @@ def _start_attempt(start: StartContext, rivals: Sequence[Stall]) -> datetime | N
         _mark_unsatisfiable(request, f"the request has used all of its {MAX_ATTEMPTS} attempts")
     elif lineup.awaited:
         return now + timedelta(seconds=_OFFLINE_WAIT_S)
-    elif parse_intent(request.intent).makes_shares and _needs_full_node(request, lineup.dealers):
+    elif parse_intent(request.intent).makes_shares and node_room.needs_full_node(request, lineup.dealers):
         return now + timedelta(seconds=_FULL_NODE_WAIT_S)
     else:
         if last >= request.attempt:
@@ -202,14 +198,6 @@ def _start_attempt(start: StartContext, rivals: Sequence[Stall]) -> datetime | N
         _close_stalled(rivals, request)
         _open_ceremony(start, lineup.dealers, early)
     return None
-
-
-def _needs_full_node(request: TssRequest, dealers: Sequence[str]) -> bool:
-    """Return whether a dealer or a receiver has no room for another ceremony that creates shares."""
-    receivers = (node_id for node_id, voter in get_voters(request).items() if voter.target)
-    running = Ceremony.objects.filter(state=CeremonyState.OPEN, changes_shares=True)
-    places = Participant.objects.filter(ceremony__in=running, node__in=[*dealers, *receivers])
-    return places.values("node").annotate(count=Count("pk")).filter(count__gte=MAX_SHARE_CEREMONIES).exists()
 
 
 def _open_ceremony(start: StartContext, dealers: tuple[str, ...], early: FirstRound | None) -> None:

@@ -20,7 +20,7 @@ from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import EXPORT, KEY_PROOF, RoundDelivery, Signature
 from tss import job_queue
 from tss.approval_cache import get_voters
-from tss.ceremonies import attempts, blame, certificates, outages, presence, publish, rounds, signatures
+from tss.ceremonies import attempts, blame, certificates, node_room, outages, presence, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.failure_reasons import STALLED_PREFIX
 from tss.ceremonies.startup import get_next_check_time, restart_timeouts
@@ -409,6 +409,7 @@ def _end_ceremony(ceremony: Ceremony, **changes: object) -> None:
         raise StaleRowError
     if ceremony.changes_shares:  # R24: other requests of the vault may be waiting for this ceremony.
         job_queue.enqueue_waiting_on_commit(Q(vault=ceremony.vault_id))
+        node_room.offer_room_on_commit(ceremony)
 
 
 def _plan_retry(

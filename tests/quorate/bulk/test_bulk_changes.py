@@ -9,7 +9,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from quorate.bulk import new_vaults, pacing, progress, worker
+from quorate.bulk import new_vaults, progress, worker
 from quorate.bulk.api import representation
 from quorate.bulk.planning import start_change
 from quorate.dashboard.models import BulkChange, BulkItem, Letter
@@ -18,6 +18,11 @@ from tests.due_jobs import list_due
 from tests.quorate.console.browsing import words
 from tests.tss.request_helpers import create_member, intent
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
+from tss.models import TssRequest
+from tests.due_jobs import run_due
+from tss.ceremonies import node_room
+from tss.ceremonies.driver import JOBS
+from tss.job_queue import JobKind
 from tss.models import TssRequest
 from vaults import services
 from vaults.actors import Actor
@@ -265,17 +270,19 @@ def test_cancelling_ends_the_waiting_and_the_planned_requests_also_after_a_resto
     assert list_due(worker.JOB) == []
 
 
-def test_only_a_few_ceremonies_of_a_bulk_change_run_at_once_and_other_requests_pass(company, monkeypatch):
-    monkeypatch.setattr(pacing, "MAX_RUNNING", 2)
-    company.start("CreateVaults", names=["A", "B", "C"], main=company.main)
+def test_a_later_request_gets_the_next_place_on_nodes_that_a_bulk_change_has_filled(company, monkeypatch):
+    monkeypatch.setattr(node_room, "MAX_SHARE_CEREMONIES", 2)
+    company.start("CreateVaults", names=["A", "B", "C", "D"], main=company.main)
     company.work()
     requests = [*company.open_requests(), company.site.request()]
     for request in requests:
         company.site.start_job(company.site.approve(request))
-    assert [reload_request(each).state for each in requests] == ["Running", "Running", "Approved", "Running"]
-    company.site.finish(requests[0].ceremonies.get())
-    company.site.start_job(requests[2])
-    assert reload_request(requests[2]).state == "Running"
+    assert [reload_request(each).state for each in requests] == ["Running"] * 2 + ["Approved"] * 3
+    for ended, following in ((0, 4), (1, 3), (4, 2)):
+        company.site.finish(requests[ended].ceremonies.get())
+        run_due(JOBS[JobKind.START_CEREMONY])
+        assert reload_request(requests[following]).state == "Running"
+        assert TssRequest.objects.filter(state="Running").count() == 2
 
 
 def test_a_holder_gets_one_email_for_each_stage_when_all_its_requests_exist(company, sweep, monkeypatch):

@@ -15,7 +15,7 @@ from signers.workflow.requests.bulk_decisions import approve_listed, list_bulks
 from tests.signers.world import ASK_POLICY
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
-from tss.ceremonies import startup
+from tss.ceremonies import node_room
 from tss.models import NodeSetup, PairingSlot, TssRequest
 from tss.nodes import handlers, pairing
 from vaults import services
@@ -242,8 +242,8 @@ def test_r37_r41_one_call_and_one_decision_cover_each_change_of_all_vaults(new):
 
 
 def test_approved_requests_wait_until_their_nodes_have_room_for_another_ceremony(new, monkeypatch):
-    assert 2 * startup.MAX_SHARE_CEREMONIES <= MAX_SESSIONS
-    monkeypatch.setattr(startup, "MAX_SHARE_CEREMONIES", 2)
+    assert 2 * node_room.MAX_SHARE_CEREMONIES <= MAX_SESSIONS
+    monkeypatch.setattr(node_room, "MAX_SHARE_CEREMONIES", 2)
     add_vaults(new, 2)
     pair(new, *NAMES)
     requests = ask_in_each_vault(new, lambda main: new.ask("KeyGen", main))
