@@ -72,9 +72,12 @@ def find_active_freeze(vault_id: uuid.UUID) -> Freeze | None:
     return select_active_freezes(vault_id).select_related("node").first()
 
 
-def serialize_freezes(freeze_ids: Collection[int]) -> list[dict[str, Any]]:
-    """Return these freezes for a node, each with proof that its signer is a holder."""
-    rows = Freeze.objects.filter(pk__in=freeze_ids).select_related("vault").order_by("pk")
+def serialize_freezes(freeze_ids: Collection[int], *, with_proofs: bool) -> list[dict[str, Any]]:
+    """Return these freezes for a node. A proof shows that the signer of a freeze is a holder."""
+    rows = Freeze.objects.filter(pk__in=freeze_ids).order_by("pk")
+    if not with_proofs:
+        return [{"freeze": word, "certificates": []} for word in rows.values_list("word", flat=True)]
+    rows = rows.select_related("vault")
     return [
         {"freeze": row.word, "certificates": list(map(to_base64, _load_holder_proof(row)))} for row in rows
     ]

@@ -7,7 +7,7 @@ import click
 
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
-from signers.workflow.holders.pairing import PairingRun, list_names, list_vaults
+from signers.workflow.holders.pairing import PairingRun, list_disputed, list_names, list_vaults
 from signers.workflow.node import SignerNode
 from wire.holders.pairing import PairingProposal
 
@@ -39,6 +39,8 @@ def pair(context: CliContext) -> None:
             vault_name = f"all {len(proposal.vaults)} listed vaults"
             if run.vouches:
                 click.echo(f'Also say: "My node vouches for {vault_name}."')
+            for line in list_disputed(node, proposal):
+                click.echo(f"Vault {line}")
         elif run.vouches:
             click.echo(f'Also say: "My node vouches for the vault {vault_name}."')
             if not node.store.vault_names.get(proposal.vault_id):

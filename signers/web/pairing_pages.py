@@ -7,7 +7,7 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.web.forms import stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow.holders.pairing import PairingRun, list_names, list_vaults
+from signers.workflow.holders.pairing import PairingRun, list_disputed, list_names, list_vaults
 from signers.workflow.node import SignerNode
 from wire.holders.pairing import PairingProposal
 
@@ -82,6 +82,7 @@ class PairingPages:
             code=run.code,
             own_number=run.own_number,
             vouches=run.vouches,
+            disputed=list_disputed(self._node, run.proposal),
             needs_voucher=bool(run.new_anchors),
             run_id=run.commitment.hex(),
             problem=problem,

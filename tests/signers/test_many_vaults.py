@@ -13,9 +13,12 @@ from signers.errors import NodeError
 from signers.store.engine.sqlite import SqliteDatabase
 from signers.workflow.holders.pairing import PairingRun, list_vaults
 from signers.workflow.node import SignerNode
+from signers.workflow.shares import share_lifecycle
+from tests.quorate.accounts.authenticator import Authenticator
 from tests.refusals import refusal_code
 from tests.signers.desktop.pages import LinkedPage, Visitor
 from tests.signers.many_vaults import create_vaults, list_approved, open_key_gen, vault_id
+from tests.signers.notifications import NotificationInbox
 from tests.signers.pairing_relay import entry_of, stranger
 from tests.signers.web.page_client import Browser, hidden_fields, words
 from wire.codec.fields import WireError
@@ -198,7 +201,15 @@ def test_r6_one_file_pins_all_anchors_unless_one_contradicts_the_node(many, newc
     assert [*map(node.anchor, IDS)] == [*map(many.nodes["a"].anchor, IDS)]
 
 
-@pytest.mark.parametrize("command", [("freeze",), ("anchor", "export"), ("vault-policy", "confirm")])
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("freeze",),
+        ("anchor", "export"),
+        ("vault-policy", "confirm"),
+        *(("erasures", each) for each in ("pause", "resume", "release")),
+    ],
+)
 def test_a_command_needs_either_a_vault_or_all(world, command):
     for arguments in ((), (IDS[0], "--all")):
         assert "either a VAULT or --all" in world.command("a", *command, *arguments).output
@@ -287,3 +298,76 @@ def test_r41_the_page_approves_only_the_requests_that_it_listed(world):
     assert "You have approved 129 of 130 requests" in result
     assert f"/request/{equal[0].digest}" in result
     assert list_approved(world) == {each.digest for each in equal[1:]}
+
+
+def test_r37_swapped_names_are_shown_again_beside_the_code(many, monkeypatch):
+    for each, name in zip(IDS, ("Unit 1", "Unit 0", "Unit 2"), strict=False):
+        many.store("a").vault_names.set(each, name)
+    propose(many, listed(many))
+    with closing(Browser(many)) as browser:
+        browser.open()
+        browser.post("/pairing", **browser.hidden("/pairing", "/pairing"))
+        spoken = browser.get("/pairing")[1].partition("Read this out")[2].partition("Listen to the others")[0]
+    assert [each in spoken for each in IDS] == [True, True, False, False]
+    connect(many, monkeypatch)
+    propose(many, listed(many))
+    spoken = many.command("a", "pair", input="y\ny\n").output.partition("Read this out")[2]
+    assert [each in spoken for each in IDS] == [True, True, False, False]
+
+
+def test_a_freeze_of_all_vaults_takes_two_notices(many, monkeypatch):
+    phone = NotificationInbox(many, monkeypatch)
+    phone.news()
+    many.nodes["b"].freeze_all("theft")
+    shown = [{"freeze": x.to_json(), "certificates": []} for x in many.store("b").freezes.all_active()]
+    many.mailbox.tamper = lambda _, answer: answer.update(freezes=shown)
+    assert sorted("FROZEN ALL VAULTS" in each for each in phone.news()) == [False, True]
+    assert len(many.store("a").freezes.all_active()) == len(IDS)
+
+
+def test_r41_equal_requests_without_a_code_take_two_notifications_and_delay_no_other(world, monkeypatch):
+    phone = NotificationInbox(world, monkeypatch)
+    equal = [open_key_gen(world, number) for number in range(30)]
+    apart = open_key_gen(world, 99, threshold=3)
+    texts = phone.news()
+    assert sorted("SEVERAL REQUESTS" in each for each in texts) == [False, False, True]
+    assert any(apart.intent.request_id in each for each in texts)
+    for each in equal:
+        world.approve(each, "a")
+    open_key_gen(world, 30)
+    assert ["SEVERAL REQUESTS" in each for each in phone.news()] == [False]
+
+
+def test_r33_each_equal_request_with_a_code_gets_its_own_notification(world, monkeypatch):
+    world.nodes["a"].add_passkey(Authenticator().credential("blue key"))
+    phone = NotificationInbox(world, monkeypatch)
+    vaults = create_vaults(world, 4)
+    phone.news()
+    for each in vaults:
+        each.refresh(each.main)
+    assert ["enter this code" in each for each in phone.news()] == [True] * 4
+
+
+def test_one_command_pauses_and_resumes_the_erasures_of_all_vaults(many):
+    def list_paused():
+        return [retired_shares.is_paused(many.store("a"), each) for each in IDS]
+
+    assert many.command("a", "erasures", "pause", "--all").exit_code == 0
+    many.command("a", "erasures", "resume", IDS[0])
+    assert list_paused() == [False, True, True, True]
+    assert many.command("a", "erasures", "resume", "--all").exit_code == 0
+    assert not any(list_paused())
+
+
+def test_a_turn_examines_the_old_shares_of_a_few_vaults_and_the_next_turn_continues(many, monkeypatch):
+    def examine(store, shares, now):
+        turns.append(sorted(each.vault_id for each in shares))
+        return []
+
+    turns, shares = [], many.store("a").shares
+    monkeypatch.setattr(shares, "retired", lambda due_by: shares.active())
+    monkeypatch.setattr(retired_shares, "examine", examine)
+    monkeypatch.setattr(share_lifecycle, "_VAULTS_PER_TURN", 3)
+    for _ in range(2):
+        many.nodes["a"].runner.lifecycle.erase_due(lambda _: None)
+    assert turns == [IDS[:3], [*IDS[:2], IDS[3]]]

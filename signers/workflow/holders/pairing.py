@@ -42,6 +42,11 @@ def list_vaults(node: SignerNode, proposal: PairingProposal) -> list[str]:
     return sorted(lines, key=lambda line: _RENAMED not in line)
 
 
+def list_disputed(node: SignerNode, proposal: PairingProposal) -> list[str]:
+    """Return the lines to read out with the code, because a newcomer would accept swapped names unawares."""
+    return [line for line in list_vaults(node, proposal) if proposal.more_vaults and _RENAMED in line]
+
+
 def _suggest_vault_names(node: SignerNode, proposal: PairingProposal) -> dict[str, str]:
     return node.store.vault_names.suggest_many({each.vault_id: each.vault_name for each in proposal.vaults})
 

@@ -116,10 +116,14 @@ def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
 
 
 def notify_vault_frozen(store: NodeStore, freeze: SignedFreeze) -> None:
-    """Tell the holder that a holder has frozen a vault."""
+    """Tell the holder of a freeze. All further vaults of the same step share one notice."""
     description = freeze_checks.describe_freeze(freeze, store)
     text = f"{description} Your node will not sign for this vault until a policy change lifts the freeze."
-    store.notices.add(HolderNotice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.latest_time()))
+    key, now = f"{EVENT} freeze {freeze.card.node_id} {freeze.time}", store.latest_time()
+    # One notice for each vault would use up the budget of events for hours, and push older ones out.
+    if not store.notices.add(HolderNotice(key, text, now)):
+        more = f"{text} THAT HOLDER MAY HAVE FROZEN ALL VAULTS: see your node's page, or run `changes list`."
+        store.notices.add(HolderNotice(f"{key} more", more, now))
 
 
 def advise_on_late_promotion(change: PendingChange) -> str:

@@ -19,7 +19,7 @@ from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
 from signers.store.engine.encryption import AssociatedData
 from signers.store.tables.notice_queue import HolderNotice
 from signers.store.tables.notification_log import MAX_CODE_ATTEMPTS
-from signers.store.tables.requests import RequestRecord
+from signers.store.tables.requests import OPEN, RequestRecord
 from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.notifications import notification_transport
 from signers.workflow.notifications.approval_notification import (
@@ -30,6 +30,7 @@ from signers.workflow.notifications.approval_notification import (
 from signers.workflow.notifications.event_notices import CHANNEL_SETTING, current_text
 from signers.workflow.requests import request_status
 from signers.workflow.requests.decisions import RequestDecisions
+from signers.workflow.requests.request_effect import NEVER_GROUPED, hash_effect
 from wire.node_api.node_api_limits import NO_CODE
 from wire.votes.approval import APPROVE
 
@@ -41,6 +42,10 @@ _HOUR_MS = 3600 * 1000
 # A hostile coordinator can create requests, but it must not be able to notify the holder all night.
 _MAX_PER_HOUR = 20
 _FIRST_PAUSE_MS, _LONGEST_PAUSE_MS = 30 * 1000, _HOUR_MS
+_SEVERAL = (
+    "SEVERAL REQUESTS have this effect, possibly in many vaults. You get no message for the others: see them"
+    " on your node's page, or with `bulk list`."
+)
 
 
 class HolderNotifier(NodePart):
@@ -50,6 +55,8 @@ class HolderNotifier(NodePart):
         super().__init__(node)
         self._decisions = decisions
         self._sending: tuple[str, Future[None]] | None = None
+        # This has the digests of the latest notifications without a code, by their effect.
+        self._told: dict[str, list[str]] = {}
 
     # The channel
 
@@ -81,23 +88,23 @@ class HolderNotifier(NodePart):
         It is sent in a background thread, because e-mail can be slow.
         """
         self._record_result()
-        if self._sending is None:
-            self._start_sending(policy)
+        while self._sending is None and self._start_sending(policy):
+            pass
         return self.is_sending
 
-    def _start_sending(self, policy: LocalPolicy) -> None:
-        """Pick the next due notice or waiting request, and start the thread that sends its text."""
+    def _start_sending(self, policy: LocalPolicy) -> bool:
+        """Start sending the next due notice or request, or skip it. Return False if neither was done."""
         if not (address := self.address):
-            return
+            return False
         now = self._store.now()
         due = self._store.notices.next_due(now) or self._store.notifications.next_due(now)
         if (
             isinstance(due, RequestRecord)
             and self._store.notifications.sent_since(now - _HOUR_MS) >= _MAX_PER_HOUR
         ):
-            return
+            return False
         if due is None:
-            return
+            return False
         key = due.key if isinstance(due, HolderNotice) else due.digest
         try:
             with refuse_on_error():
@@ -109,8 +116,12 @@ class HolderNotifier(NodePart):
                 send = notification_transport.make_sender(address)
         except NodeError as error:
             self._schedule_retry(key, error)
-            return
-        self._sending = key, threads.start_thread(lambda: send(text))
+            return False
+        if text is None:
+            self._store.notifications.mark_sent(key, 1)  # With this time, it uses none of the hourly budget.
+        else:
+            self._sending = key, threads.start_thread(lambda: send(text))
+        return True
 
     def _record_result(self) -> None:
         """Record the success or failure of the last notification, if its thread has finished."""
@@ -141,10 +152,8 @@ class HolderNotifier(NodePart):
             sanitize(error.message),
         )
 
-    def _approval_text(self, record: RequestRecord, policy: LocalPolicy) -> str:
-        """Return the notification for a waiting request: its description, the code or other advice, and a
-        link.
-        """
+    def _approval_text(self, record: RequestRecord, policy: LocalPolicy) -> str | None:
+        """Return a request's description, its code or other advice, and a link, or None to send nothing."""
         checked, description = self._check_and_describe(record, policy)
         coordinator_url, request_id = self._store.setting("coordinator"), checked.intent.request_id
         if request_status.is_own_request(self._store, record):
@@ -156,6 +165,10 @@ class HolderNotifier(NodePart):
                 f"You must decide on your node, because {node_only_reason}. Press Approve or Reject on its"
                 f" page, or run `approve {request_id}` there."
             )
+            # The first message names one vault, so a second must say that there are more.
+            if (equal := self._count_equal_told(record, checked)) > 1:
+                return None
+            advice = f"{_SEVERAL} {advice}" if equal else advice
         else:
             code = self.confirmation_code(checked.digest)
             advice = (
@@ -167,6 +180,21 @@ class HolderNotifier(NodePart):
         link = f"{coordinator_url}/admin/request/{quote(request_id, safe='')}/"
         # Only an unusually long coordinator address can be cut here.
         return truncate("\n\n".join((description, advice, link)), MAX_NOTIFICATION_BYTES)
+
+    def _count_equal_told(self, record: RequestRecord, checked: CheckedRequest) -> int:
+        """Return how many other waiting requests with this effect the holder was told of, up to two (R41)."""
+        if checked.intent.type in NEVER_GROUPED:
+            return 0
+        store, effect = self._store, hash_effect(self._store, record, checked)[0]
+        told = [
+            other.digest
+            for other in filter(None, map(store.requests.get, self._told.get(effect, ())))
+            if store.notifications.get(other.digest).sent_at
+            and other.state == OPEN
+            and request_status.waits_for_holder(store, other)
+        ]
+        self._told[effect] = [*told, record.digest][:2]
+        return len(told)
 
     def _check_and_describe(self, record: RequestRecord, policy: LocalPolicy) -> tuple[CheckedRequest, str]:
         """Return a request's notification text, and the verdict for a holder who reads only that text."""

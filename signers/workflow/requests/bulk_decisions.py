@@ -1,14 +1,9 @@
-"""Bulk decisions: one decision of the holder on requests that have the same effect in several vaults (R41).
+"""Bulk decisions: one decision on requests that have the same effect in several vaults (R41)."""
 
-The effect of a request is everything in its verified documents and in the node's verdict, except the values
-that are listed here. A field that a later release adds therefore keeps requests apart until it is listed.
-"""
-
-import json
 from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from mpc.encoding import tagged_hash
 from signers.errors import NodeError, RefusalError, refuse_on_error
@@ -17,24 +12,8 @@ from signers.store.tables.requests import RequestRecord
 from signers.workflow.node import SignerNode
 from signers.workflow.requests import request_status
 from signers.workflow.requests.request_description import ShownRequest
-from wire.codec.record import Record
-from wire.intents.intent import ERASE, EXPORT, IMPORT, SIGN, Intent
-
-_NEVER_GROUPED = (SIGN, IMPORT, EXPORT, ERASE)
-# These ids and hashes are numbered in their order of appearance, so the effect says which of them are equal.
-_NUMBERED = {
-    *(f"intent.{name}" for name in ("vault_id", "policy_hash", "new_policy_hash", "history.after")),
-    *(f"intent.{x}.{y}" for x in ("source", "target", "retires") for y in ("group_id", "certificate_hash")),
-    *(f"intent.{side}.manifest_hash" for side in ("source", "target")),
-    *(f"intent.expected.{name}" for name in ("root_key", "chain_code")),
-    *(f"{roster}.{name}" for roster in ("manifest", "source") for name in ("vault_id", "group_id")),
-    *(f"{policy}.vault_id" for policy in ("policy", "new_policy")),
-}
-_LEFT_OUT = {
-    *(f"intent.{name}" for name in ("request_id", "nonce", "not_before", "expires", "description")),
-    *(f"{x}.epoch" for x in ("intent.source", "intent.target", "intent.retires", "manifest", "source")),
-    *(f"{policy}.predecessor" for policy in ("policy", "new_policy")),
-}
+from signers.workflow.requests.request_effect import NEVER_GROUPED, hash_effect
+from wire.intents.intent import Intent
 
 
 @dataclass(frozen=True)
@@ -61,7 +40,7 @@ def list_candidates(store: NodeStore) -> list[RequestRecord]:
     for record in store.requests.all():
         with suppress(RefusalError), refuse_on_error():
             is_waiting = request_status.waits_for_holder(store, record)
-            if is_waiting and Intent.parse(record.intent.encode()).type not in _NEVER_GROUPED:
+            if is_waiting and Intent.parse(record.intent.encode()).type not in NEVER_GROUPED:
                 candidates.append(record)
     return candidates
 
@@ -127,30 +106,6 @@ def _verify_effect(node: SignerNode, record: RequestRecord) -> tuple[str, ShownR
     """Run all checks, and return the hash of the request's effect and a description that names no vault."""
     with refuse_on_error():
         checked = node.check(record)
-        if checked.intent.type in _NEVER_GROUPED:
+        if checked.intent.type in NEVER_GROUPED:
             raise NodeError("not_grouped", f"a {checked.intent.type} request needs a decision of its own")
-        shown = request_status.load_shown_request(node.store, record, in_bulk=True)
-        # On the node, it does not matter whether a passkey or a confirmation code would have been enough.
-        verdict = repr(replace(checked.verdict, action="", node_only_reason=""))
-        introduced = sorted(
-            (x.node_id, x.introducer) for x in shown.introduced if x.node_id not in shown.pins
-        )
-        facts = {**vars(shown.documents), "verdict": verdict, "warnings": shown.warnings, "by": introduced}
-        text = json.dumps(_generalize(facts, "", {}))
-        return tagged_hash("quorate/bulk-effect/v1", text.encode()).hex(), shown
-
-
-def _generalize(value: object, path: str, numbers: dict[object, int]) -> object:
-    """Return the value at `path` as JSON, without what is specific to one vault."""
-    if path in _LEFT_OUT:
-        return None
-    if path in _NUMBERED and value:
-        return numbers.setdefault(value, len(numbers))
-    if isinstance(value, list | tuple):
-        return [_generalize(each, path, numbers) for each in value]
-    if isinstance(value, str | int | None):
-        return value
-    if isinstance(value, Record):
-        value = value.to_json()
-    fields = value if isinstance(value, dict) else vars(value)
-    return {name: _generalize(fields[name], f"{path}.{name}".lstrip("."), numbers) for name in sorted(fields)}
+        return hash_effect(node.store, record, checked)

@@ -35,6 +35,8 @@ from wire.intents.intent import ExpectedKey, Intent, NamedSet, RetiredSets
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
+# Shares can be kept for days, and examining those of all vaults in every turn would slow down each ceremony.
+_VAULTS_PER_TURN = 16
 _INSTRUCTION = (
     "Request a recovery, holder change or share rotation in which this node only receives a share. If"
     " someone else may have the backup, replace this node with a new identity. To end the quarantine"
@@ -66,6 +68,7 @@ class ShareLifecycle(NodePart):
     def __init__(self, node: NodeContext, ceremonies: CeremonyCache) -> None:
         super().__init__(node)
         self._ceremonies = ceremonies
+        self._last_examined = ""
         # These are the hashes of the certificates that this process has handled, and of those that it could
         # not verify.
         self._examined: set[bytes] = set()
@@ -335,7 +338,11 @@ class ShareLifecycle(NodePart):
         are dropped. Return whether anything was erased.
         """
         store, now, has_erased = self._store, self._store.now(), False
-        due = retired_shares.examine(store, store.shares.retired(due_by=now), now)
+        retired = store.shares.retired(due_by=now)
+        in_turn = sorted({x.vault_id for x in retired}, key=lambda x: (x <= self._last_examined, x))
+        in_turn = in_turn[:_VAULTS_PER_TURN]
+        self._last_examined = in_turn[-1] if in_turn else ""
+        due = retired_shares.examine(store, (each for each in retired if each.vault_id in in_turn), now)
         for vault_id, text in retired_shares.map_alerts(store, due).items():
             text += " See Old key shares under Vaults on your node's page, or run `erasures list`."
             if store.notices.add(HolderNotice(f"{EVENT} kept {vault_id} {now // OVERDUE_MS}", text, now)):

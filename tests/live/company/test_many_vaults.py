@@ -184,3 +184,10 @@ def test_the_effort_of_a_set_up_and_of_a_departure_does_not_grow_with_the_vaults
     assert company.take_actions("The departure", began).total() <= 15
     assert len(keys := empty_stack.stored_keys(SUCCESSOR)) == 2 * size
     assert keys == empty_stack.stored_keys("server1") == empty_stack.stored_keys("frank")
+
+    began = time.monotonic()
+    company.type_in(MAIN[0], ["freeze", "--all"], ["y"])
+    company.wait_for(
+        lambda: company.type_in("server1", ["changes", "list"], []).count("FROZEN") == size, "the freezes"
+    )
+    company.take_actions("The freeze", began)

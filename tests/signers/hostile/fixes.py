@@ -15,7 +15,7 @@ from signers.store.tables.request_ids import RequestIdBindings
 from signers.store.tables.signed_requests import SignedRequestRecord, SignedRequestStore
 from signers.store.tables.unique_names import TakenNames
 from signers.workflow.holders.pairing import PairingRun
-from signers.workflow.requests import bulk_decisions
+from signers.workflow.requests import request_effect
 from tests.signers.hostile.search import Fix
 from wire.signing import signed_request
 from wire.signing.bitcoin_request import BitcoinTransferRequest
@@ -75,7 +75,7 @@ FIXES = {
     "vouching for every vault": Fix(
         [(pairing_checks, "can_vouch", _returns(True))], "false_anchor", "many vaults"
     ),
-    "bulk effects": Fix([(bulk_decisions, "_generalize", _returns(None))], "unseen_request", "many vaults"),
+    "bulk effects": Fix([(request_effect, "_generalize", _returns(None))], "unseen_request", "many vaults"),
     "silent nodes": Fix([(verdict, "_find_silent_nodes", _returns(()))], "withheld_freeze", "emergency stop"),
     "silence when frozen": Fix(
         [(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze", "emergency stop"

@@ -137,7 +137,7 @@ def test_payments_are_never_grouped(world):
     assert bulk_decisions.list_candidates(world.store("a")) == []
     errors = approve_listed(world.nodes["a"], "", digests(requests))
     assert [error.code for error in errors.values()] == ["not_grouped"] * 2
-    assert set(bulk_decisions._NEVER_GROUPED) == {"Sign", "Import", "Export", "Erase"}
+    assert set(bulk_decisions.NEVER_GROUPED) == {"Sign", "Import", "Export", "Erase"}
 
 
 def test_a_refused_or_unknown_request_does_not_stop_the_others(world):
