@@ -47,7 +47,7 @@ from wire.votes.approval import APPROVE
 from wire.votes.passkey_approval import PasskeyApproval
 
 GROUP_TYPES = {"signing": GroupType.SIGNING, "recovery": GroupType.RECOVERY, "main": GroupType.MAIN}
-_REASON = "restored from a holder's node, because the coordinator's database was out of date"
+RESTORED_REASON = "restored from a holder's node, because the coordinator's database was out of date"
 SIGNED_REASON = "a holder's node has signed it, but a restore of the database has lost the signature"
 _REQUEST_ID = re.compile(r"[0-9]{32}")
 # Real attempts have lower numbers.
@@ -89,8 +89,8 @@ def record_request(actor: Actor, vault: Vault, completed: CompletedRequest) -> T
     # The nodes have already ended the request's other ceremonies.
     unfinished = request.ceremonies.filter(state__in=rounds.ACCEPTING_STATES)
     unfinished = unfinished.exclude(pk=_session_id(completed.certificate))
-    unfinished.update(state=CeremonyState.FAILED, reason=_REASON, finished_at=timezone.now())
-    transition(request=request, to=State.SUCCEEDED, actor=actor, reason=_REASON, proven=True)
+    unfinished.update(state=CeremonyState.FAILED, reason=RESTORED_REASON, finished_at=timezone.now())
+    transition(request=request, to=State.SUCCEEDED, actor=actor, reason=RESTORED_REASON, proven=True)
     # In a proved vault, former holders may have signed a change that has no proofs.
     is_trusted = completed.intent.history is not None or not history.load_tip(vault.pk)
     if completed.intent.type == POLICY_CHANGE and is_trusted:
@@ -234,6 +234,10 @@ def _create_voters(request: TssRequest, completed: CompletedRequest) -> None:
 def _store_approvals(request: TssRequest, completed: CompletedRequest) -> None:
     """Store the missing approvals. A rejection or withdrawal remains if the proof can do without it (R13)."""
     voters = set(request.voters.values_list("node", flat=True))
+    earliest, latest = (
+        milliseconds(request.created_at),
+        min(completed.intent.expires, milliseconds(timezone.now())),
+    )
     rows = [
         Approval(
             request=request,
@@ -241,6 +245,8 @@ def _store_approvals(request: TssRequest, completed: CompletedRequest) -> None:
             kind=SignedBy.PASSKEY if isinstance(each, PasskeyApproval) else SignedBy.NODE,
             decision=APPROVE,
             signed=each.to_json(),
+            # The time of arrival is lost, and the signed time counts as far as it is possible.
+            received_at=datetime.fromtimestamp(min(max(each.time, earliest), latest) / 1000, UTC),
         )
         for each in completed.approvals
         if each.node_id in voters

@@ -9,13 +9,14 @@ from datetime import datetime
 from itertools import batched
 from typing import Any, NamedTuple
 
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Case, Exists, F, OuterRef, Q, QuerySet, When
 
 from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import current_rows
 from quorate.console.audit.audit_events import describe_events
+from quorate.console.audit.node_owners import NodeOwners
 from quorate.console.exports.csv_writer import read_by_id
-from quorate.console.forms.date_range import in_period
+from quorate.console.forms.date_range import in_period, list_bounds
 from tss.documents import parse_intent, parse_manifest
 from tss.models import (
     Approval,
@@ -30,11 +31,22 @@ from tss.models import (
     TssRequest,
 )
 from tss.reports.labels import group_name, label_for, request_title
-from vaults.models import Group, Node, Organisation, Vault
+from tss.restore.records import RESTORED_REASON
+from vaults.models import Group, Organisation, Vault
 
 SIGNED, RECORDED = "signed by nodes", "recorded by the coordinator"
 _CHUNK = 200
 _KEY_TYPES = [each for each in RequestType if each != RequestType.SIGN]
+# A restore loses when a request ended. What nodes have handed back counts from its request's signed date.
+_CHANGED_AT = Case(When(state_reason=RESTORED_REASON, then="created_at"), default=F("updated_at"))
+_HELD_SINCE = Case(
+    When(
+        ceremony__changes_shares=True,
+        ceremony__request__state_reason=RESTORED_REASON,
+        then="ceremony__request__created_at",
+    ),
+    default=F("created_at"),
+)
 _DECISIONS = {"approve": "Approved", "reject": "Rejected", "withdraw": "Withdrew the approval of"}
 _BACKUP_ACTS = {"node.backed_up": "Saved a backup of its share", "node.drilled": "Passed a restore test"}
 _VAULT_ACTS = """
@@ -67,17 +79,11 @@ class KeyReport:
         self._organisation, self._filters = organisation, filters
         self._in_vaults: Q = filters["in_vaults"]
         self._groups = Group.objects.filter(self._in_vaults, vault__organisation=organisation)
-        self._requests = TssRequest.objects.filter(
-            self._in_vaults, organisation=organisation, type__in=_KEY_TYPES
-        )
+        requests = TssRequest.objects.filter(self._in_vaults, organisation=organisation)
+        self._payments = requests.filter(type=RequestType.SIGN)
+        self._requests = requests.filter(type__in=_KEY_TYPES).annotate(changed_at=_CHANGED_AT)
         self._before_end, self._from_start = {**filters, "since": None}, {**filters, "until": None}
-        nodes = Node.objects.filter(Q(organisation=organisation) | Q(organisation=None)).select_related(
-            "owner"
-        )
-        self._names = {
-            each.pk: f"{each.name} (owner today: {each.owner.name})" if each.owner else each.name
-            for each in nodes
-        }
+        self._owners = NodeOwners(organisation)
 
     @property
     def sections(self) -> dict[str, Callable[[], Iterator[Row]]]:
@@ -85,10 +91,11 @@ class KeyReport:
             "Who held a share": self._list_holdings,
             "Who had a whole private key": self._list_whole_keys,
             "Changes of keys and policies": self._list_requests,
-            "Approvals of these changes": self._list_approvals,
+            "Approvals of these changes": lambda: self._list_approvals(self._requests),
             "Backups and restore tests": self._list_backups,
             "Erasures": self._list_erasures,
             "Changes without a vote": self._list_other_changes,
+            "Approvals of payments and other signatures": lambda: self._list_approvals(self._payments),
         }
 
     def _list_holdings(self) -> Iterator[Row]:
@@ -100,7 +107,8 @@ class KeyReport:
         keeping = Participant.objects.filter(ceremony=OuterRef("ceremony")).exclude(
             Exists(early.filter(ceremony=OuterRef("ceremony"), node=OuterRef("node")))
         )
-        sets = self._select_sets().filter(in_period("created_at", self._before_end), Exists(keeping))
+        sets = self._select_sets().annotate(held_since=_HELD_SINCE)
+        sets = sets.filter(in_period("held_since", self._before_end), Exists(keeping))
         for chunk in batched(read_by_id(sets.prefetch_related("backups")), _CHUNK, strict=False):
             ceremonies = [each.ceremony_id for each in chunk]
             gone = set(early.filter(ceremony__in=ceremonies).values_list("ceremony", "node"))
@@ -113,7 +121,7 @@ class KeyReport:
                     if (key := (share_set.ceremony_id, node_id)) not in gone:
                         yield self._describe_holding(share_set, node_id, erased.get(key))
 
-    def _describe_holding(self, share_set: ShareSet, node_id: str, erased_at: datetime | None) -> Row:
+    def _describe_holding(self, share_set: Any, node_id: str, erased_at: datetime | None) -> Row:
         roster = parse_manifest(share_set.manifest)
         tested = next((x.drilled_at for x in share_set.backups.all() if x.node_id == node_id), None)
         if share_set.active:
@@ -124,10 +132,10 @@ class KeyReport:
         what = (
             f"A share of {_name_set(share_set)}, of which {roster.threshold} of {roster.participants} sign."
         )
-        vault, who = share_set.group.vault.name, self._name(node_id)
-        return Row(
-            share_set.created_at, erased_at, vault, who, f"{what} {state}", SIGNED, share_set.certificate_hash
-        )
+        since, (start, end) = share_set.held_since, list_bounds(self._filters)
+        until = min(filter(None, (erased_at, end)), default=None)
+        vault, who = share_set.group.vault.name, self._owners.name(node_id, max(since, start or since), until)
+        return Row(since, erased_at, vault, who, f"{what} {state}", SIGNED, share_set.certificate_hash)
 
     def _list_whole_keys(self) -> Iterator[Row]:
         """Yield every export and import up to the period's end, because nobody can take such a key back."""
@@ -135,7 +143,7 @@ class KeyReport:
         started = Exists(Ceremony.objects.filter(request=OuterRef("pk")))
         rows = self._requests.filter(
             Q(state=State.SUCCEEDED) | Q(started, type=RequestType.EXPORT),
-            in_period("updated_at", self._before_end),
+            in_period("changed_at", self._before_end),
             type__in=(RequestType.EXPORT, RequestType.IMPORT),
         )
         for request in read_by_id(rows.select_related("vault")):
@@ -143,15 +151,15 @@ class KeyReport:
             party: Any = intent.export or intent.importer
             verb = "Received" if request.state == State.SUCCEEDED else "May have received"
             what = f"{verb} the exported private key." if intent.export else "Imported the private key."
-            who = self._name(party.node_id)
-            yield Row(request.updated_at, None, request.vault.name, who, what, SIGNED, request.pk)
+            who = self._name(party.node_id, request.changed_at)
+            yield Row(request.changed_at, None, request.vault.name, who, what, SIGNED, request.pk)
 
     def _list_requests(self) -> Iterator[Row]:
         has_proof = Exists(HistoryEntry.objects.filter(digest=OuterRef("digest"))) | Exists(
             ShareSet.objects.filter(ceremony__request=OuterRef("pk"))
         )
         rows = self._requests.filter(
-            in_period("created_at", self._before_end), in_period("updated_at", self._from_start)
+            in_period("created_at", self._before_end), in_period("changed_at", self._from_start)
         )
         for request in read_by_id(
             rows.annotate(has_proof=has_proof).select_related("vault", "requester_member")
@@ -161,12 +169,14 @@ class KeyReport:
             evidence = SIGNED if request.has_proof else RECORDED
             yield Row(request.created_at, None, request.vault.name, who, what, evidence, request.pk)
 
-    def _list_approvals(self) -> Iterator[Row]:
-        rows = Approval.objects.filter(in_period("received_at", self._filters), request__in=self._requests)
+    def _list_approvals(self, requests: QuerySet[Any]) -> Iterator[Row]:
+        rows = Approval.objects.filter(
+            in_period("received_at", self._filters), request__in=requests.values("pk")
+        )
         for row in read_by_id(rows.defer("signed").select_related("request__vault")):
             means = " with a passkey" if row.kind == SignedBy.PASSKEY else ""
             what = f"{_DECISIONS[row.decision]} “{request_title(row.request)}”{means}."
-            who = self._name(row.node_id)
+            who = self._name(row.node_id, row.received_at)
             yield Row(row.received_at, None, row.request.vault.name, who, what, SIGNED, row.request_id)
 
     def _list_backups(self) -> Iterator[Row]:
@@ -176,8 +186,8 @@ class KeyReport:
             sets = self._select_sets().in_bulk(wanted, field_name="certificate_hash")
             for row, event in zip(chunk, describe_events(chunk), strict=True):
                 for share_set in filter(None, map(sets.get, hashes[row])):
-                    who, what = self._name(row.subject.removeprefix("node:")), _BACKUP_ACTS[row.act]
-                    what += f" of {_name_set(share_set)}."
+                    who = self._name(row.subject.removeprefix("node:"), event.time)
+                    what = f"{_BACKUP_ACTS[row.act]} of {_name_set(share_set)}."
                     vault = share_set.group.vault.name
                     yield Row(event.time, None, vault, who, what, RECORDED, f"audit event {row.sequence}")
 
@@ -192,7 +202,8 @@ class KeyReport:
         )
         for row in read_by_id(loaded):
             share_set = row.ceremony.share_set
-            who, what = self._name(row.node_id), f"Stated that it erased its share of {_name_set(share_set)}."
+            who = self._name(row.node_id, row.received_at)
+            what = f"Stated that it erased its share of {_name_set(share_set)}."
             yield Row(
                 row.received_at,
                 None,
@@ -228,8 +239,8 @@ class KeyReport:
         period = in_period("time", self._filters, lambda bound: int(bound.timestamp()) * 1000)
         return current_rows().filter(period, organisation_id=str(self._organisation.pk), act__in=list(acts))
 
-    def _name(self, node_id: str) -> str:
-        return self._names.get(node_id, node_id)
+    def _name(self, node_id: str, time: datetime) -> str:
+        return self._owners.name(node_id, time, time)
 
 
 def _name_set(share_set: ShareSet) -> str:

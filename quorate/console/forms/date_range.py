@@ -59,11 +59,16 @@ def in_period(column: str, values: Mapping[str, Any], convert: Callable[[datetim
     `convert` turns a time into the column's type.
     """
     condition = Q()
-    for name, lookup, days_later in (("since", "gte", 0), ("until", "lt", 1)):
-        if day := values.get(name):
-            bound = _start_of(day, values["time_zone"], days_later)
+    for lookup, bound in zip(("gte", "lt"), list_bounds(values), strict=True):
+        if bound:
             condition &= Q(**{f"{column}__{lookup}": convert(bound) if convert else bound})
     return condition
+
+
+def list_bounds(values: Mapping[str, Any]) -> list[datetime | None]:
+    """Return the first moment of the form's days and the first after them, or None for an open end."""
+    days = enumerate((values.get("since"), values.get("until")))
+    return [_start_of(day, values["time_zone"], later) if day else None for later, day in days]
 
 
 def zone_of_period(query: QueryDict) -> dict[str, str]:

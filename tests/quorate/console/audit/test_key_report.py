@@ -16,9 +16,11 @@ from tests.quorate.console.browsing import words
 from tests.quorate.console.busy import make_busy
 from tests.quorate.console.conftest import recently_logged_in
 from tests.tss.key_transfers import export_params
-from tests.tss.request_helpers import assign_nodes, create_member, overwrite_policy
+from tests.tss.request_helpers import create_member, overwrite_policy
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import SetStatement, ShareSet, TssRequest
+from tss.restore.records import RESTORED_REASON
 from tss.services import cancel_request
 from vaults import services
 from vaults.actors import Actor
@@ -43,7 +45,7 @@ def site(db):
     """A key of 2020 was refreshed in 2021. Holder A erased the old share then, and the others did not."""
     site = SimulatedCoordinator.with_key()
     create_member(site, "audrey", "auditor")
-    assign_nodes(create_member(site, "=ann", "approver"), site.signers[0])
+    services.assign_node_owner(actor=SYSTEM, node=site.signers[0].row, owner=create_member(site, "=ann"))
     first = ShareSet.objects.get()
     site.succeeded(type="Refresh")
     site.signers[0].state(first.ceremony, "erased")
@@ -65,7 +67,7 @@ def test_a_share_counts_from_its_certificate_until_its_erasure(site):
     later = select(read_file(site, since="2022-01-01"), HELD, "what")
     assert sum("has not been erased" in what for (what,) in later) == 2
     held = select(read_file(site), HELD, "who", "until (UTC)", "evidence")
-    assert ("Holder A (owner today: =ann)", "2021-06-02 00:00:00", SIGNED) in held
+    assert ("Holder A", "2021-06-02 00:00:00", SIGNED) in held
 
 
 def test_each_fact_says_who_vouches_for_it(site):
@@ -119,3 +121,32 @@ def test_an_export_that_has_started_counts_even_if_it_fails(site):
     assert select(read_file(site), "Who had a whole private key", "what") == [
         ("May have received the exported private key.",)
     ]
+
+
+def test_a_row_names_the_owners_of_its_own_time(site):
+    def list_owners(section, **period):
+        return {who for (who,) in select(read_file(site, **period), section, "who") if "Holder A" in who}
+
+    site.succeeded(type="Refresh")
+    services.assign_node_owner(actor=SYSTEM, node=site.signers[0].row, owner=create_member(site, "bob"))
+    assert list_owners(HELD, until="2021-12-31") == {"Holder A"}
+    assert "Holder A (owner: =ann, then bob)" in list_owners(HELD)
+    assert list_owners(HELD, since="2999-01-01") == {"Holder A (owner: bob)"}
+    assert list_owners("Approvals of these changes") == {"Holder A", "Holder A (owner: =ann)"}
+
+
+def test_a_share_that_nodes_have_handed_back_counts_from_its_request(site):
+    ShareSet.objects.filter(epoch=1).update(created_at=datetime(2026, 1, 1, tzinfo=UTC))
+    first = TssRequest.objects.filter(type="KeyGen")
+    first.update(created_at=datetime(2020, 5, 1, tzinfo=UTC))
+    assert not select(read_file(site, until="2020-12-31"), HELD, "time (UTC)")
+    first.update(state_reason=RESTORED_REASON)
+    assert select(read_file(site, until="2020-12-31"), HELD, "time (UTC)") == [("2020-05-01 00:00:00",)] * 3
+
+
+def test_the_approvals_of_signatures_have_a_section_of_their_own(site):
+    before = select(read_file(site), "Approvals of these changes", "reference")
+    request = site.approved(**sign_params())
+    rows = read_file(site)
+    assert set(select(rows, "Approvals of payments and other signatures", "reference")) == {(request.pk,)}
+    assert select(rows, "Approvals of these changes", "reference") == before
