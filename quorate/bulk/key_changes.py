@@ -1,18 +1,19 @@
-"""The bulk changes that request the same Refresh, Reshare, Recovery or PolicyChange in existing vaults."""
+"""The bulk changes that request the same Refresh, Reshare, Recovery, PolicyChange or Erase in many vaults."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Exists, OuterRef, Q
 
 from quorate.bulk.new_vaults import MAX_VAULTS
 from quorate.dashboard.models import BulkChange, BulkItem, BulkType
 from tss.builders import RequestParams
 from tss.builders.params import NATIVE
-from tss.models import RequestType, TssRequest
+from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.reports.labels import label_for
+from tss.reports.pending_erasures import select_keeping
 from tss.selectors import list_replaced_nodes
 from tss.services import create_request, guarded_group_changes
 from vaults import limits, policies
@@ -32,6 +33,9 @@ def plan(actor: Actor, change: BulkChange) -> Iterator[BulkItem]:
     """Check the parameters, and yield an item for each group concerned. Raises ServiceError 2003 or 2006."""
     parameters, groups = change.parameters, defaultdict[UUID, list[Group | None]](list)
     vaults, type = _select_vaults(actor, change), parameters.get("group_type", GroupType.MAIN)
+    if change.type == BulkType.ERASE:
+        yield from _plan_erasures(vaults)
+        return
     if type not in GroupType.values:
         raise invalid("group_type", f"must be one of {', '.join(GroupType.values)}")
     check_replacements(change.organisation, parameters.get("replacements", ()))
@@ -47,6 +51,18 @@ def plan(actor: Actor, change: BulkChange) -> Iterator[BulkItem]:
     for vault in vaults:
         # A vault without such a group gets an item too, which reports that.
         yield from (BulkItem(vault=vault, group_type=type, group=each) for each in groups[vault.pk] or [None])
+
+
+def _plan_erasures(vaults: Sequence[Vault]) -> list[BulkItem]:
+    """Return an item for each ended group whose nodes keep shares, and which no Erase has covered."""
+    erases = TssRequest.objects.filter(
+        target_group=OuterRef("pk"), type=RequestType.ERASE, state__in=(*OPEN_STATES, State.SUCCEEDED)
+    )
+    keeping = select_keeping().filter(ceremony__share_set__group=OuterRef("pk"))
+    ended = Group.objects.filter(Exists(keeping), ~Exists(erases), vault__in=vaults, retired_at__isnull=False)
+    if not (groups := list(ended.order_by("vault__name", "created_at").only("vault", "type"))):
+        raise invalid("vault_ids", "must name a vault with an ended group that has not been erased")
+    return [BulkItem(vault_id=each.vault_id, group_type=each.type, group=each) for each in groups]
 
 
 def check_replacements(organisation: Organisation, replacements: Sequence[Mapping[str, str]]) -> None:
@@ -87,6 +103,8 @@ def request_change(actor: Actor, change: BulkChange, item: BulkItem) -> TssReque
         ids = parameters.get("tss_node_ids", holders)
         fields["holders"] = [HolderChoice(node_id, signer=node_id in signers) for node_id in ids]
         fields["threshold"] = parameters.get("threshold", group.threshold)
+    if type == RequestType.ERASE and group.retired_at is None:
+        raise wrong_state("The group has been put back, so it is not erased.")
     if type == RequestType.RECOVERY:
         sources = groups_in_use().filter(vault=group.vault_id, type=GroupType.RECOVERY)
         if (source := sources.order_by("created_at").first()) is None:

@@ -27,7 +27,7 @@ from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import ApiKey, Group, Holder, Member, Node, ReadToken, Role
 from vaults.scopes import KNOWN_SCOPES, MANAGE_SCOPE, role_allows
-from vaults.selectors import groups_in_use
+from vaults.selectors import groups_in_use, parse_id
 
 NOT_STARTED, OPEN, FINISHED = STATES = ("NotStarted", "Open", "Finished")
 _CREDENTIALS: dict[str, Any] = {"api_key": ApiKey, "read_token": ReadToken, "rpc_key": RpcKey}
@@ -51,7 +51,7 @@ class Share:
 
 @dataclass(frozen=True)
 class Credential:
-    """A key or a token that is not revoked. Unless it `is_own`, the member has created it for another."""
+    """A key or a token. Unless it `is_own`, the member has created it for another."""
 
     kind: str
     row: ApiKey | ReadToken | RpcKey
@@ -104,17 +104,24 @@ def load_inventory(member: Member) -> Inventory:
         member,
         nodes,
         _list_shares(member, nodes),
-        _list_credentials(member),
+        [each for each in _list_credentials(member) if not each.row.revoked_at],
         list(requests.select_related("vault").order_by("pk")),
         list(BulkChange.objects.filter(leaver=member).order_by("-created_at")),
     )
 
 
 @transaction.atomic
-def offboard(*, actor: Actor, member: Member, replacements: Sequence[Mapping[str, str]] = ()) -> None:
+def offboard(
+    *,
+    actor: Actor,
+    member: Member,
+    replacements: Sequence[Mapping[str, str]] = (),
+    revoke: Sequence[str] = (),
+) -> None:
     """Withdraw the member's access, and request each replacement that is not under way. Raises ServiceError.
 
-    A repeated call does only what is left.
+    `revoke` has the ids of keys and tokens that the member has created for others, which are revoked too. A
+    repeated call does only what is left.
     """
     # Nobody removes a member who has rights that they lack themselves.
     rights.check_scopes(
@@ -142,7 +149,7 @@ def offboard(*, actor: Actor, member: Member, replacements: Sequence[Mapping[str
             leaver=member,
         )
         changes.submit(actor, change, lambda: items)
-    _withdraw_access(actor, member)
+    _withdraw_access(actor, member, revoke)
 
 
 def select_unrequested(member: Member) -> QuerySet[Holder]:
@@ -177,7 +184,19 @@ def _check_replacements(member: Member, replacements: Sequence[Mapping[str, str]
         raise wrong_state("Another replacement of the node is under way. Cancel its requests first.")
 
 
-def _withdraw_access(actor: Actor, member: Member) -> None:
+def _choose_credentials(actor: Actor, member: Member, ids: Sequence[str]) -> list[Credential]:
+    """Return the member's own keys and tokens and those with these ids, unless they are revoked already."""
+    found, chosen = _list_credentials(member), set(map(parse_id, ids))
+    if not chosen <= {each.row.pk for each in found}:
+        raise invalid("revoke", "must name only keys and tokens that the member has or has created")
+    if actor.api_key and actor.api_key.pk in chosen:
+        raise invalid(
+            "revoke", "must not name the key of this call, with which the replacements are requested"
+        )
+    return [x for x in found if not x.row.revoked_at and (x.is_own or x.row.pk in chosen)]
+
+
+def _withdraw_access(actor: Actor, member: Member, revoke: Sequence[str]) -> None:
     user = recovery.lock_user(member.user_id)
     if user.is_superuser or user.memberships.exclude(pk=member.pk).exists():
         # The account has rights outside the organisation, which are not the organisation's to take.
@@ -186,12 +205,13 @@ def _withdraw_access(actor: Actor, member: Member) -> None:
         services.limit_member(actor=actor, member=member, vault_labels=[limits.NO_VAULT])
     elif user.is_active:
         services.set_enabled(actor=actor, user=member.user, enabled=False)
-    for api_key in member.api_keys.filter(revoked_at=None):
-        services.revoke_api_key(actor=actor, api_key=api_key)
-    for token in member.read_tokens.filter(revoked_at=None):
-        services.revoke_read_token(actor=actor, token=token)
-    for rpc_key in member.rpc_keys.filter(revoked_at=None).select_related("vault"):
-        rpc_keys.revoke_key(actor=actor, key=rpc_key)
+    for row in (each.row for each in _choose_credentials(actor, member, revoke)):
+        if isinstance(row, ApiKey):
+            services.revoke_api_key(actor=actor, api_key=row)
+        elif isinstance(row, ReadToken):
+            services.revoke_read_token(actor=actor, token=row)
+        else:
+            rpc_keys.revoke_key(actor=actor, key=row)
     for node in member.nodes.filter(retired_at=None):
         if not explain_use(node):
             retire_node(actor=actor, node=node)
@@ -227,13 +247,16 @@ def _list_shares(member: Member, nodes: Sequence[Node]) -> list[Share]:
 
 
 def _list_credentials(member: Member) -> list[Credential]:
+    """Return what the member owns or has created, also through keys that they created. Some are revoked."""
     own_keys = member.api_keys.values_list("pk", flat=True)
-    actors = [f"member:{member.pk}", *(f"api_key:{key}" for key in own_keys)]
-    granted = AuditRow.objects.filter(actor__in=actors, act__in=_GRANTS).values_list("subject", flat=True)
-    created = [subject.partition(":")[2] for subject in granted]
+    actors, subjects = {f"member:{member.pk}", *(f"api_key:{key}" for key in own_keys)}, set[str]()
+    grants = AuditRow.objects.filter(act__in=_GRANTS).values_list("subject", flat=True)
+    while actors := set(grants.filter(actor__in=actors)) - subjects:
+        subjects |= actors
+    created = [subject.partition(":")[2] for subject in subjects]
     found = []
     for kind, model in _CREDENTIALS.items():
         owner = "owner_id" if model is RpcKey else "member_id"
-        rows = model.objects.filter(Q(**{owner: member.pk}) | Q(pk__in=created), revoked_at=None)
+        rows = model.objects.filter(Q(**{owner: member.pk}) | Q(pk__in=created))
         found += [Credential(kind, row, getattr(row, owner) == member.pk) for row in rows.order_by("name")]
     return found

@@ -17,6 +17,7 @@ PARAMETERS: dict[str, tuple[str, ...]] = {
     BulkType.RESHARE: (*_VAULTS, "group_type", "replacements", "tss_node_ids", "threshold", "accept_overlap"),
     BulkType.RECOVERY: (*_VAULTS, "replacements"),
     BulkType.POLICY_CHANGE: (*_VAULTS, "policy"),
+    BulkType.ERASE: _VAULTS,
 }
 
 

@@ -27,6 +27,7 @@ from foundation.runtime.leases import Lease
 from foundation.runtime.task_queue import Queue
 from quorate.bulk import key_changes, new_vaults, rights
 from quorate.dashboard.models import BulkChange, BulkItem, BulkTask, BulkType
+from quorate.restore.state import notice_evidence
 from tss.models import OPEN_STATES, State, TssRequest
 from tss.services import cancel_request, retry_request
 from vaults import limits
@@ -51,6 +52,8 @@ def _select_changes() -> QuerySet[BulkChange]:
 
 
 def _do_next_items(lease: Lease[BulkChange]) -> timedelta:
+    # After a restore this drops the planned requests, which may have been made or cancelled since the backup.
+    notice_evidence()
     ready = _select_ready_items().filter(change=lease.row).order_by("pk")
     for _ in range(_ITEMS_PER_STEP):
         with transaction.atomic():

@@ -14,7 +14,7 @@ class DashboardConfig(AppConfig):
 
         kinds.APPLY["key_plan"] = key_plans.cancel_again
         kinds.APPLY["bulk_change"] = changes.cancel_again
-        kinds.END.append(changes.drop_all_planned)
+        kinds.DROP.append(changes.drop_all_planned)
 
 
 class QuorateAdminConfig(AdminConfig):

@@ -132,6 +132,7 @@ class BulkType(models.TextChoices):
     RESHARE = "Reshare", "Change holders"
     RECOVERY = "Recovery", "Recover Main groups"
     POLICY_CHANGE = "PolicyChange", "Change vault policies"
+    ERASE = "Erase", "Erase ended groups"
     OFFBOARDING = "Offboarding", "Replace a leaver"
 
 

@@ -159,7 +159,7 @@ def _is_copy() -> bool:
 def close_gate() -> None:
     """End all sessions, and serve no request until the operator has reviewed access."""
     AccessCheck.objects.update_or_create(pk=1, defaults={"awaits_operator": True})
-    for end in kinds.END:
+    for end in (*kinds.END, *kinds.DROP):
         end()
 
 

@@ -24,6 +24,7 @@ from tss.models import Ceremony, CeremonyState, TssRequest
 from vaults.actors import Actor
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Node, Vault
+from vaults.revocations import kinds
 from wire.codec.fields import WireError
 
 logger = logging.getLogger(__name__)
@@ -145,6 +146,8 @@ def enter_all(actor: Actor, cause: RestoreCause, *, is_record_complete: bool | N
         access.close_gate()
         # A restored machine starts its coordinator, which has gone on counting before the command.
         until = min(until, access.find_recent_restart() or until)
+    for drop in kinds.DROP:
+        drop()
     count = enter(actor, cause, Vault.objects.all(), until, is_record_complete=is_record_complete)
     # The new key starts a new mark. The old mark stays as evidence against all older backups.
     guard.raise_mark(counter.key, counter.count + 1)

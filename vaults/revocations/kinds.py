@@ -19,6 +19,8 @@ APPLY: dict[str, Callable[[str, str], Model | None]] = {}
 LIST: dict[str, Callable[[], QuerySet[Any, Any]]] = {}
 # A function ends what nobody can review, such as sessions, when the gate closes.
 END: list[Callable[[], object]] = []
+# A function drops queued work that the lost part of the database may have done, after every restore.
+DROP: list[Callable[[], object]] = []
 # Each role may do everything that the roles before it may.
 _ROLES: list[str] = [Role.AUDITOR, Role.APPROVER, Role.OPERATOR, Role.ADMIN]
 

@@ -66,7 +66,7 @@ class LeaverCredential(TypedDict):
     kind: Annotated[str, one_of("api_key", "read_token", "rpc_key")]
     id: Uuid
     name: str
-    own: Annotated[bool, doc("If false, the member created it for another, and off-boarding leaves it")]
+    own: Annotated[bool, doc("If false, the member created it for another, and only `revoke` ends it")]
 
 
 class Offboarding(TypedDict):

@@ -31,4 +31,10 @@ _OPTIONAL = {
     "policy": POLICY_CHANGES,
 }
 NEW_BULK_CHANGE = Component("NewBulkChange", strict_object(_REQUIRED, _OPTIONAL))
-NEW_OFFBOARDING = Component("NewOffboarding", strict_object({}, {"replacements": _REPLACEMENTS}))
+_REVOKE = {
+    **array(UUID, maxItems=1000),
+    "description": "The ids of `credentials` that were created for others",
+}
+NEW_OFFBOARDING = Component(
+    "NewOffboarding", strict_object({}, {"replacements": _REPLACEMENTS, "revoke": _REVOKE})
+)

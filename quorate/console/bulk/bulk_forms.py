@@ -38,6 +38,8 @@ _LEADS: dict[str, str] = {
     BulkType.RECOVERY: "Each vault's oldest Recovery group creates new shares for the Main group. By "
     "default, the nodes wait one day first, so that other holders can object.",
     BulkType.POLICY_CHANGE: "Each Main group must approve. An empty field leaves that rule as it is.",
+    BulkType.ERASE: "The nodes of each deleted or replaced group erase its shares for good. Each vault's "
+    "policy must allow Erase requests, and the Main holders approve each request separately.",
 }
 _UNCHANGED = [("", "Unchanged")]
 
@@ -114,7 +116,7 @@ class NewVaultsForm(RequestForm):
 
 
 class ChangeForm(RequestForm):
-    """The vaults and the parameters of a Refresh, Reshare, Recovery or PolicyChange."""
+    """The vaults and the parameters of a Refresh, Reshare, Recovery, PolicyChange or Erase."""
 
     def __init__(self, ctx: MemberContext, type: str) -> None:
         super().__init__(ctx.post_data)

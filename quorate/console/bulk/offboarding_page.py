@@ -29,13 +29,23 @@ def offboard(request: HttpRequest, member_id: str) -> HttpResponse:
             required=False,
             error_messages={"invalid_choice": NOT_OFFERED},
         )
+    if for_others := [(str(x.row.pk), x.row.name) for x in found.credentials if not x.is_own]:
+        form.fields["revoke"] = forms.MultipleChoiceField(
+            label="Also revoke these keys and tokens, which the member created for others",
+            help_text="The member may know their secrets. Programs that still use them stop at once.",
+            choices=for_others,
+            required=False,
+            widget=forms.CheckboxSelectMultiple,
+            error_messages={"invalid_choice": NOT_OFFERED},
+        )
     require_review(request, form, (len(found.changes), [each.group_id for each in places]))
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):
+            revoke = form.cleaned_data.pop("revoke", ())
             pairs = [
                 {"tss_node_id": old, "new_tss_node_id": new} for old, new in form.cleaned_data.items() if new
             ]
-            offboarding.offboard(actor=ctx.actor, member=member, replacements=pairs)
+            offboarding.offboard(actor=ctx.actor, member=member, replacements=pairs, revoke=revoke)
             return HttpResponseRedirect(request.path)
     missing = found.missing
     has_access = found.state == offboarding.NOT_STARTED or missing["access"] or missing["credentials"]
@@ -49,6 +59,7 @@ def offboard(request: HttpRequest, member_id: str) -> HttpResponse:
         steps=number_steps(_STEPS, [*map(bool, open_steps)].index(True)),
         has_access=has_access,
         places=places,
+        has_ended_groups=any(each.group.retired_at for each in found.shares),
         no_choice=no_choice,
         needs_recent=True,
     )

@@ -33,6 +33,7 @@ class Migration(migrations.Migration):
                             ("Reshare", "Change holders"),
                             ("Recovery", "Recover Main groups"),
                             ("PolicyChange", "Change vault policies"),
+                            ("Erase", "Erase ended groups"),
                             ("Offboarding", "Replace a leaver"),
                         ],
                         max_length=16,

@@ -13,13 +13,12 @@ from quorate.bulk import new_vaults, progress, worker
 from quorate.bulk.api import representation
 from quorate.bulk.planning import start_change
 from quorate.dashboard.models import BulkChange, BulkItem, Letter
+from quorate.restore import access, detection, guard
 from quorate.restore.access import close_gate
-from tests.due_jobs import list_due
+from tests.due_jobs import list_due, run_due
 from tests.quorate.console.browsing import words
 from tests.tss.request_helpers import create_member, intent
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
-from tss.models import TssRequest
-from tests.due_jobs import run_due
 from tss.ceremonies import node_room
 from tss.ceremonies.driver import JOBS
 from tss.job_queue import JobKind
@@ -339,3 +338,14 @@ def test_a_restore_drops_the_planned_requests_until_somebody_retries(company):
     company.work()
     assert not company.open_requests()
     assert "was restored" in BulkItem.objects.get(change=path.rpartition("/")[2]).problem
+
+
+def test_the_worker_notices_a_restore_that_leaves_the_gate_open(company, monkeypatch):
+    company.start("CreateVaults", names=["A"], main=company.main)
+    monkeypatch.setattr(access, "catch_up_after_restore", lambda: ([], True))
+    counter = detection.load_counter()
+    guard.raise_mark(counter.key, counter.count + 5)
+    company.work()
+    assert not access.is_gate_closed()
+    assert not company.open_requests()
+    assert "was restored" in BulkItem.objects.get().problem

@@ -13,11 +13,12 @@ from tests.quorate.console.browsing import words
 from tests.quorate.console.forms.html_forms import fill_in
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
+from tests.vaults.client import Client
 from tss.models import ShareBackup, ShareSet
 from vaults import services
 from vaults.actors import Actor
 from vaults.models import Group, Holder, Member, Vault
-from vaults.scopes import MANAGE_SCOPE
+from vaults.scopes import KNOWN_SCOPES, MANAGE_SCOPE
 
 NOTHING = dict.fromkeys(("access", "credentials", "requests", "replacements", "erasures"), 0)
 
@@ -185,3 +186,40 @@ def test_the_page_guides_through_it_with_as_many_queries_for_more_vaults(company
     assert "Not erased by Holder B, Holder C" in words(ada.get(url))
     erase_first_shares(*company.site.signers[1:])
     assert "The off-boarding is finished" in words(ada.get(url))
+
+
+def test_the_administrator_chooses_which_keys_for_others_are_revoked(company, leaver, ada):
+    def create(actor, name):
+        own = {"organisation": leaver.organisation, "name": name, "scopes": KNOWN_SCOPES}
+        return services.generate_api_key(actor=actor, **own)
+
+    def list_names(reply):
+        return [each["name"] for each in reply.json["credentials"]]
+
+    path, server = path_of(leaver), create(Actor.of_member(leaver), "server")
+    second = create(Actor.of_api_key(server.api_key), "second").api_key
+    append_pending()
+    assert list_names(company.api.get(path)) == ["second", "server"]
+    body = {"revoke": [str(server.api_key.pk)]}
+    assert Client(server.secret).post(path, body).error == (400, 2006, "revoke")
+    assert company.api.post(path, {"revoke": [str(create(SYSTEM, "x").api_key.pk)]}).error[2] == "revoke"
+    for _ in range(2):
+        assert list_names(company.api.post(path, body)) == ["second"]
+    assert Client(server.secret).get("/vaults").status == 401
+    url = f"/admin/desk/person/{leaver.pk}/off-boarding/"
+    assert fill_in(ada, url, "Request the replacements", revoke=[str(second.pk)]).send().status_code == 302
+    assert list_names(company.api.get(path)) == []
+
+
+def test_one_call_requests_the_erasure_of_all_ended_groups_but_of_none_in_use(company):
+    creators = {"Erase": ["robot"], "KeyGenFromKeyGroup": ["robot"], "KeyGen": ["robot"]}
+    company.create_vaults(*"ABCD", signing=company.join("S1", "S2"), policy={"creators": creators})
+    assert company.post("Erase", vault_labels=["unit"]).error == (400, 2006, "vault_ids")
+    for group in (deleted := Group.objects.filter(vault__name__in="ABC", type="SigningGroup")):
+        services.retire_group(actor=SYSTEM, group=group)
+    path = company.start("Erase", vault_labels=["unit"])
+    deleted.filter(vault__name="C").update(retired_at=None)
+    company.work()
+    assert [(x.type, x.vault.name) for x in company.open_requests()] == [("Erase", "A"), ("Erase", "B")]
+    assert "put back" in company.items(path, "state_reason")[2][0]
+    assert company.post("Erase", vault_labels=["unit"]).status == 400
