@@ -119,6 +119,39 @@ def set_limit(
         upgrades.require_finished("0.8.0", "Limiting a right to vaults")
 
 
+def change_limit(
+    right: VaultLimited,
+    actor: Actor,
+    organisation_id: UUID,
+    vault_ids: Collection[str] | None,
+    labels: Collection[str] | None,
+    all_vaults: bool | None,
+) -> None:
+    """Change an instance's limit as `set_limit` does. None keeps a list, and only `all_vaults` lifts it."""
+    if not all_vaults:
+        vault_ids = right.vault_ids if vault_ids is None else vault_ids
+        labels = right.vault_labels if labels is None else labels
+    if right.is_limited or all_vaults is not None:
+        check_all_vaults(actor, vault_ids, labels, all_vaults)
+    set_limit(right, actor, organisation_id, vault_ids or (), labels or ())
+
+
+def check_all_vaults(
+    actor: Actor, vault_ids: Collection[str] | None, labels: Collection[str] | None, all_vaults: bool | None
+) -> None:
+    """Raise ServiceError 2006 or 2025 unless the input, if there is any, has either a limit or `all_vaults`.
+
+    Otherwise a list that happens to be empty would grant all vaults.
+    """
+    if (vault_ids, labels, all_vaults) != (None, None, None) and bool(all_vaults) == bool(
+        vault_ids or labels
+    ):
+        problem = "must be chosen exactly if no vault and no label is; to allow no vault, use the label none"
+        raise invalid("all_vaults", problem)
+    if all_vaults:
+        check_unlimited(actor)
+
+
 def parse_labels(labels: Iterable[str], field: str) -> list[str]:
     """Return the distinct labels in lower case and in order. Raises ServiceError 2006."""
     names = sorted({each.strip().lower() for each in labels})

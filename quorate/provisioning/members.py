@@ -14,7 +14,7 @@ from quorate.accounts.models import Invitation
 from quorate.accounts.services import invitations, login_methods, recovery
 from quorate.emails import invitation_emails
 from quorate.provisioning import grants
-from vaults import services
+from vaults import limits, services
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import ApiKey, Member, Role
@@ -52,6 +52,7 @@ def ensure_member(
         grants.check_role(own, member.role)
         _check_unchanged(member, name, email, may_add_node, invitation_code)
     else:
+        limits.check_all_vaults(actor, vault_ids, vault_labels, all_vaults)
         member = invitations.create_member(
             actor=actor,
             organisation=own.organisation,
@@ -61,14 +62,7 @@ def ensure_member(
             role=role,
         )
         _invite(actor, member, may_add_node=bool(may_add_node), code=invitation_code or "")
-    was_limited = member.is_limited
-    if all_vaults:
-        vault_ids, vault_labels = vault_ids or (), vault_labels or ()
-    _update(actor, member, role, enabled, vault_ids, vault_labels)
-    # A script that removes a member's last vault must not thereby grant all vaults.
-    if all_vaults == member.is_limited or (was_limited and not member.is_limited and not all_vaults):
-        problem = "must be true exactly if you lift the limit; to allow no vault, give the label none"
-        raise invalid("all_vaults", problem)
+    _update(actor, member, role, enabled, vault_ids, vault_labels, all_vaults)
     return rows.get(pk=member.pk)
 
 
@@ -121,15 +115,13 @@ def _update(
     enabled: bool | None,
     vault_ids: Sequence[str] | None,
     labels: Sequence[str] | None,
+    all_vaults: bool | None,
 ) -> None:
     was_last = member.user.is_active and login_methods.is_last_administrator(member)
     if role != member.role:
         services.change_role(actor=actor, member=member, role=role)
     services.limit_member(
-        actor=actor,
-        member=member,
-        vault_ids=member.vault_ids if vault_ids is None else vault_ids,
-        vault_labels=member.vault_labels if labels is None else labels,
+        actor=actor, member=member, vault_ids=vault_ids, vault_labels=labels, all_vaults=all_vaults
     )
     if enabled not in (None, member.user.is_active):
         _check_exclusive(member)

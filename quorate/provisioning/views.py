@@ -8,7 +8,7 @@ from django.db.models import Model, QuerySet
 from foundation.audit.sequencer import current_rows
 from quorate.accounts.services import invitations, login_methods
 from quorate.provisioning import credentials, grants, members, responses
-from vaults import services
+from vaults import limits, services
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.declared import Body, Component
 from vaults.api.operations import (
@@ -53,7 +53,6 @@ _MEMBER = Component(
             "email": TEXT,
             "enabled": BOOLEAN,
             "may_add_node": BOOLEAN,
-            "all_vaults": BOOLEAN,
             "invitation_code": _secret(members.CODE_PATTERN),
             **LIMIT_FIELDS,
         },
@@ -144,7 +143,7 @@ class ApiKeyListView(ApiView):
             member=_find_owner(request, body),
             valid_ips=body["valid_ips"] or (),
             expires_at=None if expiry is None else parse_timestamp("expires_timestamp", expiry),
-            **_read_limit(body),
+            **_read_limit(request, body),
         )
         return responses.serialize_api_key(key)
 
@@ -174,7 +173,7 @@ class TokenListView(ApiView):
             name=body["name"],
             member=_get_member(request, body["member_id"]),
             days=DEFAULT_DAYS if body["days"] is None else body["days"],
-            **_read_limit(body),
+            **_read_limit(request, body),
         )
         return responses.serialize_token(token)
 
@@ -266,5 +265,6 @@ def _get[M: Model](rows: QuerySet[M], text: str, what: str) -> M:
     raise not_found(what)
 
 
-def _read_limit(body: Body) -> dict[str, Any]:
-    return {name: body[name] or () for name in LIMIT_FIELDS}
+def _read_limit(request: ApiRequest, body: Body) -> dict[str, Any]:
+    limits.check_all_vaults(request.actor, *map(body.get, LIMIT_FIELDS))
+    return {name: body[name] or () for name in ("vault_ids", "vault_labels")}

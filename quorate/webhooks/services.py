@@ -101,6 +101,7 @@ def update_endpoint(
     headers: Mapping[str, object] | None = None,
     vault_ids: Sequence[str] | None = None,
     vault_labels: Sequence[str] | None = None,
+    all_vaults: bool | None = None,
     format: str = "",
 ) -> WebhookEndpoint:
     """Update the given fields of an endpoint. Deactivating an endpoint fails its pending deliveries.
@@ -126,9 +127,7 @@ def update_endpoint(
         _check_endpoint_limit(endpoint.organisation_id)
         changes["disabled_reason"] = ""
     limited = copy(endpoint)
-    vault_ids = endpoint.vault_ids if vault_ids is None else vault_ids
-    labels = endpoint.vault_labels if vault_labels is None else vault_labels
-    limits.set_limit(limited, actor, endpoint.organisation_id, vault_ids, labels)
+    limits.change_limit(limited, actor, endpoint.organisation_id, vault_ids, vault_labels, all_vaults)
     if limits.describe(limited) != limits.describe(endpoint):
         changes |= {"vault_ids": limited.vault_ids, "vault_labels": limited.vault_labels}
     has_lost_vaults = limits.has_lost(endpoint, limited)

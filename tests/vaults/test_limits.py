@@ -135,10 +135,23 @@ def test_a_limited_key_grants_an_endpoint_no_more_than_it_has(tenant):
     for limit in ({"vault_ids": [other]}, {"vault_labels": ["another"]}):
         assert add_endpoint(client, **limit).error == (400, 2006, "vault_ids")
         assert client.put(path, limit).error == (400, 2006, "vault_ids")
-    assert client.put(path, {"vault_labels": []}).json["vault_labels"] == ["unit"]
+    assert client.put(path, {"vault_labels": []}).error == (400, 2006, "all_vaults")
+    assert (
+        client.put(path, {"all_vaults": True}).status == add_endpoint(client, all_vaults=True).status == 403
+    )
     assert client.post("/webhooks/events/trigger", {"event_type": RENAMED}).status == 201
     assert Delivery.objects.count() == 2
     assert not WebhookEndpoint.objects.get(pk=whole["endpoint_id"]).deliveries.exists()
+
+
+def test_only_all_vaults_lifts_the_limit_of_an_endpoint(tenant):
+    assert add_endpoint(tenant.client, vault_ids=[]).error == (400, 2006, "all_vaults")
+    path = f"/webhooks/endpoints/{add_endpoint(tenant.client, vault_labels=['unit']).json['endpoint_id']}"
+    for limit in ({"vault_labels": []}, {"vault_labels": ["unit"], "all_vaults": True}):
+        assert tenant.client.put(path, limit).error == (400, 2006, "all_vaults")
+    assert tenant.client.put(path, {"description": "new"}).json["vault_labels"] == ["unit"]
+    assert tenant.client.put(path, {"all_vaults": True}).json["vault_labels"] == []
+    assert tenant.client.put(path, {"vault_ids": [], "vault_labels": []}).status == 200
 
 
 def test_a_stream_has_only_the_events_of_the_keys_vaults(tenant):

@@ -20,7 +20,17 @@ from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import EXPORT, KEY_PROOF, RoundDelivery, Signature
 from tss import job_queue
 from tss.approval_cache import get_voters
-from tss.ceremonies import attempts, blame, certificates, node_room, outages, presence, publish, rounds, signatures
+from tss.ceremonies import (
+    attempts,
+    blame,
+    certificates,
+    node_room,
+    outages,
+    presence,
+    publish,
+    rounds,
+    signatures,
+)
 from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.failure_reasons import STALLED_PREFIX
 from tss.ceremonies.startup import get_next_check_time, restart_timeouts

@@ -157,4 +157,11 @@ VAULT_LABELS = Component("VaultLabelsChange", strict_object({"labels": _LABELS})
 _HOURS: Schema = {"type": "integer", "minimum": 0, "maximum": MAX_REMINDER_HOURS}
 REMINDERS = Component("ReminderScheduleChange", strict_object(dict.fromkeys(REMINDER_FIELDS, _HOURS)))
 # These optional fields limit a right to vaults.
-LIMIT_FIELDS = {"vault_ids": array(UUID, maxItems=limits.MAX_VAULTS), "vault_labels": _LABELS}
+LIMIT_FIELDS = {
+    "vault_ids": array(UUID, maxItems=limits.MAX_VAULTS),
+    "vault_labels": _LABELS,
+    "all_vaults": {
+        "type": "boolean",
+        "description": "Lifts a limit. Empty lists alone never grant all vaults",
+    },
+}

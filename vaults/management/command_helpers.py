@@ -100,7 +100,7 @@ def find_user(username: str) -> User:
 
 def add_limit_options(parser: ArgumentParser) -> None:
     """Add the options that limit a right to vaults. `read_limit` returns their values."""
-    parser.add_argument("--vault", action="append", help="a vault's id; may be repeated (default: all)")
+    parser.add_argument("--vault", action="append", help="a vault's id; may be repeated")
     parser.add_argument("--label", action="append", help="a label of vaults; may be repeated")
 
 

@@ -1,6 +1,6 @@
 """Services for the labels of vaults and the limits of members (`vaults.limits`)."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from copy import copy
 
 from django.db import transaction
@@ -35,13 +35,18 @@ def set_labels(*, actor: Actor, vault: Vault, labels: Iterable[str]) -> list[str
 
 @transaction.atomic
 def limit_member(
-    *, actor: Actor, member: Member, vault_ids: Iterable[str] = (), vault_labels: Iterable[str] = ()
+    *,
+    actor: Actor,
+    member: Member,
+    vault_ids: Collection[str] | None = (),
+    vault_labels: Collection[str] | None = (),
+    all_vaults: bool | None = None,
 ) -> Member:
-    """Replace the member's limit, which also binds their keys and tokens. No vault and no label lifts it."""
+    """Replace the member's limit (`limits.change_limit`), which also binds their keys and tokens."""
     limits.check_unlimited(actor)
     member.refresh_from_db(from_queryset=Member.objects.select_for_update(no_key=True))
     before = copy(member)
-    limits.set_limit(member, actor, member.organisation_id, vault_ids, vault_labels)
+    limits.change_limit(member, actor, member.organisation_id, vault_ids, vault_labels, all_vaults)
     if limits.describe(before) != (detail := limits.describe(member)):
         member.save(update_fields=["vault_ids", "vault_labels"])
         if limits.has_lost(before, member):

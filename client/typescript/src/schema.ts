@@ -483,7 +483,13 @@ export type BulkChange = {
   /** `Incomplete` has ended with a failed item */
   state: "Open" | "Succeeded" | "Incomplete";
   succeeded: number;
-  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange" | "Offboarding";
+  type: "CreateVaults"
+    | "Refresh"
+    | "Reshare"
+    | "Recovery"
+    | "PolicyChange"
+    | "Erase"
+    | "Offboarding";
 };
 
 export type BulkChangePage = {
@@ -503,7 +509,13 @@ export type BulkChangeSummary = {
   /** `Incomplete` has ended with a failed item */
   state: "Open" | "Succeeded" | "Incomplete";
   succeeded: number;
-  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange" | "Offboarding";
+  type: "CreateVaults"
+    | "Refresh"
+    | "Reshare"
+    | "Recovery"
+    | "PolicyChange"
+    | "Erase"
+    | "Offboarding";
 };
 
 /** One request of a bulk change. An id is null until its object exists. */
@@ -1351,7 +1363,7 @@ export type LeaverCredential = {
   id: string;
   kind: "api_key" | "read_token" | "rpc_key";
   name: string;
-  /** If false, the member created it for another, and off-boarding leaves it */
+  /** If false, the member created it for another, and only `revoke` ends it */
   own: boolean;
 };
 
@@ -1559,7 +1571,7 @@ export type NewBitcoinTransferEstimate = {
 };
 
 export type NewBulkChange = {
-  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange";
+  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange" | "Erase";
   external_id: string;
   description?: string | null;
   names?: Array<string> | null;
@@ -1674,7 +1686,13 @@ export type NewBulkChangeResult = {
   /** `Incomplete` has ended with a failed item */
   state: "Open" | "Succeeded" | "Incomplete";
   succeeded: number;
-  type: "CreateVaults" | "Refresh" | "Reshare" | "Recovery" | "PolicyChange" | "Offboarding";
+  type: "CreateVaults"
+    | "Refresh"
+    | "Reshare"
+    | "Recovery"
+    | "PolicyChange"
+    | "Erase"
+    | "Offboarding";
   warnings: Array<string>;
 };
 
@@ -1699,6 +1717,8 @@ export type NewOffboarding = {
     tss_node_id: string;
     new_tss_node_id: string;
   }> | null;
+  /** The ids of `credentials` that were created for others */
+  revoke?: Array<string> | null;
 };
 
 export type NewProject = {
@@ -2074,6 +2094,8 @@ export type NewWebhookEndpoint = {
   headers?: Record<string, string> | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
+  /** Lifts a limit. Empty lists alone never grant all vaults */
+  all_vaults?: boolean | null;
 };
 
 /** A node's report that it refuses ECDSA signing with another holder, until the group has new shares. */
@@ -3595,6 +3617,8 @@ export type WantedApiKey = {
   expires_timestamp?: number | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
+  /** Lifts a limit. Empty lists alone never grant all vaults */
+  all_vaults?: boolean | null;
 };
 
 export type WantedEnrolmentCode = {
@@ -3611,11 +3635,12 @@ export type WantedMember = {
   email?: string | null;
   enabled?: boolean | null;
   may_add_node?: boolean | null;
-  all_vaults?: boolean | null;
   /** A secret that you generate at random */
   invitation_code?: string | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
+  /** Lifts a limit. Empty lists alone never grant all vaults */
+  all_vaults?: boolean | null;
 };
 
 export type WantedToken = {
@@ -3626,6 +3651,8 @@ export type WantedToken = {
   days?: number | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
+  /** Lifts a limit. Empty lists alone never grant all vaults */
+  all_vaults?: boolean | null;
 };
 
 export type WebhookAttempt = {
@@ -3912,6 +3939,8 @@ export type WebhookEndpointChange = {
   headers?: Record<string, string> | null;
   vault_ids?: Array<string> | null;
   vault_labels?: Array<string> | null;
+  /** Lifts a limit. Empty lists alone never grant all vaults */
+  all_vaults?: boolean | null;
 };
 
 export type WebhookEvent = {

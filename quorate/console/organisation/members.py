@@ -29,7 +29,7 @@ from vaults.errors import wrong_state
 from vaults.models import Member, Node, Organisation
 from vaults.selectors import retired_nodes
 
-_LIMIT = ("vault_ids", "vault_labels")
+_LIMIT = ("vault_ids", "vault_labels", "all_vaults")
 
 
 @form_view

@@ -9,11 +9,12 @@ from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, W
 from quorate.webhooks import representation, responses, selectors, services, signing
 from quorate.webhooks.api import schemas
 from quorate.webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, EVENT_TYPE
+from vaults import limits
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.declared import Body
 from vaults.api.operations import ApiOperation, QueryParameter, choice
 from vaults.api.pagination import paginate
-from vaults.api.schemas import PAGE_PARAMETERS
+from vaults.api.schemas import LIMIT_FIELDS, PAGE_PARAMETERS
 from vaults.api.timestamps import parse_timestamp
 from vaults.errors import bad_status, invalid
 from vaults.responses import Page
@@ -52,7 +53,10 @@ class EndpointListView(ApiView):
         description="The URL must start with https:// and resolve to a public address.",
     )
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
-        fields = Body(call.body(), schemas.NEW_ENDPOINT).read_all()
+        body = Body(call.body(), schemas.NEW_ENDPOINT)
+        limits.check_all_vaults(call.actor, *map(body.get, LIMIT_FIELDS))
+        fields = body.read_all()
+        del fields["all_vaults"]
         fields["subscribed_events"] = fields["subscribed_events"] or ()
         endpoint = services.create_endpoint(actor=call.actor, organisation=call.organisation, **fields)
         return representation.endpoint(endpoint)
@@ -87,6 +91,7 @@ class EndpointDetailView(ApiView):
             headers=body["headers"],
             vault_ids=body["vault_ids"],
             vault_labels=body["vault_labels"],
+            all_vaults=body.get("all_vaults"),
         )
         return representation.endpoint(changed)
 

@@ -156,6 +156,19 @@ def test_removing_a_members_last_vault_does_not_grant_all_vaults(tenant):
     assert tenant.client.put("/members", ANN | {"all_vaults": True}).json["vault_ids"] == []
 
 
+def test_an_empty_list_creates_no_right_to_all_vaults(tenant):
+    member_id = tenant.client.put("/members", ANN).json["member_id"]
+    bodies = {
+        "/members": ANN | {"username": "bob", "invitation_code": "55" * 32},
+        "/api_keys": KEY,
+        "/tokens": {"token": TOKEN, "name": "wall", "member_id": member_id},
+    }
+    for path, body in bodies.items():
+        for limit in ({"vault_ids": []}, {"all_vaults": False}, {"vault_labels": ["x"], "all_vaults": True}):
+            assert tenant.client.put(path, body | limit).error == (400, 2006, "all_vaults")
+        assert tenant.client.put(path, body | {"vault_ids": [], "all_vaults": True}).status == 200
+
+
 def test_after_a_restore_a_script_brings_back_nothing_that_had_ended(tenant):
     member, _, key, token, _ = provision(tenant.client, tenant.vault())
     tenant.client.post(f"/tokens/{token['token_id']}/revoke", {})

@@ -39,9 +39,7 @@ class Command(QuorateCommand):
         token = actions.add_parser(
             "create-token", help="create a member's read-only token, and print it once"
         )
-        limit = actions.add_parser(
-            "limit-member", help="limit a member to vaults; without --vault and --label, lift the limit"
-        )
+        limit = actions.add_parser("limit-member", help="limit a member to vaults, or remove the limit")
         for subparser in (add, role, token, limit):
             subparser.add_argument(
                 "--organisation", default="", help="the organisation's id (optional if there is only one)"
@@ -58,6 +56,7 @@ class Command(QuorateCommand):
         )
         add_limit_options(token)
         add_limit_options(limit)
+        limit.add_argument("--all-vaults", action="store_true", help="remove the limit")
         actions.add_parser("revoke-token", help="revoke a read-only token").add_argument(
             "--token-id", required=True, help="the token's id"
         )
@@ -178,9 +177,12 @@ def _change_role(options: dict[str, Any]) -> dict[str, Any]:
 
 def _limit_member(options: dict[str, Any]) -> dict[str, Any]:
     member = find_member(resolve_organisation(options["organisation"]), options["username"])
-    if options["vault"] or options["label"]:
+    if options["all_vaults"] == bool(options["vault"] or options["label"]):
+        raise CommandError("Give either --all-vaults, or at least one --vault or --label.")
+    if not options["all_vaults"]:
         _check_administrator_remains([member], options)
-    services.limit_member(actor=shell_actor(), member=member, **read_limit(member.organisation, options))
+    limit = read_limit(member.organisation, options) | {"all_vaults": options["all_vaults"]}
+    services.limit_member(actor=shell_actor(), member=member, **limit)
     return {"member_id": str(member.id), "vault_ids": member.vault_ids, "vault_labels": member.vault_labels}
 
 
