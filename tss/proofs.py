@@ -131,11 +131,6 @@ def history_verified_with(request: TssRequest) -> VerifiedHistory:
     )
 
 
-def load_certificates_for(intents: Iterable[Intent], verified: Collection[str] = ()) -> tuple[bytes, ...]:
-    """Return the certificate chain from the KeyGen to the sets that these intents name, oldest first."""
-    return load_certificate_chain(collect_certificate_hashes(intents), verified)
-
-
 def collect_certificate_hashes(intents: Iterable[Intent]) -> set[str]:
     """Return the certificate hashes of all share sets that these intents name."""
     hashes = set()

@@ -313,7 +313,13 @@ class PolicyAttachments(TypedDict, total=False):
     ]
 
 
-class IntentDocuments(PolicyAttachments):
+class OutsideRoster(TypedDict, total=False):
+    main_manifest: Annotated[
+        str, doc("The Main group's roster. Only for a payment that needs outside approvals")
+    ]
+
+
+class IntentDocuments(PolicyAttachments, OutsideRoster):
     intent: SignedDocument
     canonical: Annotated[str, doc("The canonical text of the intent")]
     digest: Hash
@@ -323,7 +329,10 @@ class IntentDocuments(PolicyAttachments):
     new_policy: str
     approvals: list[SignedDocument]
     certificate: Annotated[str, doc("The final certificate in Base64; empty if there is none")]
-    certificates: Annotated[list[str], doc("The certificate chain of the intent's share sets, oldest first")]
+    certificates: Annotated[
+        list[str],
+        doc("The certificate chain of the intent's share sets and of `main_manifest`, oldest first"),
+    ]
 
 
 class ErasureProof(TypedDict, total=False):

@@ -378,8 +378,13 @@ def address_ends(address: str) -> tuple[str, str]:
     return rest[:3], rest[-3:]
 
 
-def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[DecodedPayload]) -> int:
-    """Return the approvals that the policy's spending tiers require for these payloads together, or 0."""
+def approvals_to_pay(
+    policy: Mapping[str, Any], payloads: Sequence[DecodedPayload], number: str = "approvals"
+) -> int:
+    """Return the approvals that the policy's spending tiers require for these payloads together, or 0.
+
+    `number` is the field of a tier that is asked for: "approvals" or "outside_approvals".
+    """
     book, paid, unknown = Book.of(policy), dict[str, Fraction](), False
     for effect, signer in ((effect, payload.signer) for payload in payloads for effect in payload.effects):
         listed = CallCounter(policy.get("calls", []), book, effect, signer).count()
@@ -393,7 +398,7 @@ def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[DecodedPayloa
     for tier in policy.get("spending", []):
         above = {symbol: Fraction(amount) for symbol, amount in tier["above"].items()}
         if unknown or any(amount > above.get(symbol, 0) for symbol, amount in paid.items()):
-            needed = max(needed, tier["approvals"])
+            needed = max(needed, tier.get(number, 0))
     return needed
 
 
@@ -3248,8 +3253,10 @@ def receipt(
     approving = [node_id for node_id in intent["eligible"] if checked.decisions.get(node_id) == "approve"]
     number = f"{len(approving)} of {len(intent['eligible'])} holders ({checked.needed} required)"
     lines += ["", f"APPROVED BY: {number}"]
+    cards = public.newest_cards(manifest)
     for node_id in approving:
-        lines += [f"  {named(node_id)}", *(f"    {vote}" for vote in describe_approvals(checked, node_id))]
+        lines += [f"  {named(node_id)}", *describe_approvals(checked, node_id, cards[node_id])]
+    lines += describe_outside_vote(checked, named)
 
     lines += ["", "REQUESTED BY", f"  {REQUESTERS[requester['kind']]}{named(requester['id'])}"]
     lines.append(f"    {format_time(intent['not_before'])}")
@@ -3262,6 +3269,11 @@ def receipt(
         f"    at least {policy['required_approvals']} approvals",
         *(
             f"    {each['approvals']} approvals for amounts above {format_amounts(each['above'])}"
+            + (
+                f", and {each['outside_approvals']} from outside the group"
+                if "outside_approvals" in each
+                else ""
+            )
             for each in policy.get("spending", [])
         ),
         *(
@@ -3281,9 +3293,23 @@ def format_amounts(above: Mapping[str, str]) -> str:
     return " or ".join(f"{amount} {symbol}" for symbol, amount in above.items())
 
 
-def describe_approvals(checked: public.Checked, node_id: str) -> Iterator[str]:
-    """Yield a line for each approval by a holder, which says when and with which credential it was given."""
-    (card,) = (each["card"] for each in checked.manifest["holders"] if each["card"]["node_id"] == node_id)
+def describe_outside_vote(checked: public.Checked, named: DisplayNames) -> Iterator[str]:
+    """Yield the section of a receipt that names the people outside the group who approved, if any."""
+    vote = checked.outside
+    if not vote.needed:
+        return
+    approving = vote.count(checked.decisions)
+    yield from ("", f"APPROVED OUTSIDE THE GROUP BY: {len(approving)} ({vote.needed} required)")
+    for each in approving:
+        if entry := vote.approvers.get(each):
+            yield f"  {entry['name']} ({each}), an approver in the policy"
+        else:
+            yield f"  {named(each)}, a Main holder"
+        yield from describe_approvals(checked, each, entry or vote.holders[each])
+
+
+def describe_approvals(checked: public.Checked, node_id: str, card: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a line for each approval by a voter, which says when and with which credential it was given."""
     passkeys = {each["id"]: each for each in card["credentials"]}
     for each in checked.document["approvals"]:
         if each["node_id"] == node_id and each["decision"] == "approve":
@@ -3291,7 +3317,7 @@ def describe_approvals(checked: public.Checked, node_id: str) -> Iterator[str]:
             means = "on their own signer node"
             if passkey:
                 means = f"with the passkey {passkey['label']} ({PASSKEYS[passkey['algorithm']]})"
-            yield f"{format_time(each['time'])} {means}"
+            yield f"    {format_time(each['time'])} {means}"
 
 
 def describe_transaction(sign: Mapping[str, Any], signed: public.Signed) -> list[str]:

@@ -24,6 +24,8 @@ Verify a vault's addresses before you make a deposit, if you know the id of one 
 Exit status 0 proves the following, provided that SHA-256, Ed25519 and the curves are secure:
   - The digest belongs to the displayed intent, and the rosters and policies are those that the intent names.
   - Every decision is signed with the key of a source or target holder, and enough holders approve.
+  - A payment has the outside approvals that its spending tier requires, by approvers whom the policy lists or
+    by holders of a certified share set of a Main group.
   - Every participant has signed the request's new share set twice. Its public shares are one sharing of the
     root key with exactly the displayed threshold, and its dealers were holders who approved.
   - A chain of certificates leads from that share set back to the anchor's KeyGen. Each certificate is signed
@@ -40,6 +42,8 @@ It does not prove:
     another holder. A fingerprint is not a secret.
   - who controls a node id, or that two ids are two persons. Compare fingerprints for that. Only the
     coordinator enforces the rule that a requester's own vote does not count.
+  - that the group whose holders gave outside approvals was the Main group at that time, with these holders,
+    or that a passkey belongs to the person whom the policy names.
   - that holders still have their shares, keep them secret, or have erased old shares.
   - that no later request has replaced this share set, or that the times which holders state are true.
   - that a transaction was broadcast, or that its chain confirmed it and not a replacement. Look it up by its
@@ -69,6 +73,7 @@ from typing import Any
 
 MAX_SAFE_INTEGER = 2**53 - 1
 MAX_PARTICIPANTS = 100
+MAX_APPROVERS = 32
 MAX_ATTEMPTS = 5
 # This allows one Refresh a day for more than a century.
 MAX_CERTIFICATES = 1 << 16
@@ -491,10 +496,37 @@ def conditions_shape(value: Any, what: str) -> None:
 ALLOWED_CALL = record(
     contract=string(64), function=string(2048), arguments=conditions_shape, payable=BOOLEAN, suffix=BOOLEAN
 )
+TIER = sparse_record(
+    {"above": amounts_shape, "approvals": integer(2, MAX_PARTICIPANTS)}, outside_approvals=COUNT
+)
+APPROVER = record(id=IDENTIFIER, name=string(64), credentials=list_of(PASSKEY, limit=4))
+
+
+def approvers_shape(value: Any, what: str) -> None:
+    """Validate a policy's approvers. Their ids are UUIDs, so that none of them is the id of a node."""
+    list_of(APPROVER, MAX_APPROVERS)(value, what)
+    require(bool(value), what, "must be omitted if it is empty")
+    seen: set[str] = set()
+    for position, each in enumerate(value):
+        where = f"{what}[{position}]"
+        is_uuid = re.fullmatch(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", each["id"]) is not None
+        require(is_uuid, f"{where}.id", "must be a UUID in lower case")
+        require(bool(each["credentials"]), f"{where}.credentials", "must list at least one passkey")
+        own = {each["id"], *passkey_keys(each)}
+        require(not own & seen, where, "has the id or a passkey of another approver")
+        seen |= own
+
+
+def passkey_keys(*owners: Mapping[str, Any]) -> set[str]:
+    """Return the public keys of the passkeys of these holders' cards or listed approvers."""
+    return {each["public_key"] for owner in owners for each in owner["credentials"]}
+
+
 # The optional fields of a policy.
 POLICY_EXTRAS = {
     "book": policy_book_shape,
-    "spending": list_of(record(above=amounts_shape, approvals=integer(2, MAX_PARTICIPANTS)), 16),
+    "spending": list_of(TIER, 16),
+    "approvers": approvers_shape,
     "calls": list_of(ALLOWED_CALL, 64),
     "erase_after_backup": lambda value, what: require(value is True, what, "must be true, or omitted"),
     "requester_votes": lambda value, what: require(value is True, what, "must be true, or omitted"),
@@ -1552,7 +1584,7 @@ def required_votes(
     if intent["type"] == "Export":
         needed = max(needed, policy["export_approvals"])
     if intent["type"] == "PolicyChange":
-        tiers = (each["approvals"] for each in policy.get("spending", []))
+        tiers = (max(x["approvals"], x.get("outside_approvals", 0)) for x in policy.get("spending", []))
         most = 0 if only_settles else max([policy.get("export_approvals", 0), *tiers])
         # A policy change never needs more approvals than the group has holders.
         needed = min(max(needed, most), max(intent["source"]["participants"], 2))
@@ -1563,11 +1595,7 @@ def required_votes(
             needed, intent["source"]["threshold"] + len(intent.get("history", {}).get("repairs", ()))
         )
     if intent["type"] == "Sign" and "spending" in policy:
-        reader = load_reader()
-        require(
-            reader is not None, "quorate_read.py", "is missing: copy it into the same folder as this program"
-        )
-        by_tiers = reader.approvals_to_pay(policy, reader.readings(intent))
+        by_tiers = required_by_tiers(intent, policy, "approvals")
         if by_tiers > needed and allows_nodes_before(intent, [0, 6, 0]):
             explanation = (
                 ". Nodes before 0.6.0 decoded some transactions wrongly, and may have required fewer"
@@ -1582,6 +1610,117 @@ def required_votes(
         voters = people if "history" in intent and len(people) >= threshold else holders
         return [source, RequiredVote("target", voters, threshold)]
     return [source, everyone]
+
+
+def required_by_tiers(intent: Mapping[str, Any], policy: Mapping[str, Any], number: str) -> int:
+    """Return the highest value of the field `number` in the tiers that a payment exceeds. Raises `Fault`."""
+    reader = load_reader()
+    require(reader is not None, "quorate_read.py", "is missing: copy it into the same folder as this program")
+    return int(reader.approvals_to_pay(policy, reader.readings(intent), number))
+
+
+@dataclass(frozen=True)
+class OutsideVote:
+    """A payment's vote of people outside the group that signs, of whom `needed` must approve.
+
+    `holders` has the cards of the voters in the roster `main`, and `approvers` those that the policy lists.
+    """
+
+    needed: int = 0
+    main: Mapping[str, Any] = field(default_factory=dict)
+    holders: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    approvers: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+
+    def count(self, decisions: Mapping[str, str]) -> list[str]:
+        """Return the ids whose approvals count. A holder and an approver who share a passkey count once."""
+        holders = [each for each in self.holders if decisions.get(each) == "approve"]
+        used = passkey_keys(*(self.holders[each] for each in holders))
+        listed = (each for each, entry in self.approvers.items() if not used & passkey_keys(entry))
+        return [*holders, *(each for each in listed if decisions.get(each) == "approve")]
+
+
+def read_outside_vote(
+    document: Mapping[str, Any],
+    intent: Mapping[str, Any],
+    policy: Mapping[str, Any],
+    paying: Mapping[str, Any],
+) -> OutsideVote:
+    """Return who can give the outside approvals that a request needs, if it needs any. Raises `Fault`.
+
+    No intent names the Main group's roster, so the caller must verify it with `check_main_group`.
+    """
+    has_tier = intent["type"] == "Sign" and any("outside_approvals" in x for x in policy.get("spending", []))
+    needed = required_by_tiers(intent, policy, "outside_approvals") if has_tier else 0
+    require(
+        ("main_manifest" in document) == bool(needed),
+        "main_manifest",
+        "is missing" if needed else "is not allowed, because the request needs no outside approvals",
+    )
+    if not needed:
+        return OutsideVote()
+    main = read_manifest(document["main_manifest"], "main_manifest")
+    for name in ("organisation_id", "vault_id"):
+        require(main[name] == intent[name], f"main_manifest.{name}", "does not match the intent")
+    signers = newest_cards(paying)
+    taken = passkey_keys(*signers.values())
+    holders = {
+        node_id: card
+        for node_id, card in newest_cards(main).items()
+        if card["kind"] != "service" and node_id not in signers and not taken & passkey_keys(card)
+    }
+    approvers = {each["id"]: each for each in policy.get("approvers", []) if not taken & passkey_keys(each)}
+    return OutsideVote(needed, main, holders, approvers)
+
+
+def check_outside_vote(
+    vote: OutsideVote, decisions: Mapping[str, str], is_open: bool, report: VerificationReport
+) -> None:
+    """Check that enough people outside the group have approved, or raise `Fault` unless `is_open`."""
+    approving = vote.count(decisions)
+    summary = f"{len(approving)} of the Main holders and listed approvers approved ({vote.needed} required)"
+    if len(approving) < vote.needed:
+        require(is_open, "outside vote", summary)
+        report.notes.append(f"OPEN: outside vote: {summary}")
+        return
+    names = (f"{vote.approvers[x]['name']} ({x})" if x in vote.approvers else x for x in approving)
+    report.add_passed("outside vote", f"{summary}: {', '.join(names)}")
+
+
+def check_main_group(
+    vote: OutsideVote,
+    decisions: Mapping[str, str],
+    anchor: Mapping[str, Any],
+    by_hash: Mapping[bytes, Certificate],
+    report: VerificationReport,
+) -> None:
+    """Check that the outside voters' roster is certified, and was a Main group at some time. Raises `Fault`.
+
+    Only the vault's history says which share set was Main at which time, and no document has that history.
+    """
+    main = vote.main
+    text_hash = tagged_hash("quorate/manifest/v1", canonical(main).encode())
+    certificate = next((each for each in by_hash.values() if each.manifest_hash == text_hash), None)
+    if certificate is None:
+        raise Fault("main_manifest", "is not the roster of any certificate in the file")
+    check_holders(certificate, main)
+    if not any(each in vote.holders for each in vote.count(decisions)):
+        return
+    # A promoted group keeps the role "signing" in its roster, so only an anchor can vouch for it.
+    is_named = main["group_id"] == anchor["main_group_id"]
+    require(
+        is_named or main["role"] == "main",
+        "main_manifest",
+        f"is of a {main['role'].capitalize()} group, which the trust anchor does not name as the Main group:"
+        " if it was promoted, use an anchor from the time when it was Main",
+    )
+    group = f"group {main['group_id']}, epoch {main['epoch']}"
+    report.add_passed("main roster", f"{group}: {', '.join(member.node_id for member in roster(main))}")
+    named = "names that group as Main" if is_named else "names ANOTHER Main group"
+    report.notes.append(
+        f"Holders of {group}, gave outside approvals. The trust anchor {named}. This file cannot show"
+        " whether they were still Main holders when the payment was made. Each signer checked that against"
+        " the history that it knew."
+    )
 
 
 def check_share_proofs(
@@ -1619,7 +1758,7 @@ def check_approvals(
     for position, approval in enumerate(approvals):
         what, node_id = f"approvals[{position}]", approval["node_id"]
         require(approval["digest"] == digest.hex(), f"{what}.digest", "belongs to a different request")
-        require(node_id in keys, f"{what}.node_id", "is not a holder of the source or target group")
+        require(node_id in keys, f"{what}.node_id", "is not a holder who may vote on this request")
         require(node_id not in decisions, f"{what}.node_id", "has voted twice")
         texts = (approval["decision"].encode(), node_id.encode(), approval["time"].to_bytes(8, "big"))
         message = tagged_hash("quorate/approval/v1", digest, *texts, approval["reason"].encode())
@@ -1647,9 +1786,9 @@ def check_passkeys(
 ) -> dict[str, str]:
     """Verify the decisions that passkeys have signed (WebAuthn), and return them by node id.
 
-    `cards` has the card of every holder. Raises `Fault`.
+    `cards` has the card of every holder, and the entry of every approver, who may vote. Raises `Fault`.
     """
-    list_of(PASSKEY_APPROVAL, limit=MAX_PARTICIPANTS)(approvals, "approvals")
+    list_of(PASSKEY_APPROVAL, limit=2 * MAX_PARTICIPANTS + MAX_APPROVERS)(approvals, "approvals")
     decisions: dict[str, str] = {}
     for position, approval in enumerate(approvals):
         what, node_id = f"approvals (of passkeys)[{position}]", approval["node_id"]
@@ -1657,7 +1796,7 @@ def check_passkeys(
         require(
             node_id in cards and node_id not in decisions,
             f"{what}.node_id",
-            "is not a holder, or has voted twice",
+            "may not vote on this request, or has voted twice",
         )
         credentials = [key for key in cards[node_id]["credentials"] if key["id"] == approval["credential_id"]]
         require(bool(credentials), f"{what}.credential_id", "is not on the holder's card")
@@ -1801,20 +1940,23 @@ def check_request(
     policy = check_policies(document, intent)
     report.add_passed("policy", intent["policy_hash"])
 
-    members = (*roster(target), *(roster(source) if source else ()))
-    keys = {member.node_id: member.verify_key for member in members}
-    cards = newest_cards(source, target)
+    outside = read_outside_vote(document, intent, policy, target)
+    cards = {**newest_cards(source, target), **outside.holders}
+    keys = {node_id: bytes.fromhex(card["signing_key"]) for node_id, card in cards.items()}
     require(isinstance(document["approvals"], list), "approvals", "must be a list")
     by_kind: tuple[list[Any], list[Any]] = ([], [])
     for approval in document["approvals"]:
         by_kind[isinstance(approval, dict) and "credential_id" in approval].append(approval)
-    by_passkey = check_passkeys(by_kind[1], intent, digest, cards)
+    by_passkey = check_passkeys(by_kind[1], intent, digest, {**cards, **outside.approvers})
     decisions = merge_decisions(check_approvals(by_kind[0], intent, digest, keys), by_passkey, cards)
+    decisions |= {each: decision for each, decision in by_passkey.items() if each in outside.approvers}
     only_settles = is_mere_settlement(intent, document["policy"])
     holders = [member.node_id for member in roster(target)]
     people = [each["card"]["node_id"] for each in target["holders"] if each["card"]["kind"] != "service"]
     votes = required_votes(intent, holders, policy, only_settles, people)
     check_votes(votes, decisions, is_open, report)
+    if outside.needed:
+        check_outside_vote(outside, decisions, is_open, report)
     if is_open and kind in FIRST_TYPES and "history" not in intent:
         report.notes.append(
             "UNPROVED KEY: until this vault switches to a proved history, a compromised coordinator and"
@@ -1864,8 +2006,11 @@ def check_request(
         proved |= check_share_proofs(by_kind[0], key, share_set, intent.get("history", {}).get("repairs", ()))
     if proved:
         report.add_passed("share proofs", f"{len(proved)} approvers have proved that they hold a key share")
+    if outside.needed:
+        check_main_group(outside, decisions, anchor, by_hash, report)
     if kind == "Sign":
-        check_sign_request(Checked(document, intent, policy, target, decisions, votes[0].needed), report)
+        checked = Checked(document, intent, policy, target, decisions, votes[0].needed, outside)
+        check_sign_request(checked, report)
     if kind == "Erase":
         check_erase(document, intent, by_hash, is_open, report)
     if kind not in SHARING_TYPES:
@@ -2155,6 +2300,7 @@ class Checked:
     manifest: Mapping[str, Any]
     decisions: Mapping[str, str]
     needed: int
+    outside: OutsideVote
 
 
 def check_sign_request(checked: Checked, report: VerificationReport) -> None:

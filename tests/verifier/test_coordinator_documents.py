@@ -5,6 +5,9 @@ import json
 import pytest
 
 from tests.fixture_cache import cached_setup
+from tests.tss import paying_servers
+from tests.tss.paying_servers import approve_on_node, company, pay, settle, touch
+from tests.tss.real_vaults import current_main_group
 from tests.tss.request_helpers import anchor_of
 from tests.tss.simulation import SimulatedCoordinator, earlier_release, reload_request
 from tss.models import TssRequest
@@ -14,6 +17,8 @@ from vaults.models import Holder, RootKey
 from verifier.quorate_verify import verify
 from wire.codec.canonical_json import canonical_bytes
 from wire.intents.sign_batch import BatchItem, SignBatch
+
+__all__ = ["company"]
 
 
 def intent_response(request: TssRequest) -> str:
@@ -123,3 +128,23 @@ def test_r9_r34_a_signature_receipt_verifies_and_shows_the_message_and_its_appro
     words = "\n".join(report.receipt)
     assert "  | I owe you 5 ETH\n" in words
     assert f'"{alice.name}" ({alice.node_id})' in words
+
+
+@pytest.mark.paired
+def test_r42_the_documents_of_a_vault_with_outside_approvals_verify(company) -> None:
+    refresh = paying_servers.change(company, "Refresh", current_main_group(company))
+    anchor = company.nodes["Alice"].anchor(str(company.vault.pk)).encode().decode()
+    small, large = pay(company, 1), pay(company, 50)
+    approve_on_node(company, "Alice", large)
+    report, fault = verify(intent_response(large), anchor, is_open=True)
+    assert (fault, "OPEN: outside vote: 1 of" in str(report.notes)) == (None, True)
+    touch("Olga", large)
+    assert [settle(company, each) for each in (small, large)] == ["Succeeded"] * 2
+    # The receipt keeps the roster of its time.
+    paying_servers.change(company, "Refresh", current_main_group(company))
+    for request in (TssRequest.objects.get(type="PolicyChange"), refresh, small, large):
+        assert verify(intent_response(request), anchor)[1] is None
+    report, fault = verify(json.dumps(verification_documents.build_receipt(reload_request(large))), anchor)
+    assert (fault, "epoch 2, gave outside approvals" in str(report.notes)) == (None, True)
+    people = [line.split()[0] for line in report.receipt if line.endswith(("Main holder", "in the policy"))]
+    assert people == ['"Alice"', "Olga"]

@@ -19,7 +19,8 @@ from tss.models import (
     State,
     TssRequest,
 )
-from tss.proofs import load_certificates_for, to_base64
+from tss.outside_voters import load_roster, parse_asked
+from tss.proofs import collect_certificate_hashes, load_certificate_chain, to_base64
 from tss.reports.review_flags import list_review_flags
 from tss.representation import get_voter_names, milliseconds, serialize_request
 from vaults.errors import wrong_state
@@ -48,13 +49,18 @@ def build_intent_documents(request: TssRequest) -> responses.IntentDossier:
 def _collect_documents(request: TssRequest) -> responses.IntentDocuments:
     created = ShareSet.objects.filter(ceremony__request=request, ceremony__changes_shares=True)
     final_certificate = created.values_list("certificate", flat=True).first()
-    chain = load_certificates_for([parse_intent(request.intent)])
+    sets = collect_certificate_hashes([parse_intent(request.intent)])
+    outside: responses.OutsideRoster = {}
+    if request.outside_voters:
+        sets.add(main_set := parse_asked(request.outside_voters).main_set)
+        outside = {"main_manifest": load_roster(main_set).encode().decode()}
     books = (hash for text in (request.policy, request.new_policy) for hash in list_attachment_hashes(text))
     hashes = [hash.hex() for hash in (*books, *_find_descriptor_hashes(request))]
     stored = PolicyAttachment.objects.filter(vault=request.vault_id, hash__in=hashes).order_by("hash")
     attached: responses.PolicyAttachments = {"attachments": [row.content for row in stored]} if hashes else {}
     return {
         **attached,
+        **outside,
         "intent": json.loads(request.intent),
         "canonical": request.intent,
         "digest": request.digest,
@@ -64,7 +70,7 @@ def _collect_documents(request: TssRequest) -> responses.IntentDocuments:
         "new_policy": request.new_policy,
         "approvals": [row.signed for row in _sort_decisions(request)],
         "certificate": to_base64(bytes(final_certificate)) if final_certificate else "",
-        "certificates": [to_base64(certificate) for certificate in chain],
+        "certificates": [to_base64(certificate) for certificate in load_certificate_chain(sets)],
     }
 
 

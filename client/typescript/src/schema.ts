@@ -1314,11 +1314,13 @@ export type IntentDossier = {
   canonical: string;
   /** The final certificate in Base64; empty if there is none */
   certificate: string;
-  /** The certificate chain of the intent's share sets, oldest first */
+  /** The certificate chain of the intent's share sets and of `main_manifest`, oldest first */
   certificates: Array<string>;
   digest: string;
   /** A signed document of the node protocol */
   intent: Record<string, unknown>;
+  /** The Main group's roster. Only for a payment that needs outside approvals */
+  main_manifest?: string;
   manifest: string;
   new_policy: string;
   policy: string;
@@ -2919,11 +2921,13 @@ export type Receipt = {
   canonical: string;
   /** The final certificate in Base64; empty if there is none */
   certificate: string;
-  /** The certificate chain of the intent's share sets, oldest first */
+  /** The certificate chain of the intent's share sets and of `main_manifest`, oldest first */
   certificates: Array<string>;
   digest: string;
   /** A signed document of the node protocol */
   intent: Record<string, unknown>;
+  /** The Main group's roster. Only for a payment that needs outside approvals */
+  main_manifest?: string;
   manifest: string;
   /** The names of the vault, the holders and the requester, by id. They are not signed */
   names: Record<string, string>;

@@ -225,7 +225,7 @@ def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(
     side = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     keyed.succeeded(side, **from_main(keyed))
     request = keyed.request(type="Refresh")
-    encoded = proofs.load_certificates_for([parse_intent(request.intent)])
+    encoded = proofs.load_certificate_chain(proofs.collect_certificate_hashes([parse_intent(request.intent)]))
     chain = [Certificate.parse(each) for each in encoded]
     # The KeyGen's first; neither the Recovery nor the Signing group is an ancestor.
     assert [each.statement.context.epoch for each in chain] == [1, 2]
