@@ -9,8 +9,6 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.rules.local_policy import parse_policy
-from signers.errors import NodeError
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import ETH, PAYEE, USDC, abi_call, transaction
 from tests.signers.holder_actions import PASSKEY_ALONE_POLICY
@@ -284,24 +282,3 @@ def test_no_early_message_leaves_before_the_people_have_approved(company):
     sync(company, "East")
     assert [bool(east.signing.prepared_messages(each.digest)) for each in (large, small)] == [False, True]
     assert not is_paid(company, reload_request(large))
-
-
-@pytest.mark.parametrize(
-    ("entries", "problem"),
-    [
-        ({"action": "ask"}, 'needs action = "auto" and `per_day`'),
-        ({"per_day": None}, 'needs action = "auto" and `per_day`'),
-        ({"outside_approvals": 0}, "outside_approvals"),
-        *(
-            ({name: value}, "cannot be combined")
-            for name, value in (("bare_digests", True), ("fill_gaps", True))
-        ),
-        ({"collect_to": [0]}, "cannot be combined"),
-    ],
-    ids=str,
-)
-def test_a_rule_with_outside_approvals_is_bounded(entries, problem):
-    rule = {"types": ["Sign"], "vaults": ["*"], "requesters": ["*"], "action": "auto", "outside_approvals": 1}
-    rule = {name: x for name, x in (rule | {"per_day": {"ETH": "9"}} | entries).items() if x is not None}
-    with pytest.raises(NodeError, match=problem):
-        parse_policy({"version": 7, "rule": [rule]}, "https://quorate.example")

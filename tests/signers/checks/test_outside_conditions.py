@@ -1,0 +1,465 @@
+"""Each condition under which a node counts an outside approval, without a coordinator or a ceremony (R42).
+
+The Main group is a, b and c, and c's card needs a passkey. The Signing group is d and e. The policy lists
+Olga, Omar and Eve, but Eve's passkey is also on the card of e. A payment above 10 ETH needs two approvals.
+"""
+
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from signers.checks.governance import seen_policies
+from signers.checks.rules.local_policy import parse_policy
+from signers.checks.rules.rule_advice import describe_daily_use
+from signers.coordinator.responses import StartOrder
+from signers.errors import NodeError, RefusalError
+from signers.store.store import RESTORED_UNTIL
+from signers.workflow.history.policy_description import describe_policy
+from tests.chains.evm_builders import BOOK, ETH, PAYEE, transaction
+from tests.signers.builders import vault_policy
+from tests.signers.checks.bitcoin_transfers import PAID, psbt_batch, root_key, transfer_psbt
+from tests.signers.holder_actions import change_policy, write_policies
+from tests.signers.world import ASK_POLICY, DEMO_POLICY, GROUP, VAULT, World, now_ms
+from tests.wire.batch_builders import evm_batch
+from tests.wire.outside_builders import approver, approver_vote, tier
+from tests.wire.passkey_builders import authenticator
+from wire.policy.default_policy import default_policy
+from wire.votes.approval import NodeApproval
+
+pytestmark = [pytest.mark.security, pytest.mark.paired]
+SIGNING = "signing"
+APPROVERS = tuple(map(approver, ("Olga", "Omar", "Eve")))
+POLICY = vault_policy(book=BOOK, spending=(tier(10, 2),), approvers=APPROVERS)
+RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nrequesters = ["*"]\naction = "auto"\n'
+SMALL = f'{RULE}per_day = {{ ETH = "5" }}\n'
+BY_HOLDERS = f'{RULE}outside_approvals = 2\nper_day = {{ ETH = "120", BTC = "1" }}\n'
+LARGE = f'{BY_HOLDERS}to = ["payroll"]\nmost = {{ ETH = "100" }}\n'
+
+
+@pytest.fixture(scope="module")
+def template(tmp_path_factory):
+    with closing(World(tmp_path_factory.mktemp("outside") / "world", "abcde")) as made:
+        made.nodes["e"].add_passkey(authenticator("Eve").credential())
+        made.nodes["c"].add_passkey(authenticator("C").credential())
+        made.nodes["c"].set_method("both")
+        made.ask.policy = POLICY
+        run(made, made.open_request(manifest=made.manifest("abc"), policy=POLICY))
+        for name in "de":
+            made.nodes[name].pin_anchor(made.nodes["a"].anchor(VAULT), checked_how="call", pinned_by="tester")
+        run(made, made.ask.share_to(SIGNING, "de"))
+        made.announce()
+        for node in made.nodes.values():
+            while node.signing.pairwise_setup.finish_one():
+                pass
+    return made
+
+
+def run(world, request):
+    world.mailbox.vote(request, vote(world, request, "C"))
+    world.run(request)
+
+
+@pytest.fixture
+def unread(template, tmp_path):
+    with closing(template.copied(tmp_path / "world")) as made:
+        made.ask.policy = POLICY
+        set_rules(made, SMALL, LARGE)
+        yield made
+
+
+@pytest.fixture
+def world(unread):
+    read_policy(unread)
+    return unread
+
+
+def read_policy(world, policy=POLICY):
+    seen_policies.record_read(world.store("d"), policy, BOOK)
+
+
+def set_rules(world, *rules, name="d"):
+    write_policies(world, "".join(("version = 7\n", *rules)), name)
+
+
+def vote(world, request, name, decision="approve", **changes):
+    """Return a vote by a node, by a listed approver, or by the passkey "C" of node c."""
+    digest, fields = request.intent.digest(), {"time": now_ms(), "decision": decision} | changes
+    if name in world.nodes:
+        unsigned = NodeApproval(digest=digest, node_id=world.node_id(name), **fields)
+        return unsigned.signed_by(world.nodes[name].identity.sign)
+    return approver_vote(name, digest, **fields, **({"node_id": world.node_id("c")} if name == "C" else {}))
+
+
+def present(world, request, name="d", on_approved=None):
+    node = world.nodes[name]
+    node.decisions.handle_presented(world.mailbox.shown(request), node.policy(), on_approved)
+    return request
+
+
+def pay(world, ether=50, group=SIGNING, name="d", on_approved=None):
+    batch = evm_batch(transaction(PAYEE, value=ether * ETH, nonce=len(world.mailbox.requests)))
+    return present(world, world.ask.sign(batch, group), name, on_approved)
+
+
+def show(world, request, *votes, name="d"):
+    """Show votes, or the approvals of these names, to a node. Return whether it reports progress."""
+    node, signed = world.nodes[name], (vote(world, request, x) if isinstance(x, str) else x for x in votes)
+    return node.decisions.receive_outside_votes([each.to_json() for each in signed], node.policy())
+
+
+def record_of(world, request, name="d"):
+    return world.store(name).requests.get(request.digest)
+
+
+def status(world, request, name="d"):
+    """Return "approved", the code of a refusal, "ask", or "auto" if a rule waits."""
+    record = record_of(world, request, name)
+    is_approved = world.store(name).requests.own_decision(request.digest, world.node_id(name))
+    return record.code or ("approved" if is_approved else record.verdict)
+
+
+def verdict_on(world, request, name="d"):
+    return world.nodes[name].check(record_of(world, request, name)).verdict
+
+
+def start(world, request, *votes, signers="de"):
+    """Run the first signer's checks of a start order with these votes, and return the checked request."""
+    node, names = world.nodes[signers[0]], (signers[1], *votes)
+    signed = (vote(world, request, x) if isinstance(x, str) else x for x in names)
+    documents = replace(world.mailbox.shown(request), decisions=tuple(each.to_json() for each in signed))
+    order = StartOrder("00" * 32, 1, tuple(map(world.node_id, signers)), documents)
+    return node.checks.check_start(record_of(world, request, signers[0]), order, node.policy())
+
+
+def by_holder(world, ether=50, **options):
+    """Return a payment that the signer's holder has approved, so that only the tier is left."""
+    name = options.get("name", "d")
+    write_policies(world, ASK_POLICY, name)
+    world.nodes[name].approve(record_of(world, request := pay(world, ether, **options), name))
+    return request
+
+
+def refusal(call, *arguments, **options):
+    with pytest.raises(RefusalError) as raised:
+        call(*arguments, **options)
+    return f"{raised.value.code}: {raised.value.message}"
+
+
+def sign(world, request):
+    world.nodes["d"].checks.confirm(start(world, request), world.nodes["d"].policy())
+
+
+@pytest.mark.parametrize("people", [("a", "b"), ("a", "Olga"), ("Olga", "Omar"), ("c", "C", "a")], ids=str)
+def test_a_rule_waits_for_the_last_approval(world, people):
+    request = pay(world)
+    for each in people:
+        assert status(world, request) == "auto"
+        assert show(world, request, each)
+    assert status(world, request) == "approved"
+    assert not show(world, request, "b", "Omar")
+    sign(world, request)
+
+
+@pytest.mark.parametrize("other", ["a", "c", "C", "d", "e", "Eve", "Mallory"])
+def test_a_repeated_or_incomplete_vote_a_signer_and_a_stranger_do_not_count(world, other):
+    request = by_holder(world)
+    assert "verified only 1 such approvals" in refusal(start, world, request, "a", other)
+    start(world, request, "Olga")
+
+
+def test_an_invalid_vote_is_not_stored_and_does_not_displace_the_valid_one(world):
+    request, other = pay(world), pay(world)
+    invalid = [vote(world, request, name, time=1) for name in ("a", "Olga")]
+    moved = [vote(world, other, name) for name in ("a", "Olga")]
+    invalid += [replace(each, digest=request.intent.digest()) for each in moved]
+    assert not show(world, request, *invalid, *(replace(each, decision="reject") for each in invalid))
+    node = world.nodes["d"]
+    malformed = [None, {}, {"digest": request.digest}, {"digest": "00" * 32}]
+    assert not node.decisions.receive_outside_votes(malformed, node.policy())
+    assert node.decisions.receive_outside_votes(
+        [*malformed, *(vote(world, request, x).to_json() for x in ("a", "Olga"))], node.policy()
+    )
+    assert [status(world, each) for each in (request, other)] == ["approved", "auto"]
+
+
+def test_votes_for_the_same_payment_in_another_vault_do_not_count(world):
+    request = by_holder(world)
+    twin = replace(request, intent=replace(request.intent, vault_id="another vault"))
+    votes = [vote(world, twin, name) for name in ("a", "Olga")]
+    moved = (replace(each, digest=request.intent.digest()) for each in votes)
+    assert "verified only 0" in refusal(start, world, request, *votes, *moved)
+
+
+def test_repeated_votes_are_no_progress(world):
+    request = pay(world)
+    assert [show(world, request, each) for each in [vote(world, request, "a")] * 2] == [True, False]
+
+
+def test_no_vote_is_stored_for_a_small_a_refused_or_a_closed_request(world):
+    small, refused, closed = by_holder(world, 1), pay(world), by_holder(world)
+    world.store("d").requests.refuse(refused.digest, "unknown_policy", "")
+    world.store("d").requests.close(closed.digest, "Cancelled")
+    for request in (small, refused, closed):
+        assert not show(world, request, vote(world, request, "a", "reject"), "Olga")
+        assert not world.store("d").vetoes(request.digest)
+        assert not world.store("d").passkeys.accepted(request.digest)
+
+
+def test_a_start_order_with_a_strangers_vote_is_refused_unless_a_tier_may_have_asked_for_it(world):
+    start(world, by_holder(world, 1), "a")
+    world.nodes["d"].approve(record_of(world, refresh := present(world, world.ask.refresh(SIGNING))))
+    assert refusal(start, world, refresh, "a").startswith("unknown_approver")
+
+
+@pytest.mark.parametrize("name", ["b", "Olga", "C"])
+def test_a_veto_holds_whenever_it_arrives(world, name):
+    approvals = ("a", "c", "C") if name == "C" else ("a", name)
+    early, late, rejected = (by_holder(world) for _ in range(3))
+    show(world, early, vote(world, early, name, "withdraw"))
+    assert "verified only 1" in refusal(start, world, early, *approvals)
+    started, node = start(world, late, *approvals), world.nodes["d"]
+    show(world, late, vote(world, late, name, "withdraw"))
+    assert "verified only 1" in refusal(node.checks.confirm, started, node.policy())
+    veto = vote(world, rejected, name, "reject")
+    assert refusal(start, world, rejected, "a", "Omar", veto).startswith("rejected")
+
+
+def test_a_withdrawal_by_one_signature_ends_a_holders_approval_by_the_other(world):
+    request = by_holder(world)
+    start(world, request, "a", "c", "C")
+    assert "verified only 1" in refusal(start, world, request, vote(world, request, "c", "withdraw"))
+
+
+def test_a_rejection_ends_a_request_that_a_rule_waits_for(world):
+    request = pay(world)
+    assert show(world, request, vote(world, request, "Olga", "reject"))
+    assert status(world, request) == "rejected"
+    assert not show(world, request, "a", "b")
+
+
+def test_a_replaced_main_node_neither_counts_nor_rejects(world):
+    earlier, request = by_holder(world), by_holder(world)
+    start(world, earlier, "a", "b")
+    world.store("d").anchors.revoke(VAULT, world.node_id("b"))
+    assert "verified only 1" in refusal(start, world, earlier)
+    start(world, request, "a", "Olga", vote(world, request, "b", "reject"))
+
+
+def add_pending(world, change, name="d"):
+    text = change.new_policy.encode().decode() if change.new_policy else ""
+    world.store(name).pending_changes.add(change.intent, text, GROUP)
+
+
+def test_a_pending_policy_change_restricts_but_allows_nothing(world):
+    small, large = by_holder(world, 6), by_holder(world)
+    start(world, large, "a", "Olga")
+    add_pending(
+        world, change_policy(world, spending=(tier(5, 2),), approvers=(*APPROVERS[1:], approver("New")))
+    )
+    assert refusal(start, world, small, "a", "b").startswith("pending_change")
+    assert refusal(start, world, large, "New").startswith("pending_change")
+    start(world, large, "Omar")
+
+
+def test_a_rule_needs_its_number_under_a_pending_policy_too(world):
+    add_pending(world, change_policy(world, spending=(), approvers=()))
+    show(world, request := pay(world), "a", "Olga")
+    assert status(world, request) == "ask"
+    show(world, request, "b")
+    assert status(world, request) == "approved"
+    assert "verified only 0" in refusal(start, world, by_holder(world))
+
+
+def test_no_main_holder_counts_while_a_role_change_is_pending(world):
+    request = by_holder(world)
+    start(world, request, "a", "b")
+    add_pending(world, world.ask.role_change(SIGNING))
+    assert "verified only 0" in refusal(start, world, request)
+    start(world, request, "Olga", "Omar")
+
+
+def test_no_main_holder_counts_during_a_conflict(world):
+    request, history = by_holder(world), world.store("d").history
+    start(world, request, "a", "b")
+    usable = f"{POLICY.hash().hex()}:{request.intent.source.certificate_hash.hex()}"
+    history.set_status(replace(history.status(VAULT), conflict="ab", usable=usable))
+    assert "verified only 0" in refusal(start, world, request)
+    start(world, request, "Olga", "Omar")
+
+
+@pytest.mark.parametrize("lost", ["history_status", "certificates", "history"])
+def test_no_main_holder_counts_unless_the_history_proves_the_roster(world, monkeypatch, lost):
+    request, store = by_holder(world), world.store("d")
+    started, newest = start(world, request, "a", "b"), store.anchors.newest
+    if lost == "certificates":
+        monkeypatch.setattr(store.anchors, "newest", lambda group: None if group == GROUP else newest(group))
+    else:
+        name, value = {"history_status": ("status", None), "history": ("digests", [])}[lost]
+        monkeypatch.setattr(store.history, name, lambda vault_id: value)
+    assert "verified only 0" in refusal(world.nodes["d"].checks.confirm, started, world.nodes["d"].policy())
+
+
+def test_only_listed_approvers_count_if_the_main_group_pays(world):
+    request = by_holder(world, group=GROUP, name="a")
+    assert "verified only 1" in refusal(start, world, request, "c", "C", "Olga", signers="ab")
+    start(world, request, "Eve", signers="ab")
+
+
+def test_a_bitcoin_payment_waits_for_its_approvals(world):
+    set_rules(world, BY_HOLDERS)
+    root = root_key(world)
+    request = present(world, world.ask.sign(psbt_batch(root, transfer_psbt(root)), SIGNING))
+    show(world, request, "a")
+    assert status(world, request) == "auto"
+    show(world, request, "b")
+    sign(world, request)
+    (used,) = describe_daily_use(world.store("d"), world.nodes["d"].policy().rules[0])
+    assert f"{(PAID[0] + 1410) / 10**8} BTC" in used
+
+
+def test_a_restored_server_pays_nothing_until_its_rules_are_resumed(world):
+    world.store("d").set_setting(RESTORED_UNTIL, str(2 * now_ms()))
+    show(world, request := pay(world), "a", "b")
+    assert status(world, request) == "ask"
+    assert "restored" in verdict_on(world, request).node_only_reason
+    world.store("d").set_setting(RESTORED_UNTIL, "")
+    assert show(world, request, "a", "b")
+    assert status(world, request) == "approved"
+
+
+def test_a_rule_counts_only_the_approvers_that_its_holder_has_read(unread):
+    read_policy(unread, replace(POLICY, approvers=(APPROVERS[0], approver("Omar", "Omar's old phone"))))
+    show(unread, request := pay(unread), "Olga", "Omar")
+    assert status(unread, request) == "ask"
+    assert verdict_on(unread, request).node_only_reason == (
+        "your rule needs 2 outside approvals and has 1. It does not count Omar, because you have not read"
+        " their entries in the vault's policy"
+    )
+    assert not describe_policy(unread.store("d"), unread.nodes["d"].anchor(VAULT)).is_read
+    read_policy(unread)
+    assert show(unread, request, "Olga")
+    assert status(unread, request) == "approved"
+
+
+@pytest.mark.parametrize(
+    "limits", ['to = ["payroll"]', 'most = { ETH = "100" }', 'to = ["*"]\nmost = { ETH = "100" }']
+)
+def test_a_rule_without_named_recipients_and_both_limits_counts_only_main_holders(world, limits):
+    set_rules(world, f"{BY_HOLDERS}{limits}\n")
+    request = pay(world)
+    assert verdict_on(world, request).node_only_reason == "your rule needs 2 outside approvals and has 0"
+    show(world, request, "a", "Olga")
+    assert "not count Olga, because a passkey counts only" in verdict_on(world, request).node_only_reason
+    assert "2 of the Main holders have approved" in world.nodes["d"].policy().rules[0].description
+    show(world, request, "b")
+    assert status(world, request) == "approved"
+
+
+def test_only_a_rule_with_outside_approvals_describes_them(world):
+    small, large = (each.description for each in world.nodes["d"].policy().rules)
+    assert ("outside" in small, "2 of the Main holders or listed approvers" in large) == (False, True)
+
+
+def test_a_rule_with_outside_approvals_is_only_for_payments_above_the_tier(world):
+    assert [status(world, pay(world, ether)) for ether in (1, 6)] == ["approved", "no_rule"]
+    set_rules(world, LARGE)
+    assert "only for payments above a spending tier" in record_of(world, pay(world, 1)).message
+    set_rules(world)
+    assert "spending tier" not in record_of(world, pay(world, 1)).message
+
+
+def test_the_two_daily_totals_are_separate(world):
+    def approved(ether):
+        show(world, request := pay(world, ether), "a", "b")
+        return request
+
+    sign(world, pay(world, 3))
+    first, second, third = approved(70), approved(49), approved(49)
+    for request in (first, second, pay(world, 1)):
+        sign(world, request)
+    assert refusal(sign, world, third).startswith("not_now")
+    set_rules(world, SMALL)
+    assert status(world, pay(world, 1)) == "not_now"
+    set_rules(world, LARGE)
+    node = world.nodes["d"]
+    with pytest.raises(RefusalError) as raised:
+        node.check(record_of(world, pay(world, 11)))
+    assert "your node has signed 119.0" in str(vars(raised.value))
+
+
+def test_no_early_message_leaves_for_a_payment_above_the_tier(world):
+    set_rules(world, f'{RULE}per_day = {{ ETH = "100" }}\n')
+    early = []
+    large, small, refused = (pay(world, ether, on_approved=early.append) for ether in (50, 1, 101))
+    assert [status(world, each) for each in (large, small, refused)] == ["approved", "approved", "no_rule"]
+    assert [each.intent for each in early] == [small.intent]
+
+
+def test_a_holder_who_is_asked_anyway_is_not_told_of_a_rules_shortfall(world):
+    write_policies(world, ASK_POLICY, "d")
+    assert (verdict_on(world, request := pay(world)).action, status(world, request)) == ("ask", "ask")
+
+
+@pytest.mark.parametrize(
+    "rules", [DEMO_POLICY, f'passkey_alone = ["Sign"]{ASK_POLICY}'], ids=["auto", "alone"]
+)
+def test_a_main_holder_is_always_asked_and_only_above_the_tier(world, rules):
+    write_policies(world, rules, "a")
+    world.nodes["a"].add_passkey(authenticator("A").credential())
+    world.nodes["a"].set_method("passkey")
+    large, small = pay(world, name="a"), pay(world, 1, name="a")
+    assert (verdict_on(world, large, "a").action, status(world, small, "a")) == ("ask", "not_a_member")
+    add_pending(world, change_policy(world, spending=(tier(0, 2),)), "a")
+    assert status(world, pay(world, 1, name="a"), "a") == "not_a_member"
+
+
+def test_a_node_outside_the_main_group_has_no_outside_vote(world):
+    assert status(world, pay(world, group=GROUP)) == "not_a_member"
+    assert status(world, present(world, world.ask.refresh(SIGNING), "a"), "a") == "not_a_member"
+
+
+def test_a_holder_has_read_only_the_approvers_that_a_description_has_shown(unread):
+    def unread_by(name, policy=POLICY):
+        return [each.name for each in seen_policies.list_unread_approvers(unread.store(name), policy)]
+
+    assert (unread_by("a"), unread_by("d")) == ([], ["Olga", "Omar", "Eve"])
+    change = change_policy(unread, approvers=(*APPROVERS, approver("New")))
+    checked = unread.nodes["a"].check(record_of(unread, present(unread, change, "a"), "a"))
+    seen_policies.record_approved(unread.store("d"), checked)
+    assert unread_by("d", change.new_policy) == ["Olga", "Omar", "Eve"]
+
+
+def test_a_service_signer_has_no_holder_who_could_read_an_approver(make_world):
+    assert (
+        seen_policies.list_unread_approvers(make_world("s", kinds={"s": "service"}).store("s"), POLICY) == []
+    )
+
+
+@pytest.mark.parametrize("changes", [{}, {"approvers": APPROVERS}, {"book": BOOK}], ids=lambda x: str([*x]))
+def test_a_confirmation_code_vouches_for_no_approver_and_no_recipient(make_world, changes):
+    world = make_world()
+    request = present(world, world.open_request(policy=replace(default_policy(VAULT), **changes)), "a")
+    world.nodes["a"].decisions.approve_by_code(world.nodes["a"].check(record_of(world, request, "a")))
+    assert bool(world.store("a").facts.about(f"read policy {VAULT}")) == (not changes)
+
+
+@pytest.mark.parametrize(
+    ("entries", "problem"),
+    [
+        ({"action": "ask"}, 'needs action = "auto" and `per_day`'),
+        ({"per_day": None}, 'needs action = "auto" and `per_day`'),
+        ({"outside_approvals": 0}, "outside_approvals"),
+        *(
+            ({name: value}, "cannot be combined")
+            for name, value in (("bare_digests", True), ("fill_gaps", True))
+        ),
+        ({"collect_to": [0]}, "cannot be combined"),
+    ],
+    ids=str,
+)
+def test_a_rule_with_outside_approvals_is_bounded(entries, problem):
+    rule = {"types": ["Sign"], "vaults": ["*"], "requesters": ["*"], "action": "auto", "outside_approvals": 1}
+    rule = {name: x for name, x in (rule | {"per_day": {"ETH": "9"}} | entries).items() if x is not None}
+    with pytest.raises(NodeError, match=problem):
+        parse_policy({"version": 7, "rule": [rule]}, "https://quorate.example")
