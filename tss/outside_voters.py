@@ -10,6 +10,7 @@ from functools import lru_cache
 import msgspec
 
 from tss.models import ShareSet
+from vaults.models import Node
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
 
@@ -33,6 +34,10 @@ class AskedPeople(msgspec.Struct, frozen=True):
         for voter_id in voter_ids:
             by_person.setdefault(self.people[voter_id], voter_id)
         return tuple(by_person.values())
+
+
+def person_behind(node: Node) -> str:
+    return str(node.owner_id or node.pk)
 
 
 @lru_cache(maxsize=512)

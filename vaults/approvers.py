@@ -22,11 +22,17 @@ def select_voting_members() -> QuerySet[Member]:
     return Member.objects.filter(role__in=VOTING_ROLES, user__is_active=True)
 
 
-def select_able(organisation_id: UUID, approvers: Iterable[Approver]) -> set[UUID]:
-    """Return the ids of the approvers who may vote, and who still have one of their listed passkeys."""
-    listed = {(UUID(each.id), key.id.hex()) for each in approvers for key in each.credentials}
-    members = select_voting_members().filter(organisation=organisation_id, pk__in=[x for x, _ in listed])
-    return {x for x, _ in listed.intersection(members.values_list("pk", "user__passkeys__credential_id"))}
+class VotingPasskeys:
+    """The passkeys of the members of some organisations who may vote, in at most one query."""
+
+    def __init__(self, *organisation_ids: UUID) -> None:
+        members = select_voting_members().filter(organisation__in=organisation_ids)
+        self._rows = members.values_list("pk", "user__passkeys__credential_id")
+
+    def list_able(self, approvers: Iterable[Approver]) -> set[UUID]:
+        """Return the ids of the approvers who may vote, and who still have one of their listed passkeys."""
+        listed = {(UUID(each.id), key.id.hex()) for each in approvers for key in each.credentials}
+        return {member_id for member_id, _ in listed and listed.intersection(self._rows)}
 
 
 def complete_approvers(entries: Any, policy: VaultPolicy, path: str) -> Any:

@@ -139,6 +139,12 @@ NO_LARGE_REQUESTER = Health(
     "For the highest spending tier, too few holders can approve besides the requester.",
     *_POLICY_TAB,
 )
+NO_OUTSIDE_VOTERS = Health(
+    "warn",
+    "Large payments blocked",
+    "Too few Main holders and approvers are left for a spending tier that needs outside approvals.",
+    *_POLICY_TAB,
+)
 NO_UNFREEZE = Health(
     "warn",
     "Policy cannot be changed",
@@ -203,6 +209,8 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_ECDSA
         if not payers.can_pay():
             return NO_REQUESTER
+        if not team.has_enough_outside_voters():
+            return NO_OUTSIDE_VOTERS
         if (health := health or _assess_protection(in_use)) != READY or (
             health := _assess_tiers(signers)
         ) != READY:

@@ -8,8 +8,8 @@ from tss.builders.draft import Draft
 from tss.builders.node_versions import RequestVoters
 from tss.documents import parse_manifest, parse_policy
 from tss.models import ShareSet
-from tss.outside_voters import AskedPeople
-from vaults.approvers import select_able
+from tss.outside_voters import AskedPeople, person_behind
+from vaults.approvers import VotingPasskeys
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import GroupStatus, GroupType, Holder
 from wire.holders.manifest import Manifest
@@ -122,11 +122,11 @@ def _find_people(
     context: CreationContext, policy: VaultPolicy, paying: Manifest, main: Manifest
 ) -> dict[str, str]:
     """Return the person behind each outside voter who can vote, and who owns no node of the paying group."""
-    able = {str(each) for each in select_able(context.vault.organisation_id, policy.approvers)}
+    able = {str(each) for each in VotingPasskeys(context.vault.organisation_id).list_able(policy.approvers)}
     listed = tuple(each for each in policy.approvers if each.id in able)
     voters = OutsideVoters.of(replace(policy, approvers=listed), paying, main)
     nodes = context.get_nodes((*voters.holders, *paying.node_ids))
-    owners = {node_id: str(node.owner_id or node_id) for node_id, node in nodes.items()}
+    owners = {node_id: person_behind(node) for node_id, node in nodes.items()}
     signers = {owners[node_id] for node_id in paying.node_ids}
     people = {voter: owners.get(voter, voter) for voter in voters.everybody}
     return {voter: person for voter, person in people.items() if person not in signers}

@@ -9,6 +9,8 @@ from mpc.session import MAX_PAIRED
 from tss.abilities import Ability, Proposal, list_abilities, may_request
 from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import TssRequest
+from tss.outside_voters import person_behind
+from vaults.approvers import VotingPasskeys
 from vaults.models import ApiKey, Group, GroupType, Holder, Member, Node, NodeKind, Vault
 from vaults.scopes import READ_SCOPES
 from vaults.selectors import groups_in_use, signing_type
@@ -49,6 +51,8 @@ class Team:
     members: Sequence[Member]
     service_types: Collection[str]
     is_proved: bool
+    # These are the ids of the listed approvers who can vote.
+    approvers: Collection[str]
 
     def without(self, node_ids: Collection[str]) -> Team:
         return replace(self, rosters=[roster.without(node_ids) for roster in self.rosters])
@@ -57,6 +61,14 @@ class Team:
         """Return whether a payment can be requested and approved by the holders who are not absent."""
         tier = max((each.approvals for each in self.policy.spending if any_amount), default=0)
         return self._can_request(SIGN, signing_type({each.type for each in self.rosters}), tier)
+
+    def has_enough_outside_voters(self) -> bool:
+        """Return whether a group that signs has enough people outside it for the highest tier (R42)."""
+        main = (node for each in self.rosters if each.type == GroupType.MAIN for node in each.nodes)
+        people = {*self.approvers, *(person_behind(node) for node in main if node.kind != NodeKind.SERVICE)}
+        signing = signing_type({each.type for each in self.rosters})
+        outside = (people - {*map(person_behind, x.nodes)} for x in self.rosters if x.type == signing)
+        return max(map(len, outside), default=0) >= self.policy.outside_approvals
 
     def can_sign_ecdsa(self) -> bool:
         signing = signing_type({each.type for each in self.rosters})
@@ -90,12 +102,13 @@ class Team:
 
 
 class Requesters:
-    """The active members and service accounts of the organisations of some vaults, in at most two queries."""
+    """The active members and service accounts of some vaults' organisations, in at most three queries."""
 
     def __init__(self, vaults: Iterable[Vault]) -> None:
         ids = {vault.organisation_id for vault in vaults}
         self._members = Member.objects.filter(organisation__in=ids, user__is_active=True)
         self._keys = ApiKey.objects.filter(organisation__in=ids, member=None, revoked_at=None)
+        self._passkeys = VotingPasskeys(*ids)
 
     def build_team(self, vault: Vault, rosters: Iterable[Roster]) -> Team:
         """Return the vault's team. A service account counts only for types that no member may request."""
@@ -107,7 +120,8 @@ class Requesters:
                 scope for key in self._keys if key.organisation_id == organisation for scope in key.scopes
             }
             types = types if scopes.difference(READ_SCOPES) else []
-        return Team(policy, list(rosters), members, types, bool(vault.history_tip))
+        approvers = [str(each) for each in self._passkeys.list_able(policy.approvers)]
+        return Team(policy, list(rosters), members, types, bool(vault.history_tip), approvers)
 
 
 def find_new_lockouts(request: TssRequest) -> dict[str, str]:

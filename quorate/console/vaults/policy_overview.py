@@ -8,7 +8,7 @@ from uuid import UUID
 from chains.amounts import format_amounts
 from chains.evm_networks import labelled_name
 from tss.reports.labels import label_for
-from vaults.approvers import select_able
+from vaults.approvers import VotingPasskeys
 from vaults.models import Group, GroupType, Vault
 from vaults.selectors import signing_groups
 from wire.intents.intent import EXPORT, POLICY_CHANGE, REQUEST_TYPES, SIGN
@@ -27,7 +27,7 @@ def context(vault: Vault, policy: VaultPolicy, groups: Sequence[Group]) -> dict[
     def approvals(type: str, group: Group) -> int:
         return source_approvals_needed(type, group.threshold, group.participants, policy, ())
 
-    book, able = policy.book, select_able(vault.organisation_id, policy.approvers)
+    book, able = policy.book, VotingPasskeys(vault.organisation_id).list_able(policy.approvers)
     return {
         "policy": policy,
         "policy_hash": policy.hash().hex(),
