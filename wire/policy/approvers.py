@@ -6,6 +6,7 @@ from typing import Annotated
 
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Id, Record, list_of, text
+from wire.holders.fingerprint import grouped_code
 from wire.holders.manifest import UUID_PATTERN
 from wire.holders.passkey_credential import MAX_CREDENTIALS, PasskeyCredential
 from wire.policy.recipient_names import MAX_NAME_LENGTH, find_name_problem, name_appearances
@@ -33,6 +34,11 @@ class Approver(Record):
             raise WireError(fields.path("name"), problem)
         if not self.credentials:
             raise WireError(fields.path("credentials"), "must list at least one passkey")
+
+
+def short_fingerprint(credential: PasskeyCredential) -> str:
+    """Return the 128 bits of a passkey's fingerprint that an approver reads out to the holders (R4)."""
+    return grouped_code(credential.fingerprint()[:16])
 
 
 def check_distinct_approvers(approvers: Sequence[Approver], path: str) -> None:

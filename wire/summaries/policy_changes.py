@@ -7,10 +7,9 @@ from operator import attrgetter, itemgetter
 from chains import evm_networks
 from chains.amounts import format_amounts, is_within
 from wire.codec.canonical_json import Json
-from wire.holders.fingerprint import grouped_code
 from wire.intents.intent import POLICY_CHANGE
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
-from wire.policy.approvers import Approver
+from wire.policy.approvers import Approver, short_fingerprint
 from wire.policy.recipient_names import name_appearances
 from wire.policy.vault_policy import OPTIONS, SpendingTier, VaultPolicy
 from wire.summaries.documents import ChangeRow, ParsedDocuments
@@ -66,8 +65,8 @@ def describe_settings(policy: VaultPolicy) -> list[tuple[str, str]]:
 
 
 def describe_approver(approver: Approver) -> tuple[str, str]:
-    """Return the label of a listed approver, and the first 128 bits of each passkey's fingerprint (R4)."""
-    codes = (f"passkey {grouped_code(each.fingerprint()[:16])}" for each in approver.credentials)
+    """Return the label of a listed approver, and the fingerprint of each passkey."""
+    codes = (f"passkey {short_fingerprint(each)}" for each in approver.credentials)
     return f"Approver of payments: {approver.name}", ", ".join(codes)
 
 

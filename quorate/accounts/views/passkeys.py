@@ -24,6 +24,7 @@ from quorate.accounts.views.submit_once import submit_once
 from vaults.models import Node
 from wire.holders.fingerprint import grouped_code
 from wire.holders.passkey_credential import PasskeyCredential
+from wire.policy.approvers import short_fingerprint
 
 
 @html_view
@@ -108,6 +109,7 @@ def _passkey_context(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
         "credential": json.dumps(passkey.credential, separators=(",", ":")),
         "label": credential.label,
         "fingerprint": grouped_code(fingerprint),
+        "short_fingerprint": short_fingerprint(credential),
         "cards": ", ".join(node_names),
         "is_on_all_cards": len(node_names) == len(nodes),
     }

@@ -34,6 +34,7 @@ class ApproversForm(RequestForm):
         widget=forms.CheckboxSelectMultiple,
         required=False,
     )
+    field_order = ("approvers", "renew")
 
     def __init__(self, data: Any, vault: Vault, policy: VaultPolicy) -> None:
         self._listed = {each.id: each for each in policy.approvers}

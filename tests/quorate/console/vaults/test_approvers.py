@@ -3,12 +3,15 @@
 import json
 
 import pytest
+from django.contrib.auth.models import User
 from django.core import mail
 from django.test import Client
 from django.urls import reverse
 
 from quorate.accounts.models import Passkey
 from quorate.console.address_book.drafts import load_draft
+from quorate.status.vault_health import NO_OUTSIDE_VOTERS, assess
+from signers.workflow.history.policy_description import describe_policy
 from tests.quorate.accounts.authenticator import ORIGIN, RP_ID
 from tests.quorate.accounts.conftest import BrowserUser
 from tests.quorate.accounts.voting import vote
@@ -16,6 +19,7 @@ from tests.quorate.console.browsing import page, preview_and_submit, submit_form
 from tests.quorate.emails.sending import send_due_emails
 from tests.tss.paying_servers import (
     OFFICERS,
+    TIER,
     add_person,
     approve_on_node,
     change,
@@ -62,6 +66,8 @@ def test_an_officer_finds_a_payment_in_the_admin_and_approves_it_with_a_passkey(
     shown = words(page(olga.client, "request", request.pk))
     assert "Main holders and approvers: 0 of 2 approvals" in shown
     assert "You are an approver of this vault" in shown
+    assert "East waits for the approvals above" in shown
+    assert "your node's page" not in shown
     assert vote(olga, request, code="123456")[0] == 400
     assert vote(olga, request, by=omar.device)[0] == 403
     assert vote(olga, request, node_id=str(omar.member.pk))[0] == 403
@@ -159,6 +165,26 @@ def test_the_form_for_tiers_keeps_the_outside_approvals_of_other_rows(company):
     assert "2 approvals, and 3 by people outside the group, above 100 ETH" in words(draft)
     tiers = load_draft(Vault.objects.get(), member("Alice")).policy_changes()["spending"]
     assert [(each["above"]["ETH"], each["outside_approvals"]) for each in tiers] == [("10", 2), ("100", 3)]
+
+
+def test_a_vault_is_not_ready_once_too_few_people_are_left_for_a_tier(company):
+    def is_blocked():
+        return assess([Vault.objects.get()])[company.vault.pk] == NO_OUTSIDE_VOTERS
+
+    change(company, "PolicyChange", policy={"spending": [TIER | {"outside_approvals": 5}]})
+    assert not is_blocked()
+    User.objects.filter(username="olga").update(is_active=False)
+    assert is_blocked()
+    User.objects.update(is_active=True)
+    give_node(company, "East", "Alice")
+    assert is_blocked()
+
+
+def test_an_approver_and_a_node_show_the_same_fingerprint(company):
+    node = company.nodes["East"]
+    sections = describe_policy(node.store, node.anchor(str(company.vault.pk))).sections
+    fingerprint = dict(sections["Approvers"])["Approver of payments: Olga"].removeprefix("passkey ")
+    assert f">{fingerprint}<" in log_in("Olga").client.get("/account/passkeys").text
 
 
 def test_a_listed_approver_is_not_told_to_set_up_a_node(company):
