@@ -5,7 +5,7 @@
 The vault starts with one coin of 40 BTC and 25 of 0.01 BTC. Each hour has up to four deposits and up to three
 withdrawals, and whatever is mined in it is final in the next. A refused withdrawal is tried again every hour.
 Amounts and fee rates are log-normal, from a fixed seed. The real selector reads the coins from SQLite, and
-nothing is signed. To measure release 0.6.0, copy this file into its checkout.
+nothing is signed.
 """
 
 import os
