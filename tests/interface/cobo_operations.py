@@ -13,7 +13,7 @@ from django.urls import Resolver404, resolve
 from product import ROOT
 
 PAGE = ROOT / "docs/api/moving-from-cobo.md"
-_HEAD = "| Method of the SDK | Endpoint | Scope |\n|---|---|---|\n"
+_HEAD = "| Method of the SDK | Endpoint |\n|---|---|\n"
 _OPERATION = re.compile(r"def _(\w+)_serialize\(.*?method='(\w+)',\s+resource_path='([^']+)'", re.DOTALL)
 
 
@@ -38,10 +38,10 @@ def find_operation(method, path):
 
 def render_page():
     rows = [
-        f"| `{name}` | `{method} {path}` | `{operation.scope}` |\n"
+        f"| `{name}` | `{method} {path}` |\n"
         for api in ("wallets", "transactions", "developers")
         for name, method, path in list_operations(api)
-        if (operation := find_operation(method, path))
+        if find_operation(method, path)
     ]
     before, after = PAGE.read_text().split(_HEAD)
     return before + _HEAD + "".join(rows) + re.sub(r"\A(\|.*\n)*", "", after)

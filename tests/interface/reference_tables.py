@@ -25,9 +25,8 @@ TEMPLATE = """\
 
 ## Event types
 
-[Webhooks](../api/webhooks.md) explains how to subscribe to events. `wallets.mpc.tss_request.*` covers KeyGen,
-KeyGenFromKeyGroup and Recovery, and `quorate.tss_request.*` all other requests, including Sign. The types
-that do not start with `quorate.` are Cobo's.
+[Webhooks](../api/webhooks.md) explains how to subscribe to events. The types that do not start with
+`quorate.` are Cobo's.
 
 {events}
 

@@ -23,7 +23,7 @@ from vaults.errors import ErrorCode, ServiceError
 
 pytestmark = pytest.mark.embedded
 
-# docs/development/architecture.md, "Lifecycle", written out by hand: the code's table must say the same.
+# The lifecycle of a request, written out by hand: the code's table must say the same.
 ALLOWED = {
     ("AwaitingApproval", "Approved"),
     ("AwaitingApproval", "Rejected"),
