@@ -32,6 +32,7 @@ from tests.tss.simulation import SYSTEM
 from tests.vaults.api.callers import register
 from tests.vaults.conftest import tenant
 from tests.wire import builders
+from tests.wire.outside_builders import approver
 from tss.nodes import handlers
 from vaults import services as vaults
 from vaults.errors import ServiceError
@@ -120,6 +121,11 @@ LIMITS = [
     (
         "Spending tiers",
         "wire.policy.vault_policy:MAX_SPENDING_TIERS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
+    (
+        "Approvers in a policy",
+        "wire.policy.approvers:MAX_APPROVERS",
         "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
     ),
     (
@@ -400,6 +406,11 @@ def policy_with_tiers(count):
     return VaultPolicy.from_json({**builders.policy().to_json(), "spending": tiers})
 
 
+def policy_with_approvers(count):
+    approvers = [approver(each.name).to_json() for each in builders.many_recipients(count)]
+    return VaultPolicy.from_json({**builders.policy().to_json(), "approvers": approvers})
+
+
 def policy_with_calls(count):
     call = {"contract": "Pool", "arguments": {}, "payable": False, "suffix": False}
     calls = [call | {"function": f"claim{n}()"} for n in range(count)]
@@ -438,6 +449,7 @@ def chain_of(count):
         pytest.param(lambda size: descriptors_of(abi_with(1).ljust(size)), 1 << 20, id="size of descriptors"),
         pytest.param(policy_with_calls, 64, id="calls"),
         pytest.param(policy_with_tiers, 16, id="spending tiers"),
+        pytest.param(policy_with_approvers, 32, id="approvers"),
         pytest.param(lambda count: batch_of(*[1] * count), 64, id="messages"),
         pytest.param(lambda size: batch_of(1, size - 1), 96 * 1024, id="size of the messages"),
         pytest.param(lambda size: psbt_beside("psbt", size), 224 * 1024, id="size of the PSBTs"),
