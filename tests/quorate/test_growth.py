@@ -13,6 +13,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
 
+from benchmarks.interfaces import _one_connection
 from foundation.audit import services as audit
 from foundation.audit.sequencer import append_pending
 from foundation.db.raw_sql import SEPARATOR
@@ -109,8 +110,10 @@ def test_the_list_of_vaults_makes_no_query_for_each_vault(pipeline):
 
 
 def count_queries(act):
-    with CaptureQueriesContext(connection) as queries:
+    # An API view may run in another thread, whose connection would not be counted.
+    with _one_connection(), CaptureQueriesContext(connection) as queries:
         act()
+    assert len(queries) > 0
     return sum(1 + each["sql"].count(SEPARATOR) for each in queries)
 
 
