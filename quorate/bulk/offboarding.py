@@ -18,14 +18,14 @@ from quorate.bulk import changes, key_changes, rights
 from quorate.dashboard.models import BulkChange, BulkItem, BulkTask, BulkType
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
-from tss.documents import parse_manifest
+from tss.documents import parse_manifest, parse_policy
 from tss.models import OPEN_STATES, Participant, RequestType, ShareBackup, ShareSet, TssRequest, Voter
 from tss.reports.pending_erasures import select_keeping
 from tss.services.node_retirement import explain_use, retire_node
 from vaults import limits, services
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
-from vaults.models import ApiKey, Group, Holder, Member, Node, ReadToken, Role
+from vaults.models import ApiKey, Group, Holder, Member, Node, ReadToken, Role, Vault
 from vaults.scopes import KNOWN_SCOPES, MANAGE_SCOPE, role_allows
 from vaults.selectors import groups_in_use, parse_id
 
@@ -60,13 +60,18 @@ class Credential:
 
 @dataclass(frozen=True)
 class Inventory:
-    """Everything that a member has. `changes` are the bulk changes of their off-boarding, newest first."""
+    """Everything that a member has. `changes` are the bulk changes of their off-boarding, newest first.
+
+    `approver_in` has the vaults whose policy lists the member. Nodes count that passkey whatever happens to
+    the account (R42).
+    """
 
     member: Member
     nodes: Sequence[Node]
     shares: Sequence[Share]
     credentials: Sequence[Credential]
     requests: Sequence[TssRequest]
+    approver_in: Sequence[Vault]
     changes: Sequence[BulkChange]
 
     @property
@@ -83,6 +88,7 @@ class Inventory:
             "access": int(self.has_access),
             "credentials": sum(each.is_own for each in self.credentials),
             "requests": len(self.requests),
+            "approver_entries": len(self.approver_in),
             "replacements": len(self.shares) - retired,
             "erasures": retired,
         }
@@ -106,6 +112,7 @@ def load_inventory(member: Member) -> Inventory:
         _list_shares(member, nodes),
         [each for each in _list_credentials(member) if not each.row.revoked_at],
         list(requests.select_related("vault").order_by("pk")),
+        _list_approver_vaults(member),
         list(BulkChange.objects.filter(leaver=member).order_by("-created_at")),
     )
 
@@ -215,6 +222,12 @@ def _withdraw_access(actor: Actor, member: Member, revoke: Sequence[str]) -> Non
     for node in member.nodes.filter(retired_at=None):
         if not explain_use(node):
             retire_node(actor=actor, node=node)
+
+
+def _list_approver_vaults(member: Member) -> list[Vault]:
+    id = str(member.pk)
+    vaults = Vault.objects.filter(organisation=member.organisation_id, policy__contains=id).order_by("name")
+    return [x for x in vaults if any(each.id == id for each in parse_policy(x.policy).approvers)]
 
 
 def _list_shares(member: Member, nodes: Sequence[Node]) -> list[Share]:

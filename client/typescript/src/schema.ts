@@ -2171,11 +2171,14 @@ export type Notice = {
 
 /** Everything that a member has, and the progress of their off-boarding. */
 export type Offboarding = {
+  /** The vaults whose policy lists the member as an approver */
+  approver_vault_ids: Array<string>;
   /** The bulk changes that replace the member, newest first */
   bulk_change_ids: Array<string>;
   credentials: Array<LeaverCredential>;
   member_id: string;
-  /** What keeps it open: `access`, `credentials`, `requests`, `replacements` and `erasures` */
+  /** What keeps it open: `access`, `credentials`, `requests`, `approver_entries`, `replacements` and
+   * `erasures` */
   missing: Record<string, number>;
   shares: Array<LeaverShare>;
   state: "NotStarted" | "Open" | "Finished";

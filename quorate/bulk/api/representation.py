@@ -49,6 +49,7 @@ def inventory(found: Inventory) -> responses.Offboarding:
             for each in found.credentials
         ],
         "tss_request_ids": [each.pk for each in found.requests],
+        "approver_vault_ids": [str(each.pk) for each in found.approver_in],
         "bulk_change_ids": [str(each.pk) for each in found.changes],
     }
 

@@ -76,10 +76,14 @@ class Offboarding(TypedDict):
     state: Annotated[str, one_of(*offboarding.STATES)]
     missing: Annotated[
         dict[str, Count],
-        doc("What keeps it open: `access`, `credentials`, `requests`, `replacements` and `erasures`"),
+        doc(
+            "What keeps it open: `access`, `credentials`, `requests`, `approver_entries`, `replacements` and"
+            " `erasures`"
+        ),
     ]
     tss_node_ids: list[NodeId]
     shares: list[LeaverShare]
     credentials: list[LeaverCredential]
     tss_request_ids: Annotated[list[str], doc("The open requests that the member made, or gets a share from")]
+    approver_vault_ids: Annotated[list[Uuid], doc("The vaults whose policy lists the member as an approver")]
     bulk_change_ids: Annotated[list[Uuid], doc("The bulk changes that replace the member, newest first")]

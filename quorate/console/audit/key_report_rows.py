@@ -17,7 +17,7 @@ from quorate.console.audit.audit_events import describe_events
 from quorate.console.audit.node_owners import NodeOwners
 from quorate.console.exports.csv_writer import read_by_id
 from quorate.console.forms.date_range import in_period, list_bounds
-from tss.documents import parse_intent, parse_manifest
+from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import (
     Approval,
     Ceremony,
@@ -176,7 +176,7 @@ class KeyReport:
         for row in read_by_id(rows.defer("signed").select_related("request__vault")):
             means = " with a passkey" if row.kind == SignedBy.PASSKEY else ""
             what = f"{_DECISIONS[row.decision]} “{request_title(row.request)}”{means}."
-            who = self._name(row.node_id, row.received_at)
+            who = self._name(row.node_id, row.received_at) if row.node_id else self._name_approver(row)
             yield Row(row.received_at, None, row.request.vault.name, who, what, SIGNED, row.request_id)
 
     def _list_backups(self) -> Iterator[Row]:
@@ -241,6 +241,10 @@ class KeyReport:
 
     def _name(self, node_id: str, time: datetime) -> str:
         return self._owners.name(node_id, time, time)
+
+    def _name_approver(self, approval: Approval) -> str:
+        listed = {each.id: each.name for each in parse_policy(approval.request.policy).approvers}
+        return f"{listed[approval.approver]} (approver)"
 
 
 def _name_set(share_set: ShareSet) -> str:

@@ -49,7 +49,8 @@ def offboard(request: HttpRequest, member_id: str) -> HttpResponse:
             return HttpResponseRedirect(request.path)
     missing = found.missing
     has_access = found.state == offboarding.NOT_STARTED or missing["access"] or missing["credentials"]
-    open_steps = (has_access, places, missing["replacements"], missing["erasures"], True)
+    awaits_votes = missing["replacements"] or missing["approver_entries"]
+    open_steps = (has_access, places, awaits_votes, missing["erasures"], True)
     return ctx.render_form(
         form,
         "offboarding",

@@ -20,7 +20,9 @@ from vaults.actors import Actor
 from vaults.models import Group, Holder, Member, Vault
 from vaults.scopes import KNOWN_SCOPES, MANAGE_SCOPE
 
-NOTHING = dict.fromkeys(("access", "credentials", "requests", "replacements", "erasures"), 0)
+NOTHING = dict.fromkeys(
+    ("access", "credentials", "requests", "approver_entries", "replacements", "erasures"), 0
+)
 
 
 @pytest.fixture

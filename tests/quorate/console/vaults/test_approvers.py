@@ -9,6 +9,7 @@ from django.test import Client
 from django.urls import reverse
 
 from quorate.accounts.models import Passkey
+from quorate.bulk.offboarding import load_inventory, offboard
 from quorate.console.address_book.drafts import load_draft
 from quorate.status.vault_health import NO_OUTSIDE_VOTERS, assess
 from signers.workflow.history.policy_description import describe_policy
@@ -26,6 +27,7 @@ from tests.tss.paying_servers import (
     company,
     device_of,
     give_node,
+    listing,
     member,
     pay,
     settle,
@@ -82,6 +84,9 @@ def test_an_officer_finds_a_payment_in_the_admin_and_approves_it_with_a_passkey(
     assert not waits_for(omar, request)
     assert settle(company, request) == "Succeeded"
     assert "Olga yours approved by passkey" in words(page(olga.client, "request", request.pk))
+    add_person(company, "Audrey", "auditor")
+    report = log_in("Audrey").client.get(reverse("desk:key_report_file", args=[company.organisation.pk]))
+    assert b"Olga (approver)" in b"".join(report)
 
 
 def test_an_officer_withdraws_and_another_rejects(company):
@@ -178,6 +183,18 @@ def test_a_vault_is_not_ready_once_too_few_people_are_left_for_a_tier(company):
     User.objects.update(is_active=True)
     give_node(company, "East", "Alice")
     assert is_blocked()
+
+
+def test_the_off_boarding_of_an_approver_ends_when_the_policy_no_longer_lists_them(company):
+    olga = member("Olga")
+    add_person(company, "Sam", "admin")
+    offboard(actor=SYSTEM, member=olga)
+    found = load_inventory(member("Olga"))
+    assert (found.state, found.approver_in) == ("Open", [company.vault])
+    shown = log_in("Sam").client.get(reverse("desk:offboard", args=[olga.pk])).text
+    assert reverse("desk:approvers", args=[company.vault.pk]) in shown
+    change(company, "PolicyChange", policy={"approvers": listing("Omar")})
+    assert load_inventory(member("Olga")).state == "Finished"
 
 
 def test_an_approver_and_a_node_show_the_same_fingerprint(company):
