@@ -195,3 +195,9 @@ def test_the_command_reports_each_failure(connected, monkeypatch):
     assert result.exit_code == 1
     assert f"error: rejected: request {requests[1].intent.request_id}" in result.output
     assert "You have approved 2 of 3 requests." in result.output
+
+
+def test_a_request_that_the_holder_has_approved_is_not_listed_again(world):
+    requests = [open_key_gen(world, number) for number in range(3)]
+    world.approve(requests[0], "a")
+    assert listed(world) == [sorted(digests(requests[1:]))]
