@@ -17,7 +17,7 @@ import json
 import threading
 import time
 import uuid
-from collections.abc import Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import timedelta
 
@@ -105,14 +105,14 @@ JOB = Job(
 )
 
 
-def _build_payloads(endpoint: WebhookEndpoint, events: list[OutboxEvent]) -> Sequence[object]:
+def _build_payloads(endpoint: WebhookEndpoint, events: list[OutboxEvent]) -> Iterable[object]:
     if endpoint.format == EndpointFormat.CHAT:
         return chat.build_messages(endpoint, events)
-    return [representation.payload(each, endpoint.url) for each in events]
+    return (representation.payload(each, endpoint.url) for each in events)
 
 
 def _send_batch(
-    endpoint: WebhookEndpoint, batch: list[Delivery], payloads: Sequence[object]
+    endpoint: WebhookEndpoint, batch: list[Delivery], payloads: Iterable[object]
 ) -> list[AttemptResult]:
     """Send deliveries in order until one fails or the batch's time is up, and return the attempts."""
     signer = build_signer(endpoint, timezone.now())

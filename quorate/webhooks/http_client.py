@@ -9,21 +9,21 @@ import socket
 import ssl
 import time
 from collections.abc import Mapping
-from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass, field, replace
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
 from http import HTTPStatus
-from typing import Any
 
-import httpcore2
+import h11
 
 from foundation.runtime.connection_errors import describe_connection_error
 from foundation.runtime.outgoing_http import load_authorities
 from quorate.webhooks.ssrf import ForbiddenUrlError, IpAddress, WebhookTarget, resolve
 
 MAX_RESPONSE = 64 * 1024
+_MAX_HEAD = 100 * 1024
 # An address that drops packets must leave time for the host's other addresses.
 _CONNECT_S = 3.0
-_FAILURES = (httpcore2.ProtocolError, OSError)
+_FAILURES = (h11.ProtocolError, OSError)
 
 
 @dataclass(frozen=True)
@@ -60,11 +60,9 @@ class WebhookClient:
 
     def __init__(self, target: WebhookTarget, *, timeout: float, tls: ssl.SSLContext | None = None) -> None:
         self.target = target
-        self._timeout, self._tls, self._network = timeout, tls, _CheckedNetwork(target)
-        self._connection: httpcore2.HTTPConnection | None = None
-        self._url = httpcore2.URL(
-            scheme=target.scheme, host=target.host, port=target.port, target=target.path
-        )
+        self._timeout, self._tls, self._deadline = timeout, tls, 0.0
+        self._socket: socket.socket | None = None
+        self._http = h11.Connection(h11.CLIENT, _MAX_HEAD)
         host = f"[{target.host}]" if ":" in target.host else target.host
         is_default = target.port == (443 if target.scheme == "https" else 80)
         self._headers = {
@@ -75,7 +73,7 @@ class WebhookClient:
     def post(self, body: bytes, headers: Mapping[str, str]) -> WebhookResponse:
         """Send a POST and return the result. Network and server failures are returned, never raised."""
         started_at = time.monotonic()
-        self._network.deadline = started_at + self._timeout
+        self._deadline = started_at + self._timeout
         try:
             response = self._send(body, headers)
             if response.status == HTTPStatus.UNAUTHORIZED and (both := add_underscores(headers)) != headers:
@@ -91,16 +89,15 @@ class WebhookClient:
 
     def close(self) -> None:
         """Close the connection, if there is one."""
-        if self._connection is not None:
-            self._connection.close()
-        self._connection = None
+        if self._socket is not None:
+            self._socket.close()
+        self._socket, self._http = None, h11.Connection(h11.CLIENT, _MAX_HEAD)
 
     def _send(self, body: bytes, headers: Mapping[str, str]) -> WebhookResponse:
-        kept = self._connection
-        if kept is not None and kept.is_available() and not kept.has_expired():
+        if self._socket is not None and not _is_readable(self._socket):
             # The server may just have closed the idle connection, so a failure is retried on a new one.
-            with suppress(ConnectionError, httpcore2.RemoteProtocolError):
-                return self._exchange(kept, body, headers)
+            with suppress(ConnectionError, h11.RemoteProtocolError):
+                return self._exchange(self._socket, body, headers)
         self.close()
         try:
             tls = (self._tls or load_authorities()) if self.target.scheme == "https" else None
@@ -108,97 +105,73 @@ class WebhookClient:
             return WebhookResponse(
                 None, failure="not sent: the coordinator cannot read its REQUESTS_CA_BUNDLE"
             )
-        self._connection = httpcore2.HTTPConnection(self._url.origin, tls, network_backend=self._network)
-        return self._exchange(self._connection, body, headers)
+        self._socket = self._connect()
+        if tls is not None:
+            self._socket = tls.wrap_socket(self._limit(self._socket), server_hostname=self.target.host)
+        return self._exchange(self._socket, body, headers)
 
-    def _exchange(
-        self, connection: httpcore2.HTTPConnection, body: bytes, headers: Mapping[str, str]
-    ) -> WebhookResponse:
-        content, is_complete = bytearray(), False
+    def _exchange(self, sock: socket.socket, body: bytes, headers: Mapping[str, str]) -> WebhookResponse:
+        http, content, is_complete = self._http, bytearray(), False
         sent = {**self._headers, **headers, "Content-Length": str(len(body))}
-        # `connection.stream` would validate all headers a second time.
-        request = httpcore2.Request("POST", self._url, headers=[*sent.items()], content=body)
-        with closing(connection.handle_request(request)) as response, suppress(*_FAILURES):
-            for chunk in response.iter_stream():
-                content += chunk
-                if len(content) > MAX_RESPONSE:
-                    break
-            else:
-                is_complete = True
-        received = {name.lower(): value.decode("latin-1") for name, value in response.headers}
+        request = h11.Request(method="POST", target=self.target.path, headers=[*sent.items()])
+        # The head and the body go out together, because each system call hands the GIL to another thread.
+        encoded = http.send(request) + http.send(h11.Data(body)) + http.send(h11.EndOfMessage())
+        self._limit(sock).sendall(encoded)
+        # A status of 1xx is no answer.
+        while not isinstance(response := self._receive(sock), h11.Response):
+            pass
+        with suppress(*_FAILURES):
+            while len(content) <= MAX_RESPONSE and isinstance(event := self._receive(sock), h11.Data):
+                content += event.data
+            is_complete = len(content) <= MAX_RESPONSE
+        if http.our_state is http.their_state is h11.DONE and not http.trailing_data[0]:
+            http.start_next_cycle()
+        else:
+            self.close()
+        received = {name: value.decode("latin-1") for name, value in response.headers}
         # We asked for no compression, and decompressing could trigger a decompression bomb.
         is_plain = received.get(b"content-encoding", "identity") == "identity"
         # A body that was cut could end in the first part of an echoed secret, which no mask would match.
         text = content.decode("utf-8", "replace").replace("\x00", "") if is_plain and is_complete else ""
-        return WebhookResponse(response.status, text, retry_after=received.get(b"retry-after", ""))
+        return WebhookResponse(response.status_code, text, retry_after=received.get(b"retry-after", ""))
 
+    def _receive(self, sock: socket.socket) -> object:
+        """Return the next part of the response. Raises h11.RemoteProtocolError if the response breaks off."""
+        while (event := self._http.next_event()) is h11.NEED_DATA:
+            self._http.receive_data(self._limit(sock).recv(MAX_RESPONSE))
+        return event
 
-class _CheckedNetwork(httpcore2.NetworkBackend):
-    """Connections to the checked IP addresses of a target, which prevents DNS rebinding."""
+    def _connect(self) -> socket.socket:
+        """Connect to one of the IP addresses that have just been checked, which prevents DNS rebinding."""
+        *others, last = resolve(self.target)
+        for address in others:
+            with suppress(OSError):
+                return _open(address, self.target.port, min(_CONNECT_S, self._seconds_left() / 2))
+        return _open(last, self.target.port, self._seconds_left())
 
-    def __init__(self, target: WebhookTarget) -> None:
-        self._target, self.deadline = target, 0.0
+    def _limit(self, sock: socket.socket) -> socket.socket:
+        """Give the socket's next step only the time that is left, so that a slow server cannot hold it."""
+        sock.settimeout(self._seconds_left())
+        return sock
 
-    def seconds_left(self) -> float:
-        """Return the seconds until the deadline. Raises TimeoutError if it has passed."""
-        if (left := self.deadline - time.monotonic()) <= 0:
+    def _seconds_left(self) -> float:
+        if (left := self._deadline - time.monotonic()) <= 0:
             raise TimeoutError
         return left
 
-    def connect_tcp(self, host: str, port: int, *_: Any, **__: Any) -> httpcore2.NetworkStream:
-        *others, last = resolve(self._target)
-        for address in others:
-            with suppress(OSError):
-                return self._connect(address, min(_CONNECT_S, self.seconds_left() / 2))
-        return self._connect(last, self.seconds_left())
 
-    def _connect(self, address: IpAddress, timeout: float) -> httpcore2.NetworkStream:
-        with ExitStack() as stack:
-            sock = stack.enter_context(
-                socket.socket(socket.AF_INET6 if address.version == 6 else socket.AF_INET)
-            )
-            sock.settimeout(timeout)
-            sock.connect((str(address), self._target.port))
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            stack.pop_all()
-        return _DeadlineStream(sock, self)
+def _open(address: IpAddress, port: int, timeout: float) -> socket.socket:
+    with ExitStack() as stack:
+        sock = stack.enter_context(socket.socket(socket.AF_INET6 if address.version == 6 else socket.AF_INET))
+        sock.settimeout(timeout)
+        sock.connect((str(address), port))
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        stack.pop_all()
+    return sock
 
 
-@dataclass(frozen=True)
-class _DeadlineStream(httpcore2.NetworkStream):
-    """A connection whose steps get only the time that is left, so that a slow server cannot hold it."""
-
-    sock: socket.socket
-    network: _CheckedNetwork
-    unsent: bytearray = field(default_factory=bytearray)
-
-    def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
-        if self.unsent:
-            self._limit().sendall(self.unsent)
-            self.unsent.clear()
-        return self._limit().recv(max_bytes)
-
-    def write(self, buffer: bytes, timeout: float | None = None) -> None:
-        # The head and the body go out together, because each system call hands the GIL to another thread.
-        self.unsent.extend(buffer)
-
-    def start_tls(
-        self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
-    ) -> httpcore2.NetworkStream:
-        # The new socket takes over the connection, so this closes something only after an error.
-        with self.sock:
-            return replace(self, sock=ssl_context.wrap_socket(self._limit(), server_hostname=server_hostname))
-
-    def close(self) -> None:
-        self.sock.close()
-
-    def get_extra_info(self, info: str) -> Any:
-        if info != "is_readable":
-            return None
-        poll = select.poll()
-        poll.register(self.sock, select.POLLIN)
-        return bool(poll.poll(0))
-
-    def _limit(self) -> socket.socket:
-        self.sock.settimeout(self.network.seconds_left())
-        return self.sock
+def _is_readable(sock: socket.socket) -> bool:
+    """Return whether the server has closed an idle connection, or has sent something unasked."""
+    poll = select.poll()
+    poll.register(sock, select.POLLIN)
+    return bool(poll.poll(0))
