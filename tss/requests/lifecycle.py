@@ -41,7 +41,7 @@ from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 
 _BEFORE_RUNNING = frozenset({State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE})
 
-# docs/development/architecture.md has a diagram of this table. A state without an entry is final.
+# A state without an entry is final.
 TRANSITIONS: dict[State, frozenset[State]] = {
     State.AWAITING_APPROVAL: _BEFORE_RUNNING | {State.APPROVED},
     # A request returns to AwaitingApproval when a holder withdraws its approval.
