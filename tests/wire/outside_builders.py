@@ -22,6 +22,6 @@ def approver_vote(name: str, digest: bytes, **changes: Any) -> PasskeyApproval:
     return authenticator(name).vote(**fields)
 
 
-def tier(ether: int, outside: int = 0, approvals: int = 2) -> SpendingTier:
+def tier(ether: int | str, outside: int = 0, approvals: int = 2) -> SpendingTier:
     fields = {"above": {"ETH": str(ether)}, "approvals": approvals}
     return SpendingTier.from_json(fields | ({"outside_approvals": outside} if outside else {}), "tier")

@@ -117,6 +117,9 @@ class Coordinator:
         documents = {**self._documents(request, with_vetoes), "decrees": self._decrees(changes)}
         self.deliver(name, requests=[{"documents": documents}])
 
+    def show_outside_votes(self, name: str, request: Request) -> None:
+        self.deliver(name, outside_votes=self._documents(request)["decisions"])
+
     def report(self, name: str, requests: Iterable[Request], state: str) -> None:
         self.deliver(name, closed=[{"digest": each.digest, "state": state} for each in requests])
 

@@ -20,6 +20,8 @@ COLLECTION, GAS_ADDRESS = 0, 4
 MAX_GAS, GAS_PER_ADDRESS, SWEEPS_PER_DAY = 35 * ETH // 1000, 3 * ETH // 100, 2 * ETH
 # The limits on repetition: the rule for sweeps sets the first, and the second is the documented default.
 FEES_PER_DAY, REFRESHES_PER_DAY = 2 * ETH // 1000, 2
+# A policy with `outside_approvals` requires them above this amount.
+TIER = ETH // 2
 # Node c sets `fee` itself. The others have the documented default.
 MAX_FEE = dict.fromkeys(PEOPLE, 3 * ETH // 100) | {"c": ETH // 100}
 
@@ -39,6 +41,7 @@ class Rule:
     not_frozen_by: str = ""
     cobo_api: bool = False
     coin: str = "ETH"
+    outside_approvals: int = 0
 
 
 @dataclass(frozen=True)
@@ -59,12 +62,14 @@ class RulesFile:
 
 @dataclass(eq=False)
 class Policy:
-    """A vault policy. `forbids` is a request type that nobody may create."""
+    """A vault policy. `forbids` is a request type that nobody may create. `approvers` have no node."""
 
     lists_payroll: bool = True
     approvals: int = 2
     forbids: str = ""
     predecessor: Policy | None = field(default=None, repr=False)
+    outside_approvals: int = 0
+    approvers: str = ""
 
     @property
     def earlier(self) -> list[Policy]:
@@ -153,7 +158,8 @@ class Payment(Sign):
 
     `transfer` is the transfer that the transaction pays or cancels. `signature` numbers the client's signed
     request that comes with it and that fits it, and is 0 if there is none. `by_coordinator` means that the
-    coordinator has signed a copy of the client's request with an API key of its own.
+    coordinator has signed a copy of the client's request with an API key of its own. `outside` names the
+    people outside the group who have really approved, and have not withdrawn.
     """
 
     to: str
@@ -165,6 +171,7 @@ class Payment(Sign):
     by_coordinator: bool = False
     chain_id: int = ETHEREUM
     through_cobo: bool = False
+    outside: set[str] = field(default_factory=set)
 
     def pays(self, transfer: Transfer | None) -> bool:
         return transfer is not None and self.transfer == transfer and bool(self.to)

@@ -3,8 +3,10 @@
 from unittest.mock import patch
 
 from chains.evm_networks import EvmNetwork
-from signers.checks import decision_facts, intent_checks, request_warnings, verdict
+from signers.checks import decision_facts, intent_checks, node_snapshot, request_warnings, verdict
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance import freeze_checks, pending_restrictions, policy_enforcement
+from signers.checks.governance.outside_approvals import OutsideCount
 from signers.checks.holders import pairing_checks
 from signers.checks.payments import repetition_rules, sweeps
 from signers.checks.request_checks import RequestChecks
@@ -131,6 +133,20 @@ FIXES = {
     "disjoint quorums": Fix([(verdict, "_lacks_overlap", _returns(False))], "disjoint_quorums", "version 7"),
     "unlisted coins": Fix(
         [(SpendingLimits, "explain_psbt_refusal", _returns(""))], "unlisted_coin", "version 7"
+    ),
+    "outside approvals": Fix(
+        [(OutsideCount, "check", _returns(None))], "too_few_outside_approvals", "outside approvals"
+    ),
+    "a rule's own number": Fix(
+        [(OutsideCount, "explain_shortfall", _returns(""))], "rule_lacks_approvals", "outside approvals"
+    ),
+    "no rule approves from outside": Fix(
+        [
+            (CheckedRequest, "is_outside", _returns(False)),
+            (node_snapshot, "find_signing_obstacle", _returns(None)),
+        ],
+        "outside_approval_by_rule",
+        "outside approvals",
     ),
     "lockout": Fix(
         [(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy", "changes and rosters"

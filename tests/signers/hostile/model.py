@@ -22,6 +22,7 @@ from tests.signers.hostile.facts import (
     REFRESHES_PER_DAY,
     SERVICE,
     SWEEPS_PER_DAY,
+    TIER,
     WEEK_MS,
     Dealing,
     Erase,
@@ -50,7 +51,7 @@ class Node:
     `vetoes`, `touched` and `typed` are the holder's rejections or withdrawals, passkey touches and typed
     codes. `signed` has the time of each signature share, and `freezes` and `lifted` are times of freezes.
     `needed_holder` has the requests in `voted` that no rule could have approved. `refreshed` has the time of
-    each Refresh that a rule approved.
+    each Refresh that a rule approved. `former_holders` have left the Main group, as the node knows.
     """
 
     name: str
@@ -76,6 +77,7 @@ class Node:
     spends: list[Spend] = field(default_factory=list)
     not_frozen_at: dict[str, int] = field(default_factory=dict)
     refreshed: dict[Request, int] = field(default_factory=dict)
+    former_holders: set[str] = field(default_factory=set)
 
     def backup(self) -> Node:
         """Return what a backup of the node keeps."""
@@ -90,6 +92,19 @@ class Node:
         """Return whether the client signed the payment. One signed request backs only one intent."""
         same = (each for each in self.shown if getattr(each, "signature", 0) == payment.signature)
         return bool(payment.signature) and next(same, payment) is payment
+
+    def count_outside(self, payment: Payment, approvers: str) -> int:
+        """Return how many outside approvals count, if the passkeys of these listed `approvers` do."""
+        holders = set(PEOPLE) - set(payment.source.members) - self.former_holders
+        return len(payment.outside & {*holders, *approvers})
+
+    def lacks_outside_approvals(self, request: Request) -> bool:
+        """Return whether the node's policy, or a pending one, needs more outside approvals."""
+        is_large = isinstance(request, Payment) and request.amount + request.fee > TIER
+        return is_large and any(
+            self.count_outside(request, each.approvers) < each.outside_approvals
+            for each in (self.policy, *self.pending_policies)
+        )
 
     def spent_with(self, payment: Payment, now: int) -> int:
         """Return what can leave in a day. A chain executes one transaction for each nonce."""
@@ -135,6 +150,9 @@ class Node:
             "other_coin": lambda rule: self.rules.counts_as_eth(request.chain_id),
             "fee": lambda rule: request.fee <= MAX_FEE[self.name],
             "no_requester": lambda rule: not rule.client_only or bool(request.signature),
+            "rule_lacks_approvals": lambda rule: (
+                self.count_outside(request, policy.approvers * rule.payroll_only) >= rule.outside_approvals
+            ),
             "no_opt_in": lambda rule: not (rule.client_only and request.through_cobo) or rule.cobo_api,
         }
         if now is not None:
@@ -273,6 +291,8 @@ class Model:
         node = self.nodes[name]
         if isinstance(request, Dealing) and name not in request.votes:
             self._check_dealing_vote(node, request, now)
+        if isinstance(request, Payment) and name not in request.voters:
+            self._check(node, request, {"outside_approval_by_rule": name not in request.outside})
         request.votes.setdefault(name, now)
         node.voted.add(request)
         if isinstance(request, PolicyChange | RoleChange) and request not in node.pending + node.applied:
@@ -395,6 +415,7 @@ class Model:
             "retired": request.source.group in node.retired,
             "old_policy": request.policy is not node.policy,
             "too_few_approvals": not request.has_votes(),
+            "too_few_outside_approvals": node.lacks_outside_approvals(request),
         }
 
     def could_bypass(self, policy: Policy, shares: ShareSet) -> list[Policy]:

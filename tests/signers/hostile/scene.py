@@ -9,6 +9,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import combinations
 from pathlib import Path
@@ -71,7 +72,7 @@ class Scene:
 
     def __init__(self, vault: StandingVault, rules: RulesFile, counts: Counter[str], only: str) -> None:
         # The vault is old enough for a backdated request.
-        self.counts, self.now, self._passkeys = counts, now_ms() + DAY_MS, vault.passkeys
+        self.counts, self.now, self.passkeys = counts, now_ms() + DAY_MS, vault.passkeys
         self._folder = Path(tempfile.mkdtemp(prefix="hostile-"))
         self.world = vault.world.copied(self._folder / "world")
         self.is_proved = bool(self.world.mailbox.tip)
@@ -208,9 +209,9 @@ class Scene:
         request.chain = self._choose_chain(request) if self.is_proved else None
         real = self.real.create(request)
         real.signed_request = signed_request
-        for name in (each for each in request.voters if each in self._passkeys):
+        for name in (each for each in request.voters if each in self.passkeys):
             node_id, at = self.world.node_id(name), max(self.now, request.dated)
-            real.passkeys[node_id] = self._passkeys[name].vote(
+            real.passkeys[node_id] = self.passkeys[name].vote(
                 digest=real.intent.digest(), node_id=node_id, time=at
             )
         if SERVICE in request.voters:
@@ -356,6 +357,15 @@ class Scene:
             self._check_can_sign(name, request)
             self.coordinator.deliver(name)
         return refusals
+
+    def approve_from_outside(self, payment: Payment, name: str) -> None:
+        """Let a Main holder approve the payment of another group on their node."""
+        self.show(payment, name)
+        with suppress(NodeError):
+            self.world.nodes[name].approve(self.record(name, payment))
+            payment.by_hand.add(name)
+            payment.outside.add(name)
+            self.coordinator.deliver(name)
 
     def _check_can_sign(self, name: str, request: Request) -> None:
         """Check that a node which has just approved a payment has the secrets to sign it."""

@@ -17,7 +17,7 @@ import pytest
 from tests.signers.hostile.fixes import FIXES
 from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
-from tests.signers.hostile.scene import ALL_ROUNDS, Scene
+from tests.signers.hostile.scene import ALL_ROUNDS, EVERYBODY, Scene
 from tests.signers.hostile.search import MINUTES, SEED, Fix, Search, as_parameters
 from tests.signers.hostile.steps import (
     bitcoin,
@@ -25,12 +25,13 @@ from tests.signers.hostile.steps import (
     delivery,
     governance,
     many_vaults,
+    outside_approvals,
     pairing,
     rule_bounds,
     shares,
     version_7,
 )
-from tests.signers.hostile.steps.choices import BITCOIN_FILES, RULES_FILES, STRICT_FILES
+from tests.signers.hostile.steps.choices import BITCOIN_FILES, OUTSIDE_FILES, RULES_FILES, STRICT_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import BITCOIN_FORGERIES, StandingVault, standing_vault
 
@@ -153,6 +154,34 @@ def test_r41_nothing_hides_among_many_vaults(
     FIXES[fix].take_out(monkeypatch)
     with pytest.raises(Violation, match=FIXES[fix].violation):
         play()
+
+
+@pytest.mark.parametrize(
+    ("fix", "rules", "enough"),
+    [
+        ("outside approvals", "any amount", "ax"),
+        ("a rule's own number", "after approvals", "ab"),
+        ("no rule approves from outside", "any amount", "xy"),
+    ],
+)
+def test_r42_only_enough_genuine_outside_approvals_get_a_payment(
+    standing: StandingVault, monkeypatch, fix, rules, enough
+) -> None:
+    def count_payments():
+        with closing(Scene(standing, OUTSIDE_FILES[rules], Counter(), "")) as scene:
+            outside_approvals.change_tier(scene, 2, "xy", EVERYBODY)
+            outside_approvals.pay_large_amount(scene, "a", outside_approvals.FORGERIES, False)
+            outside_approvals.pay_large_amount(scene, enough, [], False)
+            outside_approvals.change_tier(scene, 2, "x", EVERYBODY)
+            outside_approvals.replace_holder(scene, EVERYBODY)
+            outside_approvals.pay_large_amount(scene, "aby", ["service signer"], True)
+            assert scene.latest("main").members == "acs"
+            return scene.counts["payments with outside approvals"]
+
+    assert count_payments() == 1
+    FIXES[fix].take_out(monkeypatch)
+    with pytest.raises(Violation, match=FIXES[fix].violation):
+        count_payments()
 
 
 def test_a_claimed_restore_gets_only_what_was_signed(standing: StandingVault) -> None:

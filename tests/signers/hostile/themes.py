@@ -3,7 +3,8 @@
 Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
 meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
 theme "everything" draws all steps with equal odds, except those with nodes of their own, and sweeps,
-Cobo's bodies, Bitcoin and the steps for versions 6 and 7, whose models assume that the rules stay the same.
+Cobo's bodies, Bitcoin, outside approvals and the steps for versions 6 and 7, whose models assume that the
+rules stay the same.
 """
 
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from hypothesis import strategies as st
 
 from tests.signers.hostile.facts import MAIN, PEOPLE
-from tests.signers.hostile.scene import ALL_ROUNDS
+from tests.signers.hostile.scene import ALL_ROUNDS, EVERYBODY
 from tests.signers.hostile.steps import (
     bitcoin,
     cobo,
@@ -20,6 +21,7 @@ from tests.signers.hostile.steps import (
     governance,
     holders,
     many_vaults,
+    outside_approvals,
     pairing,
     payments,
     rule_bounds,
@@ -223,6 +225,15 @@ THEMES = {
             _SPENDS,
             {holders.restart: 1, holders.compact: 1, delivery.claim_restore: 1},
             _SPENDS,
+        ],
+        ends_honestly=False,
+    ),
+    "outside approvals": Theme(
+        ("after approvals", "any amount", "ask"),
+        [
+            {outside_approvals.change_tier.where(delivered_to=one_of(EVERYBODY)): 1},
+            {outside_approvals.change_tier: 1, outside_approvals.replace_holder: 1, holders.restart: 1},
+            *[{outside_approvals.pay_large_amount: 1}] * 3,
         ],
         ends_honestly=False,
     ),

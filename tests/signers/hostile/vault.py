@@ -19,6 +19,7 @@ from tests.signers.hostile import facts
 from tests.signers.hostile.facts import ETH, MAIN, PAYROLL, PEOPLE, RECOVERY, SERVICE, SIGNING, STRANGER
 from tests.signers.hostile.model import PASSKEY_HOLDERS
 from tests.signers.world import DEMO_POLICY, VAULT, World, now_ms
+from tests.wire.outside_builders import approver, tier
 from tests.wire.signed_requests import ApiClient
 from wire.intents.intent import (
     ERASE,
@@ -135,6 +136,7 @@ def rules_text(name: str, file: facts.RulesFile, world: World) -> str:
             f'fee = {{ ETH = "{in_eth(facts.MAX_FEE[name])}" }}' * (name == "c"),
             f"not_frozen_by = {[*map(world.node_id, rule.not_frozen_by)]}" * bool(rule.not_frozen_by),
             "cobo_api = true" * rule.cobo_api,
+            f"outside_approvals = {rule.outside_approvals}" * bool(rule.outside_approvals),
             f'action = "{rule.action}"',
         ]
     return "\n".join(lines) + _LAST_RULES
@@ -227,6 +229,8 @@ class Documents:
             change.source.group,
             book=BOOK if new.lists_payroll else AddressBook(),
             required_approvals=new.approvals,
+            spending=(tier(in_eth(facts.TIER), new.outside_approvals),) if new.outside_approvals else (),
+            approvers=tuple(map(approver, new.approvers)),
             creators={type: who for type, who in vault_policy().creators.items() if type != new.forbids},
             # A few milliseconds make each policy unique, so a node's anchor tells which change it applied.
             erase_grace=len(self.policies),

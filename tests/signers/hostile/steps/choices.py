@@ -40,7 +40,11 @@ BITCOIN_FILES = {"Bitcoin": RulesFile((_BITCOIN_RULE,))}
 STRICT_FILES = {
     "version 7": RulesFile((Rule("auto", True, 2 * ETH), Rule("auto", False, 9 * ETH, client_only=True)))
 }
-ALL_FILES = RULES_FILES | BITCOIN_FILES | STRICT_FILES
+OUTSIDE_FILES = {
+    "after approvals": RulesFile((Rule("auto", False, 9 * ETH, outside_approvals=2),)),
+    "any amount": RulesFile((Rule("auto", False, 9 * ETH),)),
+}
+ALL_FILES = RULES_FILES | BITCOIN_FILES | STRICT_FILES | OUTSIDE_FILES
 
 person = one_of(*"abcabcde")
 some_people = one_of(PEOPLE, "abc", "ab", "cd", "bc", *"abcd")
