@@ -252,7 +252,6 @@ def _is_as_strict(
             for new_tier in new
         )
         for old_tier in old
-        if number(old_tier)
     )
 
 

@@ -5,14 +5,19 @@ as both of them have approved. Every attack runs against both kinds of signer: o
 people, and one whose holder has approved, so that only the policy's tier is left.
 """
 
+import shutil
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
 
+from signers.backups import backup_restore, file_format
+from signers.workflow.node import open_store
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import ETH, PAYEE, USDC, abi_call, transaction
+from tests.signers import backup_files
 from tests.signers.holder_actions import PASSKEY_ALONE_POLICY
-from tests.signers.world import ASK_POLICY, DEMO_POLICY, now_ms
+from tests.signers.world import ASK_POLICY, CHEAP, DEMO_POLICY, SECRET, now_ms
 from tests.tss.paying_servers import (
     BY_HOLDERS,
     LARGE,
@@ -29,6 +34,7 @@ from tests.tss.paying_servers import (
     member,
     node_id,
     pay,
+    read_policy,
     record_on,
     set_server_rules,
     settle,
@@ -41,6 +47,7 @@ from tests.tss.real_vaults import current_main_group
 from tests.tss.simulation import reload_request
 from tests.wire.batch_builders import evm_batch
 from tss.models import Approval, SigningResult, TssRequest
+from vaults.models import Group
 from vaults.services import HolderChoice
 from wire.votes.approval import NodeApproval
 
@@ -282,3 +289,37 @@ def test_no_early_message_leaves_before_the_people_have_approved(company):
     sync(company, "East")
     assert [bool(east.signing.prepared_messages(each.digest)) for each in (large, small)] == [False, True]
     assert not is_paid(company, reload_request(large))
+
+
+def test_a_restored_server_learns_of_the_main_group_that_its_backup_lacks(company):
+    backup, folder = company.folder / "backup", company.folder / "East"
+    backup_restore.create_backup(company.nodes["East"], backup, backup_files.PASSWORD)
+    reshare_main(company, "Alice", "Bob")
+    company.nodes["East"].store.close()
+    shutil.rmtree(folder)
+    contents = backup_restore.verify_backup(file_format.read(backup), backup_files.PASSWORD)
+    with closing(open_store(folder)) as store:
+        backup_restore.restore_node(contents, store, SECRET, folder, CHEAP).resume_rules()
+    company.open("East")
+    set_server_rules(company, SMALL, LARGE)
+    sync(company)
+    change(company, "Refresh", Group.objects.get(type="SigningGroup"))
+    read_policy(company, "East")
+    request = pay(company, 50)
+    show(company, *(node_vote(company, name, request) for name in ("Alice", "Carol")))
+    assert not company.nodes["East"].check(record_on(company, "East", request)).automatic
+    assert approve_and_run(company, request) == "Succeeded"
+
+
+def test_servers_that_join_later_know_the_main_groups_latest_roster(company):
+    change(company, "Refresh", current_main_group(company))
+    anchor, names = company.nodes["Alice"].anchor(str(company.vault.pk)), ("North", "South")
+    for name in names:
+        company.join(name)
+        company.nodes[name].pin_anchor(anchor, checked_how="test", pinned_by="tester")
+    group = company.group(*names, type="SigningGroup")
+    change(company, "KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(company).pk))
+    write_rules(company, f"version = 7\n{BY_HOLDERS}", *names)
+    request = company.ask("Sign", group, batch=evm_batch(transaction(PAYEE, value=50 * ETH)))
+    sync(company)
+    assert approve_and_run(company, request) == "Succeeded"

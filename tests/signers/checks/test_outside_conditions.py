@@ -10,8 +10,11 @@ from dataclasses import replace
 import pytest
 
 from signers.checks.governance import seen_policies
+from signers.checks.governance.approvals import verify_approvers
+from signers.checks.governance.vote_counting import PresentedDecisions
 from signers.checks.rules.local_policy import parse_policy
 from signers.checks.rules.rule_advice import describe_daily_use
+from signers.checks.rules.rule_input import RuleInput
 from signers.coordinator.responses import StartOrder
 from signers.errors import NodeError, RefusalError
 from signers.store.store import RESTORED_UNTIL
@@ -22,6 +25,7 @@ from tests.signers.checks.bitcoin_transfers import PAID, psbt_batch, root_key, t
 from tests.signers.holder_actions import change_policy, write_policies
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, GROUP, VAULT, World, now_ms
 from tests.wire.batch_builders import evm_batch
+from tests.wire.builders import intent
 from tests.wire.outside_builders import approver, approver_vote, tier
 from tests.wire.passkey_builders import authenticator
 from wire.policy.default_policy import default_policy
@@ -156,7 +160,7 @@ def test_a_rule_waits_for_the_last_approval(world, people):
     for each in people:
         assert status(world, request) == "auto"
         assert show(world, request, each)
-    assert status(world, request) == "approved"
+    assert (status(world, request), record_of(world, request).verdict) == ("approved", "auto")
     assert not show(world, request, "b", "Omar")
     sign(world, request)
 
@@ -197,7 +201,7 @@ def test_repeated_votes_are_no_progress(world):
 
 
 def test_no_vote_is_stored_for_a_small_a_refused_or_a_closed_request(world):
-    small, refused, closed = by_holder(world, 1), pay(world), by_holder(world)
+    closed, small, refused = by_holder(world), pay(world, 1), pay(world)
     world.store("d").requests.refuse(refused.digest, "unknown_policy", "")
     world.store("d").requests.close(closed.digest, "Cancelled")
     for request in (small, refused, closed):
@@ -207,7 +211,12 @@ def test_no_vote_is_stored_for_a_small_a_refused_or_a_closed_request(world):
 
 
 def test_a_start_order_with_a_strangers_vote_is_refused_unless_a_tier_may_have_asked_for_it(world):
-    start(world, by_holder(world, 1), "a")
+    checked = start(world, small := by_holder(world, 1), "a", "Olga")
+    without_tiers = replace(checked, policy=vault_policy())
+    presented = PresentedDecisions((vote(world, small, "a"),))
+    assert refusal(verify_approvers, world.store("d"), without_tiers, presented).startswith(
+        "unknown_approver"
+    )
     world.nodes["d"].approve(record_of(world, refresh := present(world, world.ask.refresh(SIGNING))))
     assert refusal(start, world, refresh, "a").startswith("unknown_approver")
 
@@ -243,7 +252,8 @@ def test_a_replaced_main_node_neither_counts_nor_rejects(world):
     start(world, earlier, "a", "b")
     world.store("d").anchors.revoke(VAULT, world.node_id("b"))
     assert "verified only 1" in refusal(start, world, earlier)
-    start(world, request, "a", "Olga", vote(world, request, "b", "reject"))
+    world.store("d").anchors.revoke(VAULT, world.node_id("c"))
+    start(world, request, "a", "Olga", *(vote(world, request, name, "reject") for name in "bC"))
 
 
 def add_pending(world, change, name="d"):
@@ -304,6 +314,7 @@ def test_only_listed_approvers_count_if_the_main_group_pays(world):
     request = by_holder(world, group=GROUP, name="a")
     assert "verified only 1" in refusal(start, world, request, "c", "C", "Olga", signers="ab")
     start(world, request, "Eve", signers="ab")
+    start(world, request, "C", signers="ac")
 
 
 def test_a_bitcoin_payment_waits_for_its_approvals(world):
@@ -348,7 +359,11 @@ def test_a_rule_counts_only_the_approvers_that_its_holder_has_read(unread):
 def test_a_rule_without_named_recipients_and_both_limits_counts_only_main_holders(world, limits):
     set_rules(world, f"{BY_HOLDERS}{limits}\n")
     request = pay(world)
-    assert verdict_on(world, request).node_only_reason == "your rule needs 2 outside approvals and has 0"
+    verdict = verdict_on(world, request)
+    assert (verdict.action, verdict.node_only_reason) == (
+        "node",
+        "your rule needs 2 outside approvals and has 0",
+    )
     show(world, request, "a", "Olga")
     assert "not count Olga, because a passkey counts only" in verdict_on(world, request).node_only_reason
     assert "2 of the Main holders have approved" in world.nodes["d"].policy().rules[0].description
@@ -388,6 +403,10 @@ def test_the_two_daily_totals_are_separate(world):
     assert "your node has signed 119.0" in str(vars(raised.value))
 
 
+def test_a_total_that_was_not_loaded_stays_unknown():
+    assert RuleInput(intent("Sign")).as_approved().spent is None
+
+
 def test_no_early_message_leaves_for_a_payment_above_the_tier(world):
     set_rules(world, f'{RULE}per_day = {{ ETH = "100" }}\n')
     early = []
@@ -402,7 +421,9 @@ def test_a_holder_who_is_asked_anyway_is_not_told_of_a_rules_shortfall(world):
 
 
 @pytest.mark.parametrize(
-    "rules", [DEMO_POLICY, f'passkey_alone = ["Sign"]{ASK_POLICY}'], ids=["auto", "alone"]
+    "rules",
+    [DEMO_POLICY, f'passkey_alone = ["Sign"]{ASK_POLICY}', f"version = 7\n{LARGE}"],
+    ids=["auto", "alone", "a signer's rule"],
 )
 def test_a_main_holder_is_always_asked_and_only_above_the_tier(world, rules):
     write_policies(world, rules, "a")
@@ -417,6 +438,14 @@ def test_a_main_holder_is_always_asked_and_only_above_the_tier(world, rules):
 def test_a_node_outside_the_main_group_has_no_outside_vote(world):
     assert status(world, pay(world, group=GROUP)) == "not_a_member"
     assert status(world, present(world, world.ask.refresh(SIGNING), "a"), "a") == "not_a_member"
+
+
+def test_a_tier_gives_no_vote_to_a_holder_who_is_not_eligible_or_is_only_notified(world):
+    batch, eligible = evm_batch(transaction(PAYEE, value=50 * ETH)), tuple(map(world.node_id, "bc"))
+    request = world.ask.sign(batch, GROUP)
+    request.intent = replace(request.intent, eligible=eligible)
+    assert status(world, present(world, request, "a"), "a") == "not_a_member"
+    assert status(world, present(world, world.ask.erase(SIGNING))) == "notice"
 
 
 def test_a_holder_has_read_only_the_approvers_that_a_description_has_shown(unread):

@@ -125,6 +125,7 @@ def test_only_a_new_approver_or_a_changed_entry_has_an_alarm():
         return [(x.what.split()[-1], x.alarm, bool(x.to_verify)) for x in list_rows(approvers=approvers)]
 
     assert rows(OLGA, OMAR) == []
+    assert len(list_rows(required_approvals=3)) == 1
     assert rows(OLGA) == [("Omar", False, False)]
     assert rows(OLGA, OMAR, approver("Eve")) == [("Eve", True, True)]
     assert rows(OLGA, approver("Omar", "Eve")) == [("Omar", False, False), ("Omar", True, True)]
