@@ -236,6 +236,11 @@ class RequestPages:
         try:
             with refuse_on_error():
                 checked = node.check(record)
+                if checked.is_outside(node.identity.node_id):
+                    return [
+                        "Another group signs this payment, and the vault's policy requires people outside"
+                        " that group to approve it. No rule can give such an approval for you."
+                    ]
                 known = take_snapshot(node.store, node.data_key, checked, node.policy())
                 return list(explain_waiting(checked, known)) or ["You have no automatic rule for this vault."]
         except NodeError as error:

@@ -4,9 +4,10 @@ A link can lead here from anywhere, so a GET never fills in the form. Only the r
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from mpc.xpub import path_text
+from signers.checks.governance.seen_policies import find_policy, list_unread_approvers
 from signers.checks.rules.local_policy import (
     ASK,
     AUTO,
@@ -62,7 +63,10 @@ class RulePages:
                 rules = [
                     (
                         self._describe_now(file.policy, rule),
-                        list(describe_daily_use(self._store, rule)),
+                        [
+                            *describe_daily_use(self._store, rule),
+                            *(f"Warning: {x}." for x in self._warn_of_unread(rule)),
+                        ],
                         _key(file, at) * file.is_from_page(at),
                         _can_change(file, at),
                     )
@@ -121,6 +125,16 @@ class RulePages:
         overlaps = (each.rstrip(".") for each in list_overlap_warnings(self._store, policy, rule))
         return [*list_rule_warnings(rule, books), *overlaps]
 
+    def _warn_of_unread(self, rule: LocalRule) -> Iterator[str]:
+        """Yield a warning for each vault whose approvers the rule ignores because they are unread (R42)."""
+        for each in self._store.anchors.all() if rule.outside_approvals and rule.counts_passkeys else ():
+            policy = find_policy(self._store, each.anchor) if _signs_in(rule, each.anchor.vault_id) else None
+            if policy and (unread := list_unread_approvers(self._store, policy)):
+                yield (
+                    f"this rule does not count {', '.join(x.name for x in unread)} until you have checked the"
+                    f' policy of vault {self._store.vault_names.label(policy.vault_id)} under "Vaults"'
+                )
+
     def _form_page(self, file: RuleFile, form: Mapping[str, str], error: str = "") -> PageResponse:
         """Return the form. Its assets depend on the vault, so the vault is chosen first."""
         anchors = {record.anchor.vault_id: record.anchor for record in self._store.anchors.all()}
@@ -159,7 +173,7 @@ class RulePages:
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
             networks = rule_assets.describe_networks(rule, book)
             names = describe_names(self._store, anchor.vault_id, rule, book)
-            warnings = list(list_rule_warnings(rule, [book]))
+            warnings = [*list_rule_warnings(rule, [book]), *self._warn_of_unread(rule)]
             warnings += (each.rstrip(".") for each in list_overlap_warnings(self._store, policy, rule))
             warnings += list_file_warnings(policy)
             if any(
