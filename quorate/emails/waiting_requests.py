@@ -89,8 +89,14 @@ def compose(email: Letter, request_ids: Collection[str]) -> tuple[str, str]:
         else f"Approve or reject them on the computer that runs your node:\n{node_page_url('/')}\n\n"
         "Decide by what your own node shows, because this e-mail and the web console could be forged.\n"
     )
-    if not is_overdue and not email.member.nodes.exists():
-        advice = "Open each payment, check it against your own records, and decide with your passkey.\n"
+    # An approver of one vault may have a node in another (R42).
+    if not is_overdue and (listed := rows.filter(awaited_outside__contains=str(email.member_id)).count()):
+        as_approver = "Open each payment, check it against your own records, and decide with your passkey.\n"
+        if listed < count:
+            as_approver = (
+                f"{advice}\nFor {listed} of them, you are an approver and need no node. {as_approver}"
+            )
+        advice = as_approver
     parts = [f"{subject}.", *map(_describe, rows[:_MAX_LISTED])]
     if count > _MAX_LISTED:
         url = app_settings.SITE_URL + reverse("admin:requests")

@@ -84,10 +84,11 @@ def check_tiers_stay_possible(context: CreationContext, draft: Draft) -> None:
         elif draft.target.type == GroupType.SIGNING:
             signing[draft.manifest.group_id] = draft.manifest
     if main and needed - (count := _count_fewest(context, policy, main, signing.values())) > max(lacked, 0):
+        advice = "" if signing else ". Add approvers, or first create the Signing group that will pay"
         raise invalid(
             "policy.spending" if changes_rules else context.names.target,
             f"would leave a spending tier that nobody can satisfy: it needs {needed} outside approvals, but"
-            f" only {count} people could give one. {_WHO_COUNTS}",
+            f" only {count} people could give one. {_WHO_COUNTS}{advice}",
         )
 
 

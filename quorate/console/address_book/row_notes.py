@@ -25,7 +25,7 @@ class RowNotes:
             return self._recipient_warning(row[2])
         if table is CONTRACTS:
             return ""
-        return self._token_warning(*row[:3]) if table is TOKENS else self._tier_warning(int(row[2]))
+        return self._token_warning(*row[:3]) if table is TOKENS else self._tier_warning(*map(int, row[2:]))
 
     def _recipient_warning(self, address: str) -> str:
         if symbol := self._token_symbols.get(address):
@@ -42,8 +42,8 @@ class RowNotes:
             return f"Payments on this test network count towards the limits for real {symbol}."
         return ""
 
-    def _tier_warning(self, approvals: int) -> str:
-        if approvals <= self._required_approvals:
+    def _tier_warning(self, approvals: int, outside_approvals: int = 0) -> str:
+        if approvals <= self._required_approvals and not outside_approvals:
             return (
                 f"This limit has no effect, because every payment needs {self._required_approvals} approvals."
             )

@@ -1,5 +1,7 @@
 """The coordinator's part in outside approvals, with real nodes: who is asked, and who counts (R42)."""
 
+from contextlib import closing
+
 import pytest
 from django.contrib.auth.models import User
 
@@ -31,14 +33,15 @@ from tests.tss.paying_servers import (
     touch,
     write_rules,
 )
-from tests.tss.real_nodes import NAMES
+from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.real_vaults import current_main_group
-from tests.tss.simulation import reload_request
+from tests.tss.simulation import SYSTEM, reload_request
 from tss.errors import ItemRefused
 from tss.reports.explanation import explain_request
 from tss.reports.verification_documents import serialize_decisions
 from tss.representation import serialize_request
 from tss.selectors import open_votes
+from tss.services.guarded_group_changes import set_first_policy
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Group, Node, ReleaseUpgrade
@@ -284,3 +287,14 @@ def test_the_policy_needs_a_finished_upgrade_and_nodes_of_its_release(company):
     )
     ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
     assert "upgrade finish" in refusal(company, "PolicyChange", policy=policy)
+
+
+def test_a_first_policy_whose_tier_needs_main_holders_says_to_create_the_signing_group(db, tmp_path):
+    with closing(CoordinatorWithRealNodes(tmp_path)) as company:
+        for name in (*NAMES, *SERVERS):
+            company.join(name)
+        set_first_policy(actor=SYSTEM, vault=company.vault, changes={"spending": [TIER]})
+        main = company.group(*NAMES)
+        assert "first create the Signing group" in refusal(company, "KeyGen", main)
+        company.group(*SERVERS, type="SigningGroup")
+        assert company.ask("KeyGen", main).state == "AwaitingApproval"

@@ -168,6 +168,7 @@ def test_the_form_for_tiers_keeps_the_outside_approvals_of_other_rows(company):
     ]
     draft = alice.get(reverse("desk:book_draft", args=[company.vault.pk]))
     assert "2 approvals, and 3 by people outside the group, above 100 ETH" in words(draft)
+    assert "has no effect" not in words(draft)
     tiers = load_draft(Vault.objects.get(), member("Alice")).policy_changes()["spending"]
     assert [(each["above"]["ETH"], each["outside_approvals"]) for each in tiers] == [("10", 2), ("100", 3)]
 
@@ -209,3 +210,15 @@ def test_a_listed_approver_is_not_told_to_set_up_a_node(company):
     assert "you need no node: create a passkey" in text_of(log_in("Dana").client, "setup")
     change(company, "PolicyChange", policy={"approvers": [{"id": str(dana.pk)}]})
     assert "First steps" not in text_of(log_in("Dana").client, "inbox")
+
+
+def test_an_email_about_several_payments_does_not_send_an_approver_to_their_node(company):
+    company.join("Elsewhere", pinned=False)
+    give_node(company, "Elsewhere", "Olga")
+    for ether in (20, 30):
+        pay(company, ether)
+    send_due_emails()
+    bodies = {each.to[0].partition("@")[0]: each.body for each in mail.outbox}
+    assert "2 requests are waiting" in bodies["olga"]
+    assert ("your node" in bodies["olga"], "your passkey" in bodies["olga"]) == (False, True)
+    assert ("your node" in bodies["alice"], "your passkey" in bodies["alice"]) == (True, False)
