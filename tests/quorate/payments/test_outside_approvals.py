@@ -8,6 +8,7 @@ import pytest
 from quorate.payments.models import Transfer
 from quorate.rpc import rpc_keys, waiting
 from tests.chains.evm_builders import ETH, PAYEE_TEXT
+from tests.live.chains.external_clients import docs_code_blocks
 from tests.quorate.bitcoin.conftest import PAYEE as MINER
 from tests.quorate.bitcoin.conftest import Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
@@ -79,6 +80,22 @@ def test_the_servers_cancel_an_approved_transfer_by_themselves(company, office):
     assert settle(company, newest_request(company)) == "Succeeded", company.logs()
     office.settle()
     assert (office.state(transfer), office.chain.paid_to(PAYEE_TEXT)) == ("Cancelled", 0)
+
+
+def test_with_the_manuals_rules_a_rejected_payment_does_not_block_a_small_one(company, office):
+    (rules,) = docs_code_blocks("operators/approvers.md", "toml", {'"exchange"': '"payroll"'})
+    set_server_rules(company, rules)
+    office.create(to=PAYEE_TEXT, amount="50")
+    rejected = newest_request(company)
+    office.create(to=PAYEE_TEXT, amount="1")
+    assert settle(company, newest_request(company)) == "Succeeded", company.logs()
+    touch("Olga", rejected, "reject")
+    office.track(later=True)
+    assert settle(company, newest_request(company)) == "Succeeded", company.logs()
+    office.settle()
+    assert office.chain.paid_to(PAYEE_TEXT) == ETH
+    office.create(to=PAYEE_TEXT, amount="50")
+    approve_by_people(company)
 
 
 def test_the_rows_of_a_batch_are_added_up(company, office):
