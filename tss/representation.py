@@ -94,7 +94,7 @@ def describe_request(request: TssRequest) -> dict[str, object]:
         "expires_timestamp",
         "url",
     )
-    return {name: whole[name] for name in names}
+    return {name: whole[name] for name in names} | {"approved_by": list_approved_names(request)}
 
 
 def serialize_objection(row: Objection) -> HolderObjection:
@@ -130,6 +130,13 @@ def get_voter_names(request: TssRequest) -> dict[str, str]:
     with suppress(CanonicalError, WireError):
         names |= {id: each.name for id, each in get_outside_voters(request).approvers.items()}
     return names
+
+
+def list_approved_names(request: TssRequest) -> list[str]:
+    """Return the display names of those whose approval stands."""
+    decisions = get_holder_decisions(request)
+    names = get_voter_names(request) if decisions else {}
+    return sorted(names.get(id, id) for id, decision in decisions.items() if decision == Decision.APPROVE)
 
 
 def _approvals(

@@ -256,6 +256,7 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
     if email.kind == LetterKind.REMINDER:
         ends_soon = request.expires_at < timezone.now() + timedelta(seconds=app_settings.REMIND_BEFORE_S)
         subject_suffix = "request expires soon" if ends_soon else "your approval is still needed"
+        sentence += f"\n\n{waiting_requests.describe_votes(request)}"
     subject = f"{request_title(request)}: {subject_suffix}"
     if str(email.member_id) in request.awaited_outside.split():
         return subject, (

@@ -18,7 +18,7 @@ from quorate.emails.offline_emails import plain_name
 from quorate.status.node_setup import node_page_url
 from tss.models import TssRequest
 from tss.reports.labels import request_title
-from tss.representation import request_url, serialize_request
+from tss.representation import list_approved_names, request_url, serialize_request
 from tss.selectors import select_requests
 from vaults import limits
 from vaults.models import Member, Role
@@ -104,12 +104,16 @@ def compose(email: Letter, request_ids: Collection[str]) -> tuple[str, str]:
     return subject, "\n\n".join((*parts, advice))
 
 
+def describe_votes(request: TssRequest) -> str:
+    """Return the sentences that say who has approved a request, and for whom it waits."""
+    approved = ", ".join(map(plain_name, list_approved_names(request)))
+    awaited = (plain_name(x["name"]) or x["tss_node_id"] for x in serialize_request(request)["missing"])
+    return (approved and f"It is approved by {approved}. ") + f"It waits for {', '.join(awaited)}."
+
+
 def _describe(request: TssRequest) -> str:
-    names = (
-        plain_name(each["name"]) or each["tss_node_id"] for each in serialize_request(request)["missing"]
-    )
     return (
         f"{request_title(request)}, in the vault {plain_name(request.vault.name) or request.vault_id}\n"
-        f"It waits for {', '.join(names)}, and expires at {request.expires_at:%Y-%m-%d %H:%M} UTC.\n"
+        f"{describe_votes(request)} It expires at {request.expires_at:%Y-%m-%d %H:%M} UTC.\n"
         f"{request_url(request)}"
     )

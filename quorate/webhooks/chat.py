@@ -15,7 +15,7 @@ from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import OutboxEvent, WebhookEndpoint
 from tss.models import State, TssRequest
 from tss.reports.labels import humanize_sentence, label_for, request_title
-from tss.representation import request_url, serialize_request
+from tss.representation import list_approved_names, request_url, serialize_request
 from tss.selectors import select_requests
 from vaults.models import Node, Organisation, Vault
 from vaults.untrusted_text import reveal
@@ -103,12 +103,17 @@ def _list_lines(
         requester = quote(known["requester_name"]) if known["requester_name"] else "Quorate"
         title = quote(request_title(request))
         yield f"{requester} requested {title} in the vault {quote(request.vault.name)}."
-        if known["missing"]:
-            yield f"It waits for {', '.join(quote(each['name']) for each in known['missing'])}."
+        missing = [each["name"] for each in known["missing"]]
+        if approved := [name for name in list_approved_names(request) if name not in missing]:
+            yield f"It is approved by {', '.join(map(quote, approved))}."
+        if missing:
+            yield f"It waits for {', '.join(map(quote, missing))}."
     elif vault:
         yield f"Vault: {quote(vault.name)}"
     if node:
         yield f"Node: {quote(node.name)}"
+    elif data.get("data_type") == "Approval":
+        yield f"Approver: {quote(data['name'])}"
     if data.get("amount") and data.get("asset"):
         yield f"Amount: {quote(data['amount'])} {quote(data['asset'])}"
     if ".tss_request." not in event.type and (state := data.get("state") or data.get("status")):

@@ -12,10 +12,10 @@ from tss.responses import Notice
 from tss.selectors import NEW_GROUP_TYPES, list_replaced_nodes
 from vaults.models import ApiKey, Member, Node
 from vaults.scopes import VOTING_ROLES
-from vaults.selectors import parse_id
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.summaries.warnings import warn_of_large_group
+from wire.votes.passkey_approval import PasskeyApproval
 
 
 def list_review_flags(request: TssRequest) -> list[Notice]:
@@ -63,9 +63,12 @@ def _flag_approvers(request: TssRequest) -> list[Notice]:
             code, reason = lost_rights
             message = f"the node {node.name} has approved, but its owner, {node.owner.name}, {reason}"
             notices.append(_build_flag(f"approver_{code}", message, [node.pk]))
-    listed = Member.objects.filter(pk__in=[*filter(None, map(parse_id, approved))])
-    for member in listed.select_related("user").order_by("pk"):
-        if lost_rights := _explain_lost_rights(member):
+    votes = {x.approver: x.signed for x in get_approvals(request) if x.approver in approved}
+    for member in Member.objects.filter(pk__in=votes).select_related("user").order_by("pk"):
+        passkey = PasskeyApproval.from_json(votes[str(member.pk)]).credential_id.hex()
+        has_passkey = Member.objects.filter(pk=member.pk, user__passkeys__credential_id=passkey).exists()
+        removed = None if has_passkey else ("passkey_removed", "that passkey has been removed")
+        if lost_rights := _explain_lost_rights(member) or removed:
             message = f"{member.name} has approved, but {lost_rights[1]}"
             notices.append(_build_flag(f"approver_{lost_rights[0]}", message, [str(member.pk)]))
     return notices

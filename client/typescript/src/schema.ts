@@ -1122,8 +1122,9 @@ export type Explanation = {
   /** Unix milliseconds */
   expires_timestamp: number;
   /** Warnings about people who have lost their permissions (`approver_disabled`, `approver_demoted`,
-   * `requester_disabled`, `requester_key_revoked`), about a `replaced_node` in a new group, and about
-   * consequences (`cannot_pay`, `cannot_unfreeze`, `cannot_replace_holder`, `no_ecdsa`) */
+   * `approver_passkey_removed`, `requester_disabled`, `requester_key_revoked`), about a `replaced_node`
+   * in a new group, and about consequences (`cannot_pay`, `cannot_unfreeze`, `cannot_replace_holder`,
+   * `no_ecdsa`) */
   flags: Array<Notice>;
   /** What to do next */
   next: string;

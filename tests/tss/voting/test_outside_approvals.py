@@ -38,6 +38,7 @@ from tests.tss.real_vaults import current_main_group
 from tests.tss.simulation import SYSTEM, reload_request
 from tss.errors import ItemRefused
 from tss.reports.explanation import explain_request
+from tss.reports.review_flags import list_review_flags
 from tss.reports.verification_documents import serialize_decisions
 from tss.representation import serialize_request
 from tss.selectors import open_votes
@@ -154,6 +155,16 @@ def test_a_withdrawal_takes_the_approval_back(company):
     assert refusal_code(ItemRefused, touch, "Olga", request) == "already_decided"
     touch("Omar", request)
     assert settle(company, request) == "Succeeded"
+
+
+def test_an_approval_is_flagged_once_its_passkey_is_removed(company):
+    def list_flags():
+        return [each["code"] for each in list_review_flags(reload_request(request))]
+
+    touch("Olga", request := pay(company, 50))
+    assert list_flags() == []
+    Passkey.objects.filter(user__username="olga").update(credential_id="00")
+    assert list_flags() == ["approver_passkey_removed"]
 
 
 def test_a_repeated_vote_counts_once(company):

@@ -8,10 +8,12 @@ from django.core import mail
 from django.test import Client
 from django.urls import reverse
 
+from foundation.events.models import OutboxEvent, WebhookEndpoint
 from quorate.accounts.models import Passkey
 from quorate.bulk.offboarding import load_inventory, offboard
 from quorate.console.address_book.drafts import load_draft
 from quorate.status.vault_health import NO_OUTSIDE_VOTERS, assess
+from quorate.webhooks import chat
 from signers.workflow.history.policy_description import describe_policy
 from tests.quorate.accounts.authenticator import ORIGIN, RP_ID
 from tests.quorate.accounts.conftest import BrowserUser
@@ -132,6 +134,15 @@ def test_people_get_the_emails_and_the_servers_owner_gets_none(company):
     remind_holders(actor=SYSTEM, request=request)
     send_due_emails()
     assert sorted(each.to[0][:4] for each in mail.outbox) == ["alic", "bob@", "caro", "omar"]
+    assert all("It is approved by Olga. It waits for Alice, Bob, Carol, Omar." in x.body for x in mail.outbox)
+    events = OutboxEvent.objects.filter(data__tss_request_id=request.pk)
+    approval, reminder = (events.get(type=f"quorate.{x}") for x in ("approval.approved", "reminder.sent"))
+    assert reminder.data["approved_by"] == ["Olga"]
+    messages = chat.build_messages(
+        WebhookEndpoint(organisation_id=company.organisation.pk), [approval, reminder]
+    )
+    assert "Approver: `Olga`" in messages[0]["text"]
+    assert "It is approved by `Olga`.\nIt waits for `Alice`" in messages[1]["text"]
 
 
 def test_the_form_adds_removes_and_renews_approvers_with_an_alarm_for_each_passkey(company):
