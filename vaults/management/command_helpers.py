@@ -12,9 +12,10 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.core.management.base import CommandError, OutputWrapper
 from django.db.models import Model, QuerySet
 
+from foundation.runtime.commands import QuorateCommand
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import Member, Organisation
+from vaults.models import Member, Organisation, Vault
 from wire.user_input import UserInputError, normalize_id
 
 
@@ -52,6 +53,14 @@ def as_command_errors() -> Iterator[None]:
         raise CommandError(error.message) from error
 
 
+class ServiceCommand(QuorateCommand):
+    """A management command that calls services, and reports their errors as its own."""
+
+    @as_command_errors()
+    def execute(self, *args: Any, **options: Any) -> str | None:
+        return super().execute(*args, **options)
+
+
 def find_by_id[M: Model](rows: QuerySet[M], text: str, missing: str) -> M:
     """Return the row whose UUID was typed as `text`. Raises CommandError with the message `missing`."""
     try:
@@ -63,6 +72,11 @@ def find_by_id[M: Model](rows: QuerySet[M], text: str, missing: str) -> M:
 def find_organisation(text: str) -> Organisation:
     """Return the organisation with the id `text`. Raises CommandError if there is none."""
     return find_by_id(Organisation.objects.all(), text, f"The organisation {text} does not exist.")
+
+
+def find_vault(text: str) -> Vault:
+    """Return the vault with the id `text`. Raises CommandError if there is none."""
+    return find_by_id(Vault.objects.all(), text, f"The vault {text} does not exist.")
 
 
 def resolve_organisation(text: str) -> Organisation:

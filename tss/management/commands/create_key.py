@@ -7,18 +7,17 @@ from django.db.models import Q
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from foundation.runtime.commands import QuorateCommand
 from tss import services
 from tss.models import OPEN_STATES, State, TssRequest
 from tss.reports.review_flags import describe_consequences
-from vaults.management.command_helpers import as_command_errors, print_json, resolve_organisation, shell_actor
+from vaults.management.command_helpers import ServiceCommand, print_json, resolve_organisation, shell_actor
 from vaults.models import EnrolmentCode, Holder, Node, NodeKind, Organisation
 from vaults.selectors import retired_nodes
 from vaults.text_validation import split_commas
 from wire.typed_input import normalize_text
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = (
         "Request a vault's first key from its holders. The vault and its Main group are created if they do "
         "not exist. Run the same command again to see the state of the request."
@@ -50,15 +49,14 @@ class Command(QuorateCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         organisation = resolve_organisation(options["organisation"])
         nodes = _find_nodes(organisation, split_commas(options["holders"]))
-        with as_command_errors():
-            request = services.request_first_key(
-                actor=shell_actor(),
-                organisation=organisation,
-                vault_name=options["vault"],
-                nodes=nodes,
-                threshold=options["threshold"],
-                requester_votes=options["requester_votes"],
-            )
+        request = services.request_first_key(
+            actor=shell_actor(),
+            organisation=organisation,
+            vault_name=options["vault"],
+            nodes=nodes,
+            threshold=options["threshold"],
+            requester_votes=options["requester_votes"],
+        )
         print_json(
             self.stdout,
             vault_id=str(request.vault_id),

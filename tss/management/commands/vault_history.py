@@ -6,19 +6,18 @@ from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
 
-from foundation.runtime.commands import QuorateCommand
 from tss import history, history_sides
 from tss.documents import parse_intent
 from tss.models import ShareSet, UnconfirmedUpload
 from tss.restore import confirmations, current_rows, proved, reinstatement
 from tss.restore.verification import load_entry
-from vaults.management.command_helpers import as_command_errors, find_by_id, print_json, shell_actor
+from vaults.management.command_helpers import ServiceCommand, find_by_id, print_json, shell_actor
 from vaults.models import Group, Vault
 from wire.history.state import Entry, VaultState
 from wire.intents.intent import Intent
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = (
         "Show the sides of a conflict in a vault's history, and the uploaded requests that wait for a "
         "confirmation. The options change only the coordinator's database; the nodes decide for themselves. "
@@ -50,25 +49,20 @@ class Command(QuorateCommand):
         if options["set"] is not None and options["reinstate"] is None:
             raise CommandError("--set needs --reinstate.")
         dropped = reinstatement.list_dropped_sets(vault)
-        with as_command_errors():
-            if options["follow"] is not None:
-                choice = bytes.fromhex(_complete_hash(options["follow"], _list_choices(vault)))
-                proved.follow_side(actor=shell_actor(), vault=vault, choice=choice)
-            if options["accept"] is not None:
-                waiting = UnconfirmedUpload.objects.filter(vault=vault).values_list("digest", flat=True)
-                digest = _complete_hash(options["accept"], waiting)
-                confirmations.accept_upload(actor=shell_actor(), vault=vault, digest=digest)
-            if options["reinstate"] is not None:
-                group = _find_group(vault, options["reinstate"])
-                chosen = (
-                    "" if options["set"] is None else _complete_hash(options["set"], map(bytes.hex, dropped))
-                )
-                reinstatement.reinstate_group(
-                    actor=shell_actor(), group=group, dropped_set=bytes.fromhex(chosen)
-                )
-            if options["end_reinstatement"] is not None:
-                group = _find_group(vault, options["end_reinstatement"])
-                reinstatement.end_reinstatement(actor=shell_actor(), group=group)
+        if options["follow"] is not None:
+            choice = bytes.fromhex(_complete_hash(options["follow"], _list_choices(vault)))
+            proved.follow_side(actor=shell_actor(), vault=vault, choice=choice)
+        if options["accept"] is not None:
+            waiting = UnconfirmedUpload.objects.filter(vault=vault).values_list("digest", flat=True)
+            digest = _complete_hash(options["accept"], waiting)
+            confirmations.accept_upload(actor=shell_actor(), vault=vault, digest=digest)
+        if options["reinstate"] is not None:
+            group = _find_group(vault, options["reinstate"])
+            chosen = "" if options["set"] is None else _complete_hash(options["set"], map(bytes.hex, dropped))
+            reinstatement.reinstate_group(actor=shell_actor(), group=group, dropped_set=bytes.fromhex(chosen))
+        if options["end_reinstatement"] is not None:
+            group = _find_group(vault, options["end_reinstatement"])
+            reinstatement.end_reinstatement(actor=shell_actor(), group=group)
         state = history.load_state(vault.pk)
         print_json(
             self.stdout,

@@ -6,11 +6,10 @@ from typing import Any
 from django.core.management.base import CommandParser
 from django.utils import timezone
 
-from foundation.runtime.commands import QuorateCommand
 from vaults import services
 from vaults.management.command_helpers import (
+    ServiceCommand,
     add_limit_options,
-    as_command_errors,
     find_member,
     int_in_range,
     print_json,
@@ -26,7 +25,7 @@ from vaults.text_validation import split_commas
 _MAX_DAYS = 1_000_000
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Create an API key. Without --public-key, generate a key pair and print its secret once."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -77,12 +76,11 @@ class Command(QuorateCommand):
             **read_limit(organisation, options),
         }
         secret = None
-        with as_command_errors():
-            if options["public_key"]:
-                api_key = services.register_api_key(public_key=options["public_key"], **arguments)
-            else:
-                generated = services.generate_api_key(curve=options["curve"], **arguments)
-                api_key, secret = generated.api_key, generated.secret
+        if options["public_key"]:
+            api_key = services.register_api_key(public_key=options["public_key"], **arguments)
+        else:
+            generated = services.generate_api_key(curve=options["curve"], **arguments)
+            api_key, secret = generated.api_key, generated.secret
         print_json(
             self.stdout,
             api_key_id=str(api_key.id),

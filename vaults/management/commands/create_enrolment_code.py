@@ -4,10 +4,9 @@ from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
 
-from foundation.runtime.commands import QuorateCommand
 from vaults import services
 from vaults.management.command_helpers import (
-    as_command_errors,
+    ServiceCommand,
     find_member,
     print_json,
     resolve_organisation,
@@ -15,7 +14,7 @@ from vaults.management.command_helpers import (
 )
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Create a one-time enrolment code for a signer node. The code is printed only once."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -34,12 +33,11 @@ class Command(QuorateCommand):
             )
         organisation = None if options["service"] else resolve_organisation(options["organisation"])
         owner = find_member(organisation, options["owner"]) if organisation and options["owner"] else None
-        with as_command_errors():
-            code = services.create_enrolment_code(
-                actor=shell_actor(),
-                organisation=organisation,
-                name=options["name"],
-                service=options["service"],
-                owner=owner,
-            )
+        code = services.create_enrolment_code(
+            actor=shell_actor(),
+            organisation=organisation,
+            name=options["name"],
+            service=options["service"],
+            owner=owner,
+        )
         print_json(self.stdout, code=code, name=options["name"])

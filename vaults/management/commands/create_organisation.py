@@ -6,12 +6,11 @@ from uuid import UUID
 from django.core.management.base import CommandParser
 from django.db import transaction
 
-from foundation.runtime.commands import QuorateCommand
 from vaults import services
-from vaults.management.command_helpers import as_command_errors, print_json, shell_actor
+from vaults.management.command_helpers import ServiceCommand, print_json, shell_actor
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Create an organisation and its first administrator. The generated password is printed only once."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -24,7 +23,7 @@ class Command(QuorateCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         username = options["admin_username"]
         password = services.GeneratedPassword()
-        with as_command_errors(), transaction.atomic():
+        with transaction.atomic():
             organisation = services.create_organisation(
                 actor=shell_actor(), name=options["name"], id=options["id"]
             )

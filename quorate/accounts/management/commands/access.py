@@ -8,12 +8,11 @@ from typing import Any
 from django.contrib.auth.models import User
 from django.core.management.base import CommandError, CommandParser
 
-from foundation.runtime.commands import QuorateCommand
 from quorate.accounts.services import login_methods
 from vaults import services
 from vaults.management.command_helpers import (
+    ServiceCommand,
     add_limit_options,
-    as_command_errors,
     find_by_id,
     find_member,
     find_user,
@@ -29,7 +28,7 @@ from vaults.services.organisations import complete_member
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Manage access: users, roles, node owners, API keys, tokens and the service signer."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -122,8 +121,7 @@ class Command(QuorateCommand):
             "response-key": _set_response_key,
             "service-signer": _set_service_signer,
         }
-        with as_command_errors():
-            print_json(self.stdout, **actions[options["act"]](options))
+        print_json(self.stdout, **actions[options["act"]](options))
 
 
 def _add_member(options: dict[str, Any]) -> dict[str, Any]:

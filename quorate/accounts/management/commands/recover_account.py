@@ -4,12 +4,11 @@ from typing import Any
 
 from django.core.management.base import CommandParser
 
-from foundation.runtime.commands import QuorateCommand
 from quorate.accounts.services import recovery
-from vaults.management.command_helpers import as_command_errors, find_user, print_json, shell_actor
+from vaults.management.command_helpers import ServiceCommand, find_user, print_json, shell_actor
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Print a one-time recovery code for a new user, or for a user who has lost their credentials."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -30,7 +29,6 @@ class Command(QuorateCommand):
                     self.stdout, credentials_removed=True, next="Enable the account, and run this again."
                 )
                 return
-        with as_command_errors():
-            code = recovery.create_recovery_code(actor=shell_actor(), user=user)
+        code = recovery.create_recovery_code(actor=shell_actor(), user=user)
         minutes = int(recovery.LIFETIME.total_seconds() // 60)
         print_json(self.stdout, page="/account/recover", code=code, valid_minutes=minutes)

@@ -6,15 +6,14 @@ from django.core.management.base import CommandError, CommandParser
 from django.db import transaction
 
 from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX, LAST_INDEX, NETWORKS
-from foundation.runtime.commands import QuorateCommand
 from quorate.bitcoin import accounts, addresses, freezes
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, NetworkCursor, ScannedBlock
 from quorate.bitcoin.scanning.deep_reorgs import MAX_FINAL_REORG
 from quorate.deposits.models import DepositState
 from quorate.payments.models import OPEN_STATES, TransferState
 from vaults.management.command_helpers import (
-    as_command_errors,
-    find_by_id,
+    ServiceCommand,
+    find_vault,
     int_in_range,
     print_json,
     shell_actor,
@@ -22,7 +21,7 @@ from vaults.management.command_helpers import (
 from vaults.models import Vault
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Start a vault's allocation of Bitcoin addresses, freeze a coin, or go on after a deep reorg."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -50,23 +49,19 @@ class Command(QuorateCommand):
         if options["action"] == "accept-reorg":
             self._accept_reorg(options["network"], options["block"])
             return
-        vault = find_by_id(
-            Vault.objects.all(), options["vault"], f"The vault {options['vault']} does not exist."
-        )
+        vault = find_vault(options["vault"])
         if options["action"] == "freeze":
             self._freeze(vault, options["network"], options["outpoint"], options["reason"])
             return
-        with as_command_errors():
-            addresses.state_first_free_index(
-                actor=shell_actor(), vault=vault, network=options["network"], index=options["index"]
-            )
+        addresses.state_first_free_index(
+            actor=shell_actor(), vault=vault, network=options["network"], index=options["index"]
+        )
         print_json(self.stdout, vault_id=str(vault.pk), next_index=options["index"])
 
     def _freeze(self, vault: Vault, network: str, outpoint: str, reason: str) -> None:
         """Freeze a coin even before the scan finds it, because it may have arrived after the backup."""
-        with as_command_errors():
-            account = accounts.get_account(vault, network)
-            row = freezes.freeze_coin(shell_actor(), account, outpoint, reason, may_be_unknown=True)
+        account = accounts.get_account(vault, network)
+        row = freezes.freeze_coin(shell_actor(), account, outpoint, reason, may_be_unknown=True)
         is_known = account.coins.filter(outpoint=row.outpoint).exists()
         print_json(self.stdout, vault_id=str(vault.pk), outpoint=row.outpoint, is_known=is_known)
 

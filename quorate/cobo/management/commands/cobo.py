@@ -8,7 +8,6 @@ from uuid import UUID
 
 from django.core.management.base import CommandParser
 
-from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
 from quorate.cobo import callbacks, opt_in, publishing, selectors, wallets
 from quorate.cobo.models import Callback
@@ -22,7 +21,7 @@ from vaults.models import Organisation, Vault
 from vaults.scopes import PAY_SCOPE, has_scope
 
 
-class Command(QuorateCommand):
+class Command(helpers.ServiceCommand):
     help = "Manage the values, the callback and the wallets of Cobo's API."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -66,8 +65,7 @@ class Command(QuorateCommand):
             "adopt-addresses": _adopt,
             "restore-wallet": _restore,
         }
-        with helpers.as_command_errors():
-            helpers.print_json(self.stdout, **acts[options["act"]](organisation, options))
+        helpers.print_json(self.stdout, **acts[options["act"]](organisation, options))
 
 
 def _parse_time(text: str) -> datetime:

@@ -5,23 +5,21 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 from django.db import transaction
 
-from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
 from quorate.evm import addresses
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import AddressCounter, RestoreCause
 from quorate.restore import ending, guard, state
 from vaults.management.command_helpers import (
-    as_command_errors,
-    find_by_id,
+    ServiceCommand,
+    find_vault,
     int_in_range,
     print_json,
     shell_actor,
 )
-from vaults.models import Vault
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Stop or resume the allocation of named addresses."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -53,9 +51,8 @@ class Command(QuorateCommand):
             print_json(self.stdout, stopped=len(started))
 
     def _start(self, vault_id: str, index: int) -> None:
-        vault = find_by_id(Vault.objects.all(), vault_id, f"The vault {vault_id} does not exist.")
-        with as_command_errors():
-            addresses.state_first_free_index(actor=shell_actor(), vault=vault, index=index)
+        vault = find_vault(vault_id)
+        addresses.state_first_free_index(actor=shell_actor(), vault=vault, index=index)
         print_json(self.stdout, vault_id=str(vault.pk), next_index=index)
 
     def _resume(self, counters: list[AddressCounter]) -> None:
@@ -65,11 +62,10 @@ class Command(QuorateCommand):
                     f"The database has lost addresses of the vault {counter.vault_id}, so nothing was"
                     " resumed. State the first free index of each vault with the action start."
                 )
-        with as_command_errors():
-            ending.dismiss_move(shell_actor())
-            for each in counters:
-                addresses.state_first_free_index(actor=shell_actor(), vault=each.vault, index=each.next_index)
-            for driver in list_drivers():
-                driver.resume_allocation(shell_actor())
+        ending.dismiss_move(shell_actor())
+        for each in counters:
+            addresses.state_first_free_index(actor=shell_actor(), vault=each.vault, index=each.next_index)
+        for driver in list_drivers():
+            driver.resume_allocation(shell_actor())
         stopped = AddressCounter.objects.filter(database_identity="").values_list("vault", flat=True)
         print_json(self.stdout, resumed=len(counters), needs_first_free_index=sorted(map(str, stopped)))

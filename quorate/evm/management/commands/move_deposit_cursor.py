@@ -7,15 +7,14 @@ from django.db import transaction
 from django.db.models import F
 from django.utils import timezone
 
-from foundation.runtime.commands import QuorateCommand
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
 from quorate.evm.provider import RpcProvider
 from quorate.evm.scanning import confirmation, rescans, worker
-from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
+from vaults.management.command_helpers import ServiceCommand, int_in_range, print_json
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Make the scan for deposits continue at a block, for all vaults. No deposit is confirmed again."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -26,9 +25,8 @@ class Command(QuorateCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         chain_id, block = options["chain_id"], options["block"]
-        with as_command_errors():
-            rescans.require_followed(chain_id)
-            newest = RpcProvider(chain_id).latest_block().number
+        rescans.require_followed(chain_id)
+        newest = RpcProvider(chain_id).latest_block().number
         if block > newest + 1:
             raise CommandError(f"The newest block of chain {chain_id} is {newest}.")
         worker.create_cursors()

@@ -9,7 +9,6 @@ from typing import Any
 from django.core.management import call_command
 from django.core.management.base import CommandError, CommandParser
 
-from foundation.runtime.commands import QuorateCommand
 from product import VERSION
 from quorate.payments.models import RestartWait, RestoreCause, VaultRestore
 from quorate.restore import (
@@ -28,13 +27,14 @@ from tss.restore import first_keys
 from tss.services import cancel_request
 from vaults import upgrades
 from vaults.management.command_helpers import (
-    as_command_errors,
+    ServiceCommand,
     find_by_id,
+    find_vault,
     print_json,
     resolve_organisation,
     shell_actor,
 )
-from vaults.models import Organisation, Vault
+from vaults.models import Organisation
 from vaults.revocations import kinds
 
 _REVIEW = (
@@ -57,7 +57,7 @@ _REPAIRS = (
 )
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Restore the database, and hold transfers until the nodes have said what they signed."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -106,7 +106,6 @@ class Command(QuorateCommand):
             "--reason", required=True, help="how you have checked its payments, for the audit log"
         )
 
-    @as_command_errors()
     def handle(self, *args: Any, **options: Any) -> None:
         with databases.bypassing_pooler():
             self._run(options["action"], options)
@@ -211,7 +210,7 @@ def _accept(options: dict[str, Any]) -> None:
 
 
 def _end(vault_id: str, reason: str) -> None:
-    vault = find_by_id(Vault.objects.all(), vault_id, f"The vault {vault_id} does not exist.")
+    vault = find_vault(vault_id)
     if (restore := state.select_open().filter(vault=vault).first()) is None:
         raise CommandError(f"The vault {vault_id} is not in the state Restored.")
     ending.end_by_hand(actor=shell_actor(), restore=restore, reason=reason)

@@ -13,11 +13,10 @@ from django.core.management.base import CommandParser
 from django.utils import timezone
 
 from chains.evm_networks import evm_chain_id
-from foundation.runtime.commands import QuorateCommand
 from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import create_key, revoke_key
 from vaults.management.command_helpers import (
-    as_command_errors,
+    ServiceCommand,
     find_by_id,
     find_member,
     int_in_range,
@@ -41,7 +40,7 @@ def _parse_evm_chain(text: str) -> int:
     return chain_id
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = (
         "Manage the RPC keys with which Ethereum and Solana clients request signatures from a vault"
         " (docs/api/wallet-software.md)."
@@ -87,8 +86,7 @@ class Command(QuorateCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         handlers = {"add": _add, "revoke": _revoke, "list": _list}
-        with as_command_errors():
-            print_json(self.stdout, **handlers[options["act"]](options))
+        print_json(self.stdout, **handlers[options["act"]](options))
 
 
 def _add(options: dict[str, Any]) -> dict[str, Any]:

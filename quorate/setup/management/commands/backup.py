@@ -5,13 +5,12 @@ from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
 
-from foundation.runtime.commands import QuorateCommand
 from quorate.restore import backups, databases
 from quorate.setup.backup_trial import try_backup
-from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
+from vaults.management.command_helpers import ServiceCommand, int_in_range, print_json
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Make or test a backup of the database. The coordinator keeps running."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -32,7 +31,6 @@ class Command(QuorateCommand):
         test = actions.add_parser("test", help="load and migrate a copy of a backup, and list its vaults")
         test.add_argument("file", type=Path, help="a backup, or a folder whose newest backup is tested")
 
-    @as_command_errors()
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             if options["action"] == "make":

@@ -9,13 +9,12 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 from django.db.models import Q
 
-from foundation.runtime.commands import QuorateCommand
 from quorate.waas import embedded_issuer
 from quorate.waas.models import CopyStatus, Environment, IssuerKey, Wallet
 from quorate.waas.selectors import wallets_without_backup
 from quorate.waas.services import environments, second_copies
 from vaults.management.command_helpers import (
-    as_command_errors,
+    ServiceCommand,
     find_by_id,
     find_organisation,
     int_in_range,
@@ -27,7 +26,7 @@ from wire.user_input import UserInputError, read_text
 from wire.wallets.user_token import ALGORITHMS
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Manage embedded wallet environments and the issuers of their users' tokens."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -89,8 +88,7 @@ class Command(QuorateCommand):
             "backups": _list_backups,
             "token": _token,
         }
-        with as_command_errors():
-            print_json(self.stdout, **handlers[options["act"]](options))
+        print_json(self.stdout, **handlers[options["act"]](options))
 
 
 def _create(options: dict[str, Any]) -> dict[str, Any]:

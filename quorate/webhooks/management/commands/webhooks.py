@@ -10,13 +10,12 @@ from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
 from foundation.events.models import EndpointFormat, EndpointStatus, WebhookEndpoint
-from foundation.runtime.commands import QuorateCommand
 from quorate.webhooks import representation, selectors, services, signing
-from vaults.management.command_helpers import as_command_errors, find_organisation, print_json, shell_actor
+from vaults.management.command_helpers import ServiceCommand, find_organisation, print_json, shell_actor
 from vaults.text_validation import split_commas
 
 
-class Command(QuorateCommand):
+class Command(ServiceCommand):
     help = "Manage webhook endpoints: create, update and list them, rotate secrets, resend and test events."
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -67,8 +66,7 @@ class Command(QuorateCommand):
             "resend": _resend,
             "test": _test,
         }
-        with as_command_errors():
-            print_json(self.stdout, **handlers[options["act"]](options))
+        print_json(self.stdout, **handlers[options["act"]](options))
 
 
 def _list(options: dict[str, Any]) -> dict[str, Any]:
