@@ -26,9 +26,17 @@ def parse_id(text: str) -> uuid.UUID | None:
     return value if str(value) == text.lower() else None
 
 
-def _find_by_id[M: Model](rows: QuerySet[M], text: str) -> M | None:
+def find_by_uuid[M: Model](rows: QuerySet[M], text: str) -> M | None:
+    """Return the row whose primary key is the UUID in `text`, or None."""
     key = parse_id(text)
     return None if key is None else rows.filter(pk=key).first()
+
+
+def get_by_uuid[M: Model](rows: QuerySet[M], text: str, what: str) -> M:
+    """Return the row that `find_by_uuid` finds. Raises ServiceError 2028, which names `what`."""
+    if (row := find_by_uuid(rows, text)) is None:
+        raise not_found(what)
+    return row
 
 
 def projects(*, organisation: Organisation) -> QuerySet[Project]:
@@ -38,10 +46,7 @@ def projects(*, organisation: Organisation) -> QuerySet[Project]:
 
 def get_project(*, organisation: Organisation, project_id: str) -> Project:
     """Return the organisation's project with this id. Raises ServiceError 2028 if there is none."""
-    project = _find_by_id(projects(organisation=organisation), project_id)
-    if project is None:
-        raise not_found("project")
-    return project
+    return get_by_uuid(projects(organisation=organisation), project_id, "project")
 
 
 def vaults(
@@ -107,10 +112,7 @@ def get_group(*, vault: Vault, group_id: str) -> Group:
 
     A superseded Main group is still returned, with the status Unavailable.
     """
-    group = _find_by_id(addressable_groups(vault), group_id)
-    if group is None:
-        raise not_found("key share holder group")
-    return group
+    return get_by_uuid(addressable_groups(vault), group_id, "key share holder group")
 
 
 def addressable_groups(vault: Vault) -> QuerySet[Group]:

@@ -4,10 +4,9 @@ from django.db.models import QuerySet
 
 from quorate.cobo.models import Entry, Wallet
 from quorate.cobo.networks.adapter import list_adapters
-from vaults.errors import not_found
 from vaults.limits import VaultIds, in_vaults
 from vaults.models import Organisation
-from vaults.selectors import parse_id
+from vaults.selectors import get_by_uuid
 
 
 def select_wallets(organisation: Organisation, vault_ids: VaultIds) -> QuerySet[Wallet]:
@@ -17,11 +16,7 @@ def select_wallets(organisation: Organisation, vault_ids: VaultIds) -> QuerySet[
 
 
 def get_wallet(organisation: Organisation, wallet_id: str, vault_ids: VaultIds) -> Wallet:
-    if (key := parse_id(wallet_id)) and (
-        wallet := select_wallets(organisation, vault_ids).filter(pk=key).first()
-    ):
-        return wallet
-    raise not_found("wallet")
+    return get_by_uuid(select_wallets(organisation, vault_ids), wallet_id, "wallet")
 
 
 def select_entries(organisation: Organisation, vault_ids: VaultIds) -> QuerySet[Entry]:
@@ -35,8 +30,4 @@ def select_entries(organisation: Organisation, vault_ids: VaultIds) -> QuerySet[
 
 
 def get_entry(organisation: Organisation, transaction_id: str, vault_ids: VaultIds) -> Entry:
-    if (key := parse_id(transaction_id)) and (
-        entry := select_entries(organisation, vault_ids).filter(pk=key).first()
-    ):
-        return entry
-    raise not_found("transaction")
+    return get_by_uuid(select_entries(organisation, vault_ids), transaction_id, "transaction")

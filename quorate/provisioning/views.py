@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Any
 
-from django.db.models import Model, QuerySet
+from django.db.models import QuerySet
 
 from foundation.audit.sequencer import current_rows
 from quorate.accounts.services import invitations, login_methods
@@ -25,11 +25,10 @@ from vaults.api.operations import (
 from vaults.api.pagination import CREATION_ORDER, paginate_without_total
 from vaults.api.schemas import LIMIT_FIELDS, PAGE_PARAMETERS
 from vaults.api.timestamps import parse_timestamp
-from vaults.errors import not_found
 from vaults.models import EnrolmentCode, Member, Organisation, ReadToken, Role
 from vaults.responses import PageWithoutTotal as Page
 from vaults.scopes import AUDIT_SCOPE, KNOWN_SCOPES, MANAGE_SCOPE
-from vaults.selectors import parse_id
+from vaults.selectors import get_by_uuid
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 
 _operation = partial(ApiOperation, MANAGE_SCOPE, tag="Provisioning", unlimited=True)
@@ -152,7 +151,7 @@ class ApiKeyRevocationView(ApiView):
     @_operation("Revoke an API key", description=_REPEATABLE)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.ListedApiKey:
         _lock(request)
-        key = _get(request.organisation.api_keys.all(), ids["api_key_id"], "API key")
+        key = get_by_uuid(request.organisation.api_keys.all(), ids["api_key_id"], "API key")
         if key.revoked_at is None:
             services.revoke_api_key(actor=request.actor, api_key=key)
         return responses.serialize_api_key(key)
@@ -182,7 +181,7 @@ class TokenRevocationView(ApiView):
     @_operation("Revoke a read-only token", description=_REPEATABLE)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Token:
         _lock(request)
-        token = _get(_select_tokens(request), ids["token_id"], "token")
+        token = get_by_uuid(_select_tokens(request), ids["token_id"], "token")
         if token.revoked_at is None:
             services.revoke_read_token(actor=request.actor, token=token)
             token.refresh_from_db()
@@ -251,18 +250,12 @@ def _select_tokens(request: ApiRequest) -> QuerySet[ReadToken]:
 
 
 def _get_member(request: ApiRequest, member_id: str) -> Member:
-    return _get(_select_members(request), member_id, "member")
+    return get_by_uuid(_select_members(request), member_id, "member")
 
 
 def _find_owner(request: ApiRequest, body: Body) -> Member | None:
     # An empty id is refused, because a script's unset variable would otherwise create a service account.
     return None if body.get("member_id") is None else _get_member(request, body["member_id"])
-
-
-def _get[M: Model](rows: QuerySet[M], text: str, what: str) -> M:
-    if (key := parse_id(text)) and (row := rows.filter(pk=key).first()):
-        return row
-    raise not_found(what)
 
 
 def _read_limit(request: ApiRequest, body: Body) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from django.utils.crypto import salted_hmac
 from quorate.waas.errors import WalletError
 from quorate.waas.models import Environment
 from vaults.actors import Actor
-from vaults.selectors import parse_id
+from vaults.selectors import find_by_uuid
 from wire.wallets import user_token
 from wire.wallets.user_token import Issuer, TokenError, UserToken
 
@@ -51,9 +51,8 @@ class WalletCaller:
 def authenticate(text: str) -> WalletCaller:
     """Verify a user's bearer token and return the caller. Raises `WalletError` 401."""
     try:
-        key = parse_id(user_token.claimed_environment(text))
         environments = Environment.objects.select_related("organisation", "signer")
-        environment = environments.filter(pk=key).first() if key else None
+        environment = find_by_uuid(environments, user_token.claimed_environment(text))
         if environment is None:
             raise TokenError("unknown_environment", "belongs to an unknown environment")
         issuers = [

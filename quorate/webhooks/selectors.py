@@ -17,7 +17,7 @@ from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import not_found
 from vaults.models import Organisation
-from vaults.selectors import parse_id
+from vaults.selectors import get_by_uuid, parse_id
 
 # The totals of events and attempts are capped at this number.
 MAX_TOTAL = 10_000
@@ -48,11 +48,7 @@ def endpoints(
 
 def get_endpoint(*, actor: Actor, organisation: Organisation, endpoint_id: str) -> WebhookEndpoint:
     """Return the organisation's endpoint with this id. Raises ServiceError 2028 if there is none."""
-    key = parse_id(endpoint_id)
-    row = endpoints(actor=actor, organisation=organisation).filter(pk=key).first() if key else None
-    if row is None:
-        raise not_found("webhook endpoint")
-    return row
+    return get_by_uuid(endpoints(actor=actor, organisation=organisation), endpoint_id, "webhook endpoint")
 
 
 def was_subscribed(endpoint: WebhookEndpoint) -> Q:

@@ -10,7 +10,7 @@ from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.declared import Body
 from vaults.api.operations import BOOLEAN, NODE_ID, ApiOperation, body_object, choice, strict_object
 from vaults.api.views import require_group, require_vault
-from vaults.errors import invalid, not_found
+from vaults.errors import invalid
 from vaults.models import GroupStatus
 from vaults.responses import KeyShareHolderGroup, Policy
 from wire.intents.intent import CONVERTED, RETIRED
@@ -79,9 +79,8 @@ class GroupUndeleteView(ApiView):
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> KeyShareHolderGroup:
         vault = require_vault(request, ids["vault_id"])
-        key = selectors.parse_id(ids["key_share_holder_group_id"])
-        if key is None or (group := vault.groups.filter(pk=key).first()) is None:
-            raise not_found("key share holder group")
+        group_id = ids["key_share_holder_group_id"]
+        group = selectors.get_by_uuid(vault.groups.all(), group_id, "key share holder group")
         guarded_group_changes.undelete_group(actor=request.actor, group=group)
         return representation.group(require_group(request, ids))
 

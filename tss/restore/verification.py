@@ -11,7 +11,7 @@ from tss.errors import ItemRefused
 from tss.models import HistoryEntry, ShareSet
 from tss.upload import Upload
 from vaults.models import Group, Node, Vault
-from vaults.selectors import parse_id
+from vaults.selectors import find_by_uuid, parse_id
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 from wire.history.entry import CompletedRequest, EntryError, verify_completed
@@ -73,8 +73,7 @@ def check_key(vault: Vault, completed: CompletedRequest) -> None:
 def _check_first_group(vault: Vault, completed: CompletedRequest) -> None:
     """Raise ItemRefused unless the database has chosen these holders, whom no earlier set vouches for."""
     roster = completed.manifest
-    key = parse_id(roster.group_id)
-    group = Group.objects.filter(pk=key, vault=vault, retired_at=None).first() if key else None
+    group = find_by_uuid(Group.objects.filter(vault=vault, retired_at=None), roster.group_id)
     chosen = parse_manifest(group.manifest) if group else None
     if chosen is None or (chosen.group_id, set(chosen.node_ids)) != (roster.group_id, set(roster.node_ids)):
         raise ItemRefused(

@@ -16,7 +16,7 @@ from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.errors import not_found
 from vaults.models import Member, Vault
 from vaults.scopes import CANCEL_SCOPE, KEY_CHANGE_SCOPE, MANAGE_SCOPE
-from vaults.selectors import parse_id
+from vaults.selectors import get_by_uuid, parse_id
 
 _READ_SCOPE, _TAG = "mpc_key_group.read", "Bulk changes"
 
@@ -114,7 +114,4 @@ def _describe(request: ApiRequest, change_id: str) -> responses.BulkChange:
 
 
 def _get_member(request: ApiRequest, member_id: str) -> Member:
-    rows = request.organisation.members.select_related("user")
-    if (key := parse_id(member_id)) is None or (member := rows.filter(pk=key).first()) is None:
-        raise not_found("member")
-    return member
+    return get_by_uuid(request.organisation.members.select_related("user"), member_id, "member")

@@ -36,7 +36,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Member, Organisation, Role, Vault
 from vaults.scopes import READ_SCOPES, role_allows
-from vaults.selectors import parse_id
+from vaults.selectors import find_by_uuid
 
 View = Callable[..., HttpResponse]
 _TYPED_SESSION_ENTRY = "typed"
@@ -164,8 +164,7 @@ def require_member(
 
 def get_or_404[M: Model](rows: QuerySet[M], text: str, what: str = "item") -> M:
     """Return the row whose primary key is the UUID in `text`. Raises Http404."""
-    key = parse_id(text)
-    row = rows.filter(pk=key).first() if key else None
+    row = find_by_uuid(rows, text)
     if row is None:
         raise Http404(what)
     return row

@@ -14,7 +14,7 @@ from tss.reports.labels import group_name
 from tss.selectors import find_last_request
 from tss.services.resubmit import has_ended_without_effect
 from vaults.models import Group, GroupStatus, GroupType, Vault
-from vaults.selectors import deleted_groups, groups_in_use, parse_id
+from vaults.selectors import deleted_groups, groups_in_use
 from wire.intents.intent import ERASE
 
 
@@ -28,12 +28,6 @@ class ErasureStatus:
     worthless_after: int
     worthless: bool
     not_erased: list[str]
-
-
-def find_group(vault: Vault, group_id: str) -> Group | None:
-    """Return a group of the vault, including a deleted one."""
-    key = parse_id(group_id)
-    return None if key is None else vault.groups.filter(pk=key).first()
 
 
 def former_groups(vault: Vault) -> list[ErasureStatus]:

@@ -8,7 +8,7 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.console.actions import ActionLink
-from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.base import as_form_errors, form_view, get_or_404
 from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.guided_flow import (
     BACK_UP,
@@ -239,9 +239,7 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
 def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     """Create an Erase request, which asks a group's nodes to erase their shares."""
     ctx, vault = require_vault_member(request, vault_id)
-    group = group_page.find_group(vault, group_id)
-    if group is None:
-        raise Http404("group")
+    group = get_or_404(vault.groups.all(), group_id, "group")
     state = load_key_change_context(ctx, vault)
     page: dict[str, Any] = {
         "title": f"Erase the shares of a {group_name(group)} of {vault.name}",

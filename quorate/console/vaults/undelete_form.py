@@ -1,12 +1,11 @@
 """The form with which an administrator puts a deleted group back."""
 
 from django import forms
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.base import as_form_errors, form_view, get_or_404
 from quorate.console.forms.holder_fields import group_label
-from quorate.console.vaults.group_page import find_group
 from quorate.console.vaults.vault_forms import require_vault_member
 from tss.reports.labels import label_for
 from tss.services import guarded_group_changes
@@ -16,8 +15,7 @@ from vaults.models import GroupType
 @form_view
 def undelete_group(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, scope="")
-    if (group := find_group(vault, group_id)) is None:
-        raise Http404("group")
+    group = get_or_404(vault.groups.all(), group_id, "group")
     form, back = forms.Form(ctx.post_data), reverse("admin:group", args=[vault.pk, group.pk])
     if form.is_valid():
         with as_form_errors(form):

@@ -9,7 +9,7 @@ from django.urls import reverse
 
 from foundation.app_settings import app_settings
 from quorate.console.actions import see_setup
-from quorate.console.forms.base import MemberContext, as_form_errors, form_view, require_member
+from quorate.console.forms.base import MemberContext, as_form_errors, form_view, get_or_404, require_member
 from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
 from quorate.console.forms.holder_fields import (
@@ -25,7 +25,6 @@ from quorate.console.forms.holder_fields import (
 from quorate.console.forms.review import require_review
 from quorate.console.permissions import get_viewer
 from quorate.console.requests.request_actions import RequestForm
-from quorate.console.vaults.group_page import find_group
 from quorate.console.vaults.key_change_context import (
     KeyChangeContext,
     explain_old_software,
@@ -367,8 +366,7 @@ def _find_unused_group(vault: Vault, values: dict[str, Any]) -> Group | None:
 def delete_group(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     """Delete a group, after saying who signs afterwards. No share is erased (R16)."""
     ctx, vault = require_vault_member(request, vault_id, "mpc_key_group.delete")
-    if (group := find_group(vault, group_id)) is None:
-        raise Http404("group")
+    group = get_or_404(vault.groups.all(), group_id, "group")
     form, back = forms.Form(ctx.post_data), reverse("admin:vault_holders", args=[vault.id])
     if group.retired_at is not None:
         return HttpResponseRedirect(back)

@@ -5,12 +5,13 @@ from typing import Any
 from urllib.parse import urlencode
 
 from django import forms
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
 from django.urls import reverse
 
 from quorate.console import actions, selectors
 from quorate.console.deposits import deposit_addresses, watched_addresses
 from quorate.console.display import diagrams
+from quorate.console.forms.base import get_or_404
 from quorate.console.forms.date_range import zone_of_period
 from quorate.console.overview.chart import load_chart
 from quorate.console.overview.prices import Prices
@@ -220,9 +221,7 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
 def group(request: HttpRequest, viewer: Viewer, vault_id: str, group_id: str) -> TemplateAndContext:
     """Show one group, which may have been deleted, under the "Key holders" tab."""
     vault = get_vault_or_404(viewer, vault_id)
-    row = group_page.find_group(vault, group_id)
-    if row is None:
-        raise Http404("group")
+    row = get_or_404(vault.groups.all(), group_id, "group")
     return "console/group.html", _tab_context(viewer, vault, "holders") | group_page.context(vault, row)
 
 

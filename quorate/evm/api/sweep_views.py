@@ -12,9 +12,9 @@ from vaults import policies
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import ApiOperation
 from vaults.api.views import require_vault
-from vaults.errors import as_api_errors, not_found
+from vaults.errors import as_api_errors
 from vaults.scopes import SWEEP_SCOPE
-from vaults.selectors import parse_id
+from vaults.selectors import get_by_uuid
 from wire.signing.sweep_request import SweepRequest
 
 _READ_SCOPE, _TAG = "mpc_key_group.read", "Transfers"
@@ -60,12 +60,8 @@ class SweepDetailView(ApiView):
         ),
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Sweep:
-        key = parse_id(ids["sweep_id"])
-        sweep = (
-            Sweep.objects.filter(pk=key, vault__organisation=request.organisation).first() if key else None
-        )
-        if sweep is None:
-            raise not_found("sweep")
+        sweeps = Sweep.objects.filter(vault__organisation=request.organisation)
+        sweep = get_by_uuid(sweeps, ids["sweep_id"], "sweep")
         request.check_vault(sweep.vault_id, "sweep")
 
         def poll() -> tuple[responses.Sweep, bool]:

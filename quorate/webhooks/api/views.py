@@ -18,7 +18,7 @@ from vaults.api.schemas import LIMIT_FIELDS, PAGE_PARAMETERS
 from vaults.api.timestamps import parse_timestamp
 from vaults.errors import bad_status, invalid
 from vaults.responses import Page
-from vaults.selectors import parse_id
+from vaults.selectors import find_by_uuid
 
 _TAG = "Webhooks"
 _DEFAULT_OVERLAP_HOURS = 24
@@ -247,11 +247,8 @@ class TestEventView(ApiView):
     def handle_post(self, call: ApiRequest, **ids: str) -> responses.TriggerResult:
         body, endpoint = Body(call.body(), schemas.TEST_EVENT), None
         if body["endpoint_id"]:
-            key, rows = (
-                parse_id(body["endpoint_id"]),
-                selectors.endpoints(actor=call.actor, organisation=call.organisation),
-            )
-            if not (key and (endpoint := rows.filter(pk=key).first())):
+            rows = selectors.endpoints(actor=call.actor, organisation=call.organisation)
+            if (endpoint := find_by_uuid(rows, body["endpoint_id"])) is None:
                 raise invalid("endpoint_id", "is not a webhook endpoint of this organisation")
         services.send_test_event(
             actor=call.actor,
