@@ -209,7 +209,7 @@ def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Sc
         }
     if parameters:
         result["parameters"] = parameters
-    for error in _error_statuses(path, method, operation, scope=scope, public=public):
+    for error in _error_statuses(path, method, operation, public=public):
         responses[str(error)] = {"$ref": f"#/components/responses/{error}"}
     if not operation.uses_provider:
         responses["503"]["description"] = "`error_code` 90001: The operator must finish a database restore."
@@ -233,9 +233,7 @@ def _authentication_note(scope: str | None, public: bool) -> str:
     return "" if scope else "Any API key may be used."
 
 
-def _error_statuses(
-    path: str, method: str, operation: ApiOperation, *, scope: str | None, public: bool
-) -> Iterator[int]:
+def _error_statuses(path: str, method: str, operation: ApiOperation, *, public: bool) -> Iterator[int]:
     """Yield the HTTP error statuses with which the operation can respond."""
     # Any path responds with 400 to an invalid Host header.
     yield 400

@@ -16,7 +16,7 @@ from quorate.webhooks.delivery_worker import USER_AGENT
 from quorate.webhooks.http_client import WebhookClient
 from quorate.webhooks.signing import cobo_headers
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey, Organisation
 from vaults.revocations import changes, kinds
 from vaults.scopes import PAY_SCOPE, describe_scope, has_scope
@@ -42,13 +42,9 @@ def set_url(*, actor: Actor, organisation: Organisation, url: str | None) -> Non
         Callback.objects.filter(organisation=organisation).delete()
         actor.record_audit_event("organisation.callback_removed", subject, {}, organisation.pk)
         return
-    try:
-        ssrf.validate_url(url)
-    except ssrf.ForbiddenUrlError as error:
-        raise invalid("url", str(error)) from None
+    host = ssrf.check_url(url)
     Callback.objects.update_or_create(organisation=organisation, defaults={"url": url})
-    detail = {"host": ssrf.parse_target(url).host}
-    actor.record_audit_event("organisation.callback_set", subject, detail, organisation.pk)
+    actor.record_audit_event("organisation.callback_set", subject, {"host": host}, organisation.pk)
 
 
 def stop_changed(organisation_id: str, allowed: str) -> Callback | None:

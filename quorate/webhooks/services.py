@@ -62,7 +62,7 @@ def create_endpoint(
     Raises ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints, or
     if a limit or the format must wait for the upgrade.
     """
-    host = _check_url(url)
+    host = ssrf.check_url(url)
     _check_events(subscribed_events)
     check_text(description, field="description", max_length=MAX_DESCRIPTION)
     _check_endpoint_limit(organisation.pk)
@@ -137,7 +137,7 @@ def update_endpoint(
         detail["description"] = normalize("NFC", description)  # The audit log is canonical JSON.
     is_enabled = "disabled_reason" in changes
     if url is not None and url != endpoint.url:
-        changes["url"], detail["host"] = url, _check_url(url)
+        changes["url"], detail["host"] = url, ssrf.check_url(url)
         changes |= secret_urls.seal(endpoint, url) if endpoint.sealed_url else {}
     if is_enabled or "url" in changes:
         changes["failing_since"] = None
@@ -321,15 +321,6 @@ def _reschedule_now(rows: Any) -> int:
         status=DeliveryStatus.RETRYING, tries=0, next_attempt_at=db_clock.now_for_write()
     )
     return resent
-
-
-def _check_url(url: str) -> str:
-    """Return a URL's host. Only its text is checked, because no DNS lookup may happen in a transaction."""
-    try:
-        ssrf.validate_url(url)
-    except ssrf.ForbiddenUrlError as error:
-        raise invalid("url", str(error)) from None
-    return ssrf.parse_target(url).host
 
 
 def _check_events(names: Sequence[str]) -> None:

@@ -12,6 +12,7 @@ from ipaddress import IPv4Address, IPv6Address
 from urllib.parse import urlsplit
 
 from foundation.app_settings import app_settings
+from vaults.errors import invalid
 
 MAX_URL = 500
 _LABEL = re.compile(r"[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?", re.ASCII)
@@ -99,6 +100,15 @@ def validate_url(url: str) -> None:
         _check_address(literal, target)
     elif target.scheme == "http":
         raise ForbiddenUrlError(_NEEDS_TLS)
+
+
+def check_url(url: str) -> str:
+    """Return a URL's host. Only its text is checked, because no DNS lookup may happen in a transaction."""
+    try:
+        validate_url(url)
+    except ForbiddenUrlError as error:
+        raise invalid("url", str(error)) from None
+    return parse_target(url).host
 
 
 def resolve(target: WebhookTarget) -> list[IpAddress]:

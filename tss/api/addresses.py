@@ -8,10 +8,9 @@ from vaults import representation
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import TEXT, ApiOperation, QueryParameter, choice
 from vaults.api.views import require_vault
-from vaults.errors import invalid, missing
+from vaults.errors import as_api_errors, missing
 from vaults.responses import AddressList
 from wire.address_list import DEFAULT_COUNT, MAX_COUNT, AddressQuery
-from wire.codec.fields import WireError
 
 
 class AddressListView(ApiView):
@@ -56,7 +55,7 @@ class AddressListView(ApiView):
         vault = require_vault(request, ids["vault_id"])
         if not request.query_value("chain"):
             raise missing("chain")
-        try:
+        with as_api_errors():
             query = AddressQuery(
                 chain=request.query_value("chain").lower(),
                 type=request.query_value("type").lower(),
@@ -66,8 +65,6 @@ class AddressListView(ApiView):
                 count=request.query_int("count", low=1, high=MAX_COUNT, default=DEFAULT_COUNT),
             )
             result = representation.addresses(vault, query)
-        except WireError as error:
-            raise invalid(error.field, error.message) from None
         if request.query_int("attest", high=1, default=0):
             result["attested"] = build_attestation(vault)
         key_risk.release_addresses(vault)

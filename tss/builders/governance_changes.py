@@ -15,9 +15,8 @@ from tss.builders.source_holders import get_expected_keys, select_all_voters
 from tss.builders.switch import complete_switch
 from tss.documents import parse_manifest
 from vaults import policies
-from vaults.errors import invalid, missing, wrong_state
+from vaults.errors import as_api_errors, invalid, missing, wrong_state
 from vaults.models import Group, GroupType
-from wire.codec.fields import WireError
 from wire.intents.intent import CONVERTED, RETIRED
 from wire.policy.required_approvals import check_can_be_changed
 from wire.policy.vault_policy import VaultPolicy
@@ -85,11 +84,9 @@ def build_policy_change(context: CreationContext) -> Draft:
     if lifts_unknown_freeze and not freezes.is_reported_by_nodes(context.vault):
         raise invalid("policy", "is the same as the current vault policy")
     is_plain_switch = changes_no_rule and context.params.prove_history
-    try:
+    with as_api_errors():
         if not is_plain_switch:
             check_can_be_changed(policy)
-    except WireError as error:
-        raise invalid(error.field, error.message) from None
     # Nothing may keep a settlement or a switch from the numbers that the policy already has.
     if not (changes_no_rule and has_other_purpose):
         _check_numbers(context, policy, active_set.manifest.participants)

@@ -11,10 +11,9 @@ from tss.models import Freeze
 from tss.requests.expiry import recheck_requests
 from vaults import services as vaults
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid
 from vaults.models import Holder, Node, Vault
 from vaults.selectors import parse_id
-from wire.codec.fields import WireError
 from wire.votes.freeze import MAX_AHEAD_MS
 from wire.votes.freeze import SignedFreeze as FreezeStatement
 
@@ -29,10 +28,8 @@ def freeze_vault(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
     the statement is invalid or old, or 2028 if it is not from this node or the node is not a holder of the
     vault.
     """
-    try:
+    with as_api_errors():
         word.verify()
-    except WireError as error:
-        raise invalid(error.field, error.message) from None
     vault_id = parse_id(word.vault_id)
     if vault_id is None:
         raise invalid("freeze.vault_id", "must be a UUID")

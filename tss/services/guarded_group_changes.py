@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 
 from tss import webhook_events
 from tss.builders.params import COMPATIBLE, RequestParams
@@ -32,9 +32,8 @@ def delete_group(*, actor: Actor, group: Group) -> Group:
     """Retire a group that no open request uses (R16). Raises ServiceError 2029."""
     with transaction.atomic():
         vaults.lock_vault(group.vault)
-        open_request = (
-            _select_open_requests(group.vault).filter(Q(target_group=group) | Q(source_group=group)).first()
-        )
+        requests = TssRequest.objects.filter(vault=group.vault, state__in=OPEN_STATES)
+        open_request = requests.filter(Q(target_group=group) | Q(source_group=group)).first()
         if open_request is not None:
             raise wrong_state(
                 f"The group is used by the open request {open_request.id} (state: {open_request.state}). "
@@ -124,7 +123,3 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
                 "that request first, or request a policy change once the vault has a key."
             )
         return vaults.set_first_policy(actor=actor, vault=vault, changes=changes)
-
-
-def _select_open_requests(vault: Vault) -> QuerySet[TssRequest]:
-    return TssRequest.objects.filter(vault=vault, state__in=OPEN_STATES)

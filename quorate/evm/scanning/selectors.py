@@ -11,7 +11,7 @@ from quorate.deposits.models import AddressBalance, ChainCursor, Deposit, Deposi
 from quorate.evm.balances import list_balance_assets
 from quorate.evm.provider import configured_chains
 from vaults import policies
-from vaults.models import Organisation, Vault
+from vaults.models import Vault
 
 # The state lets the database use the index of open deposits.
 IS_HELD = Q(state=DepositState.MINED) & ~Q(hold_reason="")
@@ -20,10 +20,6 @@ IS_HELD = Q(state=DepositState.MINED) & ~Q(hold_reason="")
 def followed_chains() -> list[int]:
     """Return the ids of the chains that are scanned for deposits."""
     return [each for each in configured_chains() if each not in app_settings.CHAINS_WITHOUT_DEPOSITS]
-
-
-def select_deposits(organisation: Organisation) -> QuerySet[Deposit]:
-    return Deposit.objects.filter(organisation=organisation).select_related("address")
 
 
 def select_cursors(vault: Vault | None = None) -> QuerySet[Any]:

@@ -117,7 +117,7 @@ def change_settings(request: WalletApiRequest) -> dict[str, Any]:
     elif request.body.optional_text("shareSetId"):
         get_active_share_set(request.wallet, request.body.optional_text("shareSetId"))
     denied = request.body.boolean("hasDeniedDelegatedAccess")
-    wallet = backups.set_delegation_denied(caller=request.caller, wallet=request.wallet, denied=denied)
+    wallet = backups.set_delegation_denied(wallet=request.wallet, denied=denied)
     return {"walletId": str(wallet.pk), "settings": serialize_settings(wallet)}
 
 

@@ -255,7 +255,7 @@ def _check_encrypted(caller: WalletCaller, password_encrypted: bool) -> None:
         raise WalletError(422, "backup_not_password_encrypted", message)
 
 
-def set_delegation_denied(*, caller: WalletCaller, wallet: Wallet, denied: bool) -> Wallet:
+def set_delegation_denied(*, wallet: Wallet, denied: bool) -> Wallet:
     """Record whether the user has denied delegated access to the wallet."""
     Wallet.objects.filter(pk=wallet.pk).update(denies_delegated_access=denied)
     wallet.denies_delegated_access = denied
