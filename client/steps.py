@@ -23,7 +23,6 @@ HOUR_S = 3600.0
 _TRIES = 5
 _FIRST_PAUSE_S = 0.5
 _TOO_MANY_REQUESTS, _SERVER_ERROR, _BAD_REQUEST = 429, 500, 400
-_IDEMPOTENCY_MISMATCH = 12009
 # The longest time for which the coordinator is asked to hold a long poll. It is below the usual proxy
 # time-outs.
 _MAX_LONG_POLL_S = 20
@@ -260,13 +259,7 @@ class RequestSteps[R: RequestData]:
         # body.
         body_with_id = {"external_id": once, **body}
         query = (yield from groups.query(once, body)) if groups else {}
-        try:
-            return (yield from self._create(path, body_with_id, query=query, once=once, wait_s=wait_s))
-        except ApiError as error:
-            if error.code != _IDEMPOTENCY_MISMATCH:
-                raise
-        # Release 0.2.0 of this client may have sent the same request with this key, without `external_id`.
-        return (yield from self._create(path, body, once=once, wait_s=wait_s))
+        return (yield from self._create(path, body_with_id, query=query, once=once, wait_s=wait_s))
 
     def make_and_wait(
         self,

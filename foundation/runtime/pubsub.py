@@ -212,24 +212,13 @@ def _publish_now(wakeups: Sequence[Wakeup]) -> None:
 
 
 def _encode_message(wakeups: Sequence[Wakeup]) -> str:
-    """Encode wake-ups as one Redis message.
-
-    Its lines are the sender's id, then each key, then "key payload" for each payload. Processes of version
-    0.1.0 understand the lines that have only a key, and ignore the others.
-    """
-    keys = dict.fromkeys(key for key, _ in wakeups)
-    with_payload = [f"{key} {payload}" for key, payload in wakeups if payload]
-    # If a key has wake-ups both with and without a payload, the empty payload needs a line of its own.
-    empty_payloads = [
-        f"{key} "
-        for key, payload in wakeups
-        if not payload and any(key == other for other, text in wakeups if text)
-    ]
-    return "\n".join((_process_id(), *keys, *with_payload, *empty_payloads))
+    """Encode wake-ups as one Redis message, whose lines are the sender's id and each "key payload"."""
+    return "\n".join((_process_id(), *(f"{key} {payload}" for key, payload in wakeups)))
 
 
 def _decode_message(lines: Sequence[str]) -> list[Wakeup]:
     """Decode the lines that follow the sender's id in a message from `_encode_message`."""
+    # Release 0.7.0 also lists each key alone, which is a wake-up only if no line gives that key a payload.
     with_payload = [
         (key, payload) for key, space, payload in (line.partition(" ") for line in lines) if space
     ]

@@ -7,7 +7,6 @@ import uuid
 import pytest
 
 from client import ApiError, steps
-from client.payloads import sign_request
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.decoders.solana_samples import TRANSFER
 from tests.chains.eip712_builders import encode_document, permit
@@ -52,13 +51,10 @@ def test_every_kind_of_request_has_a_verified_requester(world):
     assert (bump.external_id, bump.payments_hash) == ("inv-17", original.payments_hash)
 
 
-def test_an_idempotency_key_from_before_the_upgrade_of_the_client_returns_its_request(world):
-    client = world.client()
-    vault = client.vault("Treasury")
-    path, body = f"/vaults/{vault.id}/requests", sign_request({"evm": PAYMENT})
-    # The client of release 0.2.0 sent no external_id.
-    earlier = client.run(steps.request_json("POST", path, body=body, once="inv-17"))
-    assert vault.sign(evm=PAYMENT, idempotency_key="inv-17").id == earlier["tss_request_id"]
+def test_an_idempotency_key_cannot_be_used_for_another_payment(world):
+    vault = world.client().vault("Treasury")
+    first = vault.sign(evm=PAYMENT, idempotency_key="inv-17")
+    assert vault.sign(evm=PAYMENT, idempotency_key="inv-17").id == first.id
     with pytest.raises(ApiError, match="12009"):
         vault.sign(evm=PAYMENT | {"nonce": 1}, idempotency_key="inv-17")
 

@@ -26,4 +26,3 @@ __all__ = [
     "resubmit_request",
     "retry_request",
 ]
-__all__ += ["ask_again", "ask_for_first_key", "can_ask_again", "expire", "expired", "freeze", "recheck"]

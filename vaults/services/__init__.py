@@ -109,4 +109,3 @@ __all__ = [
     "update_project",
     "update_vault",
 ]
-__all__ += ["hold_vault", "holding_vault", "share_vault", "sharing_vault"]
