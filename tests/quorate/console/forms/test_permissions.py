@@ -38,10 +38,10 @@ ADMINISTRATORS |= {
     "adjust_balance",
 }
 ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index", "retire_node"}
-ADMINISTRATORS |= {"undelete_group", "lost_vaults"}
+ADMINISTRATORS |= {"undelete_group", "lost_vaults", "offboard"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
 READERS |= {"book_descriptor", "payments_form", "sweep_progress", "restore", "webhook_event", "coins"}
-READERS |= {"key_report", "key_report_file"}
+READERS |= {"key_report", "key_report_file", "bulk_changes", "bulk_change"}
 
 
 @pytest.mark.story
