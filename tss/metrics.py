@@ -12,6 +12,7 @@ from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Met
 from redis.exceptions import RedisError
 
 from foundation.runtime import heartbeats
+from foundation.runtime.gauges import build_gauge
 from tss import compaction, job_queue
 from tss.ceremonies.presence import online_window
 from tss.models import (
@@ -52,18 +53,16 @@ def collect() -> Iterator[Metric]:
 
 
 def _collect_heartbeats() -> Metric:
-    gauge = GaugeMetricFamily(
-        "quorate_alive",
-        "1 if there is a recent heartbeat from the part (worker, worker_QUEUE, beat or sweep), otherwise 0.",
-        labels=["part"],
-    )
     try:
         alive = heartbeats.check_alive()
     except RedisError:
         alive = dict.fromkeys(heartbeats.list_components(), False)
-    for part, is_alive in alive.items():
-        gauge.add_metric([part], is_alive)
-    return gauge
+    return build_gauge(
+        "quorate_alive",
+        "1 if there is a recent heartbeat from the part (worker, worker_QUEUE, beat or sweep), otherwise 0.",
+        "part",
+        alive,
+    )
 
 
 def _collect_jobs() -> Iterator[Metric]:
@@ -128,14 +127,12 @@ def _collect_signing() -> Iterator[Metric]:
 def _collect_backups() -> Iterator[Metric]:
     keyed = groups_in_use().values("vault").distinct().count()
     safe = backup_status.select_recoverable_groups().values("vault").distinct().count()
-    vaults = GaugeMetricFamily(
+    yield build_gauge(
         "quorate_vaults",
         "Number of vaults with a key, by whether the key can be recovered from backups.",
-        labels=["recoverable"],
+        "recoverable",
+        {"yes": safe, "no": keyed - safe},
     )
-    vaults.add_metric(["yes"], safe)
-    vaults.add_metric(["no"], keyed - safe)
-    yield vaults
     late = Q(drilled_at=None) | Q(drilled_at__lt=backup_status.get_restore_test_cutoff())
     counts = backup_status.select_holders_with_drills().aggregate(
         missing=Count("pk", filter=Q(backed_up_at=None)), late=Count("node", filter=late, distinct=True)
@@ -170,22 +167,17 @@ def _collect_conflicts() -> Metric:
 
 def _count_by_state(name: str, help_text: str, rows: QuerySet[TssRequest], states: Iterable[State]) -> Metric:
     counts = dict(rows.order_by().values_list("state").annotate(Count("pk")))
-    gauge = GaugeMetricFamily(name, help_text, labels=["state"])
-    for state in states:
-        gauge.add_metric([state], counts.get(state, 0))
-    return gauge
+    return build_gauge(name, help_text, "state", {state: counts.get(state, 0) for state in states})
 
 
 def _collect_decisions() -> Metric:
-    gauge = GaugeMetricFamily(
+    recent = Approval.objects.filter(request_id__gte=_lowest_request_id(_DAY)).order_by()
+    return build_gauge(
         "quorate_decisions_day",
         "Number of holders' decisions on requests created in the last 24 hours.",
-        labels=["decision"],
+        "decision",
+        dict(recent.values_list("decision").annotate(Count("pk"))),
     )
-    recent = Approval.objects.filter(request_id__gte=_lowest_request_id(_DAY)).order_by()
-    for decision, count in recent.values_list("decision").annotate(Count("pk")):
-        gauge.add_metric([decision], count)
-    return gauge
 
 
 def _collect_phases() -> Metric:

@@ -13,6 +13,7 @@ from redis.exceptions import RedisError
 
 from config.views.readiness import check_readiness_blocking
 from foundation.runtime import db_clock, job_failures, jobs
+from foundation.runtime.gauges import build_gauge
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -31,15 +32,13 @@ class _AppMetricsCollector:
 
 
 def _collect_readiness() -> Iterator[Metric]:
-    gauge = GaugeMetricFamily(
+    checks = check_readiness_blocking().checks
+    yield build_gauge(
         "quorate_check_failed",
         "1 if this check of /readyz has failed in the web process that was scraped, otherwise 0.",
-        labels=["check"],
+        "check",
+        {name: result == "failed" for name, result in checks.items()},
     )
-    checks = check_readiness_blocking().checks
-    for name, result in checks.items():
-        gauge.add_metric([name], result == "failed")
-    yield gauge
     yield GaugeMetricFamily(
         "quorate_access_gate_closed",
         "1 if no request is served, because a restore may have brought withdrawn access back.",

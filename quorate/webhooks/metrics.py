@@ -8,6 +8,7 @@ from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from foundation.events.models import Attempt, Delivery, WebhookEndpoint
+from foundation.runtime.gauges import build_gauge
 
 # Only this many of the newest attempts are counted, which keeps the metric cheap on a busy coordinator.
 _MAX_ATTEMPTS = 10_000
@@ -28,12 +29,8 @@ def collect() -> Iterator[Metric]:
         "Seconds for which the oldest due webhook delivery has been waiting.",
         max(0.0, overdue_seconds),
     )
-    endpoints = GaugeMetricFamily(
-        "quorate_webhook_endpoints", "Number of webhook endpoints by status.", labels=["status"]
-    )
-    for status, count in WebhookEndpoint.objects.order_by().values_list("status").annotate(Count("pk")):
-        endpoints.add_metric([status], count)
-    yield endpoints
+    counts = dict(WebhookEndpoint.objects.order_by().values_list("status").annotate(Count("pk")))
+    yield build_gauge("quorate_webhook_endpoints", "Number of webhook endpoints by status.", "status", counts)
     yield _attempts_gauge()
 
 
@@ -41,11 +38,9 @@ def _attempts_gauge() -> Metric:
     newest = Attempt.objects.order_by("-pk").values_list("pk", flat=True).first() or 0
     recent = Attempt.objects.filter(pk__gt=newest - _MAX_ATTEMPTS, created_at__gte=timezone.now() - _HOUR)
     counts = dict(recent.order_by().values_list("success").annotate(Count("pk")))
-    gauge = GaugeMetricFamily(
+    return build_gauge(
         "quorate_delivery_attempts_hour",
         f"Number of webhook delivery attempts in the last hour, counting at most the newest {_MAX_ATTEMPTS}.",
-        labels=["result"],
+        "result",
+        {"success": counts.get(True, 0), "failure": counts.get(False, 0)},
     )
-    for result, success in (("success", True), ("failure", False)):
-        gauge.add_metric([result], counts.get(success, 0))
-    return gauge

@@ -6,6 +6,7 @@ from django.db.models import Count, OuterRef, Subquery
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from foundation.runtime import db_clock
+from foundation.runtime.gauges import build_gauge
 from quorate.deposits.models import AddressBalance, BalanceReading
 from quorate.evm import addresses
 from quorate.evm.scanning.selectors import followed_chains, select_cursors
@@ -69,7 +70,4 @@ def collect() -> Iterator[Metric]:
 
 
 def _by_chain(name: str, description: str, values: dict[int, float]) -> Metric:
-    gauge = GaugeMetricFamily(name, description, labels=["chain_id"])
-    for chain_id, value in sorted(values.items()):
-        gauge.add_metric([str(chain_id)], value)
-    return gauge
+    return build_gauge(name, description, "chain_id", dict(sorted(values.items())))

@@ -4,9 +4,10 @@ from collections import Counter
 from collections.abc import Iterator
 
 from django.db.models import Count, Min, QuerySet
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 
 from foundation.runtime import db_clock
+from foundation.runtime.gauges import build_gauge
 from quorate.evm.provider import configured_chains
 from quorate.evm.transfers import selectors
 from quorate.payments.models import OPEN_STATES, Account, Transfer
@@ -14,12 +15,9 @@ from quorate.payments.models import OPEN_STATES, Account, Transfer
 
 def collect() -> Iterator[Metric]:
     """Yield the metrics for open transfers, failing providers and the backlog of tracking."""
-    transfers = GaugeMetricFamily("quorate_transfers_open", "Transfers that are not final.", labels=["state"])
     open_rows = Transfer.objects.filter(state__in=OPEN_STATES)
-    counts = dict(open_rows.values_list("state").annotate(Count("pk")))
-    for state in OPEN_STATES:
-        transfers.add_metric([state], counts.get(state, 0))
-    yield transfers
+    counts = dict.fromkeys(OPEN_STATES, 0) | dict(open_rows.values_list("state").annotate(Count("pk")))
+    yield build_gauge("quorate_transfers_open", "Transfers that are not final.", "state", counts)
     yield _by_chain(
         "quorate_transfers_stuck",
         "Transfers that were signed more than TRANSFER_STUCK_S ago and are not mined.",
@@ -57,7 +55,5 @@ def _count_by_chain(transfers: QuerySet[Transfer]) -> Counter[int]:
 
 
 def _by_chain(name: str, description: str, counts: Counter[int]) -> Metric:
-    gauge = GaugeMetricFamily(name, description, labels=["chain_id"])
-    for chain_id in sorted({*configured_chains(), *counts}):
-        gauge.add_metric([str(chain_id)], counts[chain_id])
-    return gauge
+    chains = sorted({*configured_chains(), *counts})
+    return build_gauge(name, description, "chain_id", {each: counts[each] for each in chains})
