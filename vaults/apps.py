@@ -3,7 +3,6 @@ from django.apps import AppConfig
 
 class VaultsConfig(AppConfig):
     name = "vaults"
-    default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
         from django.contrib.auth.models import User

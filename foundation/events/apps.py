@@ -5,4 +5,3 @@ class EventsConfig(AppConfig):
     name = "foundation.events"
     # The label is part of released table names, migrations and admin URLs.
     label = "webhooks"
-    default_auto_field = "django.db.models.BigAutoField"

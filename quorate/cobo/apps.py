@@ -5,7 +5,6 @@ from django.apps import AppConfig
 
 class CoboConfig(AppConfig):
     name = "quorate.cobo"
-    default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
         from quorate.cobo import callbacks, publishing, restore

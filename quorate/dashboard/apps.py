@@ -5,7 +5,6 @@ from django.contrib.admin.apps import AdminConfig
 class DashboardConfig(AppConfig):
     name = "quorate.dashboard"
     verbose_name = "E-mails, drafts and search"
-    default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
         from quorate.bulk import changes

@@ -9,7 +9,6 @@ from foundation.runtime import db_timeouts
 
 class RelayConfig(AppConfig):
     name = "quorate.relay"
-    default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
         # The database timeouts are set here, because a standalone relay has none of the coordinator's other
