@@ -4,9 +4,13 @@ Emit each event in the transaction of its change, before the audit event. The pa
 states and public data.
 """
 
+from typing import Literal
+
 from foundation.events import outbox
 from tss.models import Approval, Decision, Objection, SetStatement, ShareSet, TssRequest
 from vaults.models import Group
+from vaults.services.groups import emit_group_event
+from wire.codec.canonical_json import Json
 
 _DECISION_EVENTS = {
     Decision.APPROVE: "quorate.approval.approved",
@@ -17,49 +21,30 @@ _DECISION_EVENTS = {
 
 def emit_decision(request: TssRequest, approval: Approval, name: str) -> None:
     """Emit the event for a holder's approval, rejection or withdrawal."""
-    outbox.emit(
-        organisation_id=str(request.organisation_id),
-        type=_DECISION_EVENTS[Decision(approval.decision)],
-        data={
-            "data_type": "Approval",
-            "tss_request_id": request.id,
-            "vault_id": str(request.vault_id),
-            "vault_name": request.vault.name,
-            "tss_node_id": approval.voter_id,
-            "name": name,
-            "signed_by": approval.kind,
-            "decision": approval.decision,
-            "digest": request.digest,
-        },
-    )
+    data = {"data_type": "Approval", "signed_by": approval.kind, "decision": approval.decision}
+    _emit_vote(_DECISION_EVENTS[Decision(approval.decision)], request, approval.voter_id, name, data)
 
 
 def emit_objection(request: TssRequest, objection: Objection) -> None:
     """Emit the event for the objection of a holder who has no vote."""
+    data = {"data_type": "Objection", "reason": objection.reason}
+    _emit_vote("quorate.approval.objected", request, objection.node_id, objection.name, data)
+
+
+def _emit_vote(type: str, request: TssRequest, voter_id: str, name: str, data: dict[str, str]) -> None:
     outbox.emit(
         organisation_id=str(request.organisation_id),
-        type="quorate.approval.objected",
+        type=type,
         data={
-            "data_type": "Objection",
+            **data,
             "tss_request_id": request.id,
             "vault_id": str(request.vault_id),
             "vault_name": request.vault.name,
-            "tss_node_id": objection.node_id,
-            "name": objection.name,
-            "reason": objection.reason,
+            "tss_node_id": voter_id,
+            "name": name,
             "digest": request.digest,
         },
     )
-
-
-def emit_set_activated(share_set: ShareSet) -> None:
-    """Emit the event for a certified share set that has become active."""
-    _emit_share_set_event(share_set, "activated")
-
-
-def emit_set_superseded(share_set: ShareSet) -> None:
-    """Emit the event for a share set that is no longer active."""
-    _emit_share_set_event(share_set, "superseded")
 
 
 def emit_share_statement(statement: SetStatement) -> None:
@@ -81,25 +66,20 @@ def emit_share_statement(statement: SetStatement) -> None:
 def emit_group_updated(group: Group) -> None:
     """Emit the event for a group that has new shares or a new role, or was superseded."""
     group = Group.objects.select_related("vault").get(pk=group.pk)
-    outbox.emit(
-        organisation_id=str(group.vault.organisation_id),
-        type="quorate.group.updated",
-        data={
-            "data_type": "KeyShareHolderGroup",
-            "key_share_holder_group_id": str(group.id),
-            "vault_id": str(group.vault_id),
-            "type": group.type,
-            "status": group.status,
-            "threshold": group.threshold,
-            "participants": group.participants,
-            "epoch": group.epoch,
-            "manifest_hash": group.manifest_hash,
-            "retired": group.retired_at is not None,
-        },
-    )
+    detail: dict[str, Json] = {
+        "type": group.type,
+        "status": group.status,
+        "threshold": group.threshold,
+        "participants": group.participants,
+        "epoch": group.epoch,
+        "manifest_hash": group.manifest_hash,
+        "retired": group.retired_at is not None,
+    }
+    emit_group_event(group, "updated", detail)
 
 
-def _emit_share_set_event(share_set: ShareSet, action: str) -> None:
+def emit_share_set(share_set: ShareSet, action: Literal["activated", "superseded"]) -> None:
+    """Emit the event for a certified share set that has become active, or is no longer active."""
     group = share_set.group
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),

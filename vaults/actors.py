@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Any, Protocol
 from uuid import UUID
 
 from django.contrib.auth.models import User
@@ -9,6 +10,11 @@ from django.contrib.auth.models import User
 from foundation.audit import services as audit
 from foundation.audit.display_names import resolve_labels
 from vaults.models import ApiKey, Member, Node, Organisation, ReadToken
+
+
+class OwnedRow(Protocol):
+    pk: Any
+    organisation_id: Any
 
 
 @dataclass(frozen=True)
@@ -59,6 +65,11 @@ class Actor:
             detail=detail,
             organisation_id=str(organisation_id or ""),
         )
+
+    def record_change(self, act: str, row: Organisation | OwnedRow, detail: Mapping[str, object]) -> None:
+        """Record an action on a row, whose kind is the first part of `act`, as in `vault.renamed`."""
+        organisation_id = row.pk if isinstance(row, Organisation) else row.organisation_id
+        self.record_audit_event(act, f"{act.partition('.')[0]}:{row.pk}", detail, organisation_id)
 
     def record_user_event(self, act: str, user: User, detail: Mapping[str, object]) -> None:
         """Record an action on a user's account in the audit log of each of the user's organisations."""

@@ -115,9 +115,7 @@ def allocate_address(
             account.save()
             detection.count_on_commit()
             detail = {"index": address.index, "address": address.address, "external_id": external_id}
-            actor.record_audit_event(
-                "vault.address_allocated", f"vault:{vault.pk}", detail, vault.organisation_id
-            )
+            actor.record_change("vault.address_allocated", vault, detail)
         # A repeated request raises the mark too, because the first one may have crashed after its commit.
         transaction.on_commit(lambda: guard.raise_mark(account.pk, account.next_index), robust=True)
     return address
@@ -171,12 +169,7 @@ def state_first_free_index(*, actor: Actor, vault: Vault, network: str, index: i
         account.database_identity, account.counted_at = guard.database_identity(), timezone.now()
         account.save()
         transaction.on_commit(lambda: guard.raise_mark(account.pk, index), robust=True)
-        actor.record_audit_event(
-            "vault.first_free_index_stated",
-            f"vault:{vault.pk}",
-            {"index": index, "network": network},
-            vault.organisation_id,
-        )
+        actor.record_change("vault.first_free_index_stated", vault, {"index": index, "network": network})
 
 
 def resume_allocation(actor: Actor) -> None:

@@ -44,9 +44,7 @@ def unfreeze_coin(actor: Actor, account: BitcoinAccount, outpoint: str) -> str:
         if FrozenCoin.objects.filter(vault=vault, outpoint=outpoint).delete()[0]:
             _note(vault, outpoint, kinds.GRANTED)
             detail = {"outpoint": outpoint}
-            actor.record_audit_event(
-                "vault.coin_unfrozen", f"vault:{vault.pk}", detail, vault.organisation_id
-            )
+            actor.record_change("vault.coin_unfrozen", vault, detail)
         elif not account.coins.filter(outpoint=outpoint).exists():
             raise not_found("coin")
     return outpoint
@@ -71,7 +69,7 @@ def _store(actor: Actor, vault: Vault, outpoint: str, reason: str) -> tuple[Froz
     row, is_new = FrozenCoin.objects.get_or_create({"reason": reason}, vault=vault, outpoint=outpoint)
     if is_new:
         detail = {"outpoint": outpoint, "reason": reason}
-        actor.record_audit_event("vault.coin_frozen", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.coin_frozen", vault, detail)
     return row, is_new
 
 

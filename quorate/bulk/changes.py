@@ -44,9 +44,7 @@ def submit(actor: Actor, change: BulkChange, plan: Callable[[], Iterable[BulkIte
         item.change = change
     BulkItem.objects.bulk_create(items, batch_size=50)
     detail = {"type": change.type, "count": len(items), "leaver": str(change.leaver_id or "")}
-    actor.record_audit_event(
-        "bulk_change.created", f"bulk_change:{change.pk}", detail, change.organisation_id
-    )
+    actor.record_change("bulk_change.created", change, detail)
     return change
 
 
@@ -64,7 +62,7 @@ def cancel(*, actor: Actor, change: BulkChange) -> None:
     if not waiting.update(task=BulkTask.CANCEL) + _drop_planned(change):
         raise wrong_state("The bulk change has no request left that can be cancelled.")
     changes.note("bulk_change", change.pk)
-    actor.record_audit_event("bulk_change.cancelled", f"bulk_change:{change.pk}", {}, change.organisation_id)
+    actor.record_change("bulk_change.cancelled", change, {})
 
 
 @transaction.atomic
@@ -83,7 +81,7 @@ def retry(*, actor: Actor, change: BulkChange) -> None:
     if not failed.update(task=BulkTask.REQUEST, problem="", attempt=F("attempt") + 1):
         raise wrong_state("The bulk change has no failed request.")
     changes.note("bulk_change", change.pk, kinds.GRANTED)
-    actor.record_audit_event("bulk_change.retried", f"bulk_change:{change.pk}", {}, change.organisation_id)
+    actor.record_change("bulk_change.retried", change, {})
 
 
 def drop_all_planned() -> None:

@@ -36,15 +36,14 @@ class NoDecision(Exception):
 @transaction.atomic
 def set_url(*, actor: Actor, organisation: Organisation, url: str | None) -> None:
     """Set the URL for new orders, or remove the callback with None. Raises ServiceError 2006."""
-    subject = f"organisation:{organisation.pk}"
     changes.note("cobo_callback", organisation.pk, kinds.NOTHING if url is None else kinds.fingerprint(url))
     if url is None:
         Callback.objects.filter(organisation=organisation).delete()
-        actor.record_audit_event("organisation.callback_removed", subject, {}, organisation.pk)
+        actor.record_change("organisation.callback_removed", organisation, {})
         return
     host = ssrf.check_url(url)
     Callback.objects.update_or_create(organisation=organisation, defaults={"url": url})
-    actor.record_audit_event("organisation.callback_set", subject, {"host": host}, organisation.pk)
+    actor.record_change("organisation.callback_set", organisation, {"host": host})
 
 
 def stop_changed(organisation_id: str, allowed: str) -> Callback | None:

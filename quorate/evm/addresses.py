@@ -80,9 +80,7 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
         counter.next_index = address.index + 1
         counter.save(update_fields=["next_index"])
         detail = {"index": address.index, "address": address.checksummed, "external_id": external_id}
-        actor.record_audit_event(
-            "vault.address_allocated", f"vault:{vault.pk}", detail, vault.organisation_id
-        )
+        actor.record_change("vault.address_allocated", vault, detail)
     # A repeated request raises the mark too, because the first one may have crashed after its commit.
     transaction.on_commit(lambda: guard.raise_mark(vault.pk, counter.next_index), robust=True)
     return address
@@ -119,9 +117,7 @@ def state_first_free_index(*, actor: Actor, vault: Vault, index: int) -> None:
     counter.next_index, counter.database_identity = index, guard.database_identity()
     counter.save()
     transaction.on_commit(lambda: guard.raise_mark(vault.pk, index), robust=True)
-    actor.record_audit_event(
-        "vault.first_free_index_stated", f"vault:{vault.pk}", {"index": index}, vault.organisation_id
-    )
+    actor.record_change("vault.first_free_index_stated", vault, {"index": index})
 
 
 def _stop_vaults_with_same_key(actor: Actor, vault: Vault) -> int:
@@ -142,7 +138,7 @@ def _stop_vaults_with_same_key(actor: Actor, vault: Vault) -> int:
 def stop_allocation(*, actor: Actor, vault: Vault) -> None:
     """Refuse new addresses until an administrator states the first free index."""
     AddressCounter.objects.filter(vault=vault).update(database_identity="")
-    actor.record_audit_event("vault.allocation_stopped", f"vault:{vault.pk}", {}, vault.organisation_id)
+    actor.record_change("vault.allocation_stopped", vault, {})
 
 
 def watch_next_addresses() -> UUID | None:

@@ -124,7 +124,7 @@ def _write_events(transfer: BaseTransfer, attempts: Iterable[BaseAttempt], event
         "transaction_hash": transfer.transaction_hash,
         "reason": transfer.state_reason,
     }
-    actor.record_audit_event(f"transfer.{event}", f"transfer:{transfer.pk}", detail, transfer.organisation_id)
+    actor.record_change(f"transfer.{event}", transfer, detail)
 
 
 def wakeup_key(transfer: BaseTransfer) -> str:

@@ -115,6 +115,4 @@ def _close(actor: Actor, restore: VaultRestore, reason: str) -> None:
     if not row.update(ended_at=timezone.now(), is_incomplete=restore.is_incomplete, waits_for=unknown):
         raise wrong_state("The vault's state has changed in the meantime. Look at it again.")
     detail = {"reason": reason, "unknown": unknown[:2000]}
-    actor.record_audit_event(
-        "vault.restore_ended", f"vault:{restore.vault_id}", detail, restore.vault.organisation_id
-    )
+    actor.record_change("vault.restore_ended", restore.vault, detail)

@@ -183,9 +183,7 @@ def enter(
             .update(complete_until=Least("complete_until", Value(until)), **values)
         ):
             VaultRestore.objects.create(vault=vault, cause=cause, complete_until=until, **values)
-        actor.record_audit_event(
-            "vault.restored", f"vault:{vault.pk}", {"cause": cause.value}, vault.organisation_id
-        )
+        actor.record_change("vault.restored", vault, {"cause": cause.value})
     apply_cause(select_open().filter(vault__in=vaults), cause)
     if not is_record_complete:
         access.close_gate()

@@ -53,11 +53,11 @@ def archive_vault(*, actor: Actor, vault: Vault) -> None:
     if is_planned(vault):
         cancel_plan(actor=actor, vault=vault)
     if Vault.objects.filter(~in_archive(), pk=vault.pk).update(archived_at=timezone.now()):
-        actor.record_audit_event("vault.archived", f"vault:{vault.pk}", {}, vault.organisation_id)
+        actor.record_change("vault.archived", vault, {})
 
 
 @transaction.atomic
 def unarchive_vault(*, actor: Actor, vault: Vault) -> None:
     """Put a vault back into the console's lists."""
     if Vault.objects.filter(pk=vault.pk, archived_at__isnull=False).update(archived_at=None):
-        actor.record_audit_event("vault.unarchived", f"vault:{vault.pk}", {}, vault.organisation_id)
+        actor.record_change("vault.unarchived", vault, {})

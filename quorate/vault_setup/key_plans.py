@@ -48,9 +48,7 @@ def plan_key(
         )
         plan.holders.set(holders)
         detail = {"threshold": threshold, "holders": [str(member.pk) for member in holders]}
-        Actor.of_member(requester).record_audit_event(
-            "vault.key_planned", f"vault:{vault.pk}", detail, vault.organisation_id
-        )
+        Actor.of_member(requester).record_change("vault.key_planned", vault, detail)
     return plan
 
 
@@ -64,7 +62,7 @@ def cancel_plan(*, actor: Actor, vault: Vault) -> None:
         _drop_group(plan, actor)
         plan.delete()
         changes.note("key_plan", vault.pk)
-        actor.record_audit_event("vault.key_plan_cancelled", f"vault:{vault.pk}", {}, vault.organisation_id)
+        actor.record_change("vault.key_plan_cancelled", vault, {})
 
 
 def is_planned(vault: Vault) -> bool:

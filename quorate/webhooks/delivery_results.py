@@ -98,16 +98,13 @@ def _disable(endpoint: WebhookEndpoint, reason: str) -> None:
     """Deactivate the endpoint, and tell its owners by e-mail and through their other endpoints."""
     revocations.disable(endpoint, reason)
     revocations.note_endpoint(endpoint)
-    organisation_id = str(endpoint.organisation_id)
     outbox.emit(
-        organisation_id=organisation_id,
+        organisation_id=str(endpoint.organisation_id),
         type="quorate.webhook_endpoint.disabled",
         data={"data_type": "WebhookEndpoint", "endpoint_id": str(endpoint.pk), "reason": reason},
     )
     transaction.on_commit(lambda: _email_administrators(endpoint, reason), robust=True)
-    _SERVICE.record_audit_event(
-        "webhook_endpoint.disabled", f"webhook_endpoint:{endpoint.pk}", {"reason": reason}, organisation_id
-    )
+    _SERVICE.record_change("webhook_endpoint.disabled", endpoint, {"reason": reason})
 
 
 def _build_attempt_row(attempt: AttemptResult, url: str) -> Attempt:

@@ -351,6 +351,4 @@ def _check_active(endpoint: WebhookEndpoint) -> None:
 
 
 def _audit(actor: Actor, event: str, endpoint: WebhookEndpoint, detail: Mapping[str, Any]) -> None:
-    actor.record_audit_event(
-        f"webhook_endpoint.{event}", f"webhook_endpoint:{endpoint.pk}", detail, endpoint.organisation_id
-    )
+    actor.record_change(f"webhook_endpoint.{event}", endpoint, detail)

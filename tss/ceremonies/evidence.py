@@ -55,7 +55,7 @@ def accept_evidence(*, node: Node, value: Json) -> None:
         _check_evidence(ceremony, kind, first, second)
     except ItemRefused as refused:
         if throttle.should_record((node.pk, "evidence")):
-            _record_audit_event(ceremony, node, "denied", {"reason": f"evidence: {refused.message}"})
+            record_node_event(ceremony, node, "denied", {"reason": f"evidence: {refused.message}"})
         raise
     _store_evidence(ceremony, kind, first, second, reporter=node)
 
@@ -157,7 +157,8 @@ def _store_evidence(
     )
 
 
-def _record_audit_event(ceremony: Ceremony, node: Node, act: str, detail: dict[str, str]) -> None:
+def record_node_event(ceremony: Ceremony, node: Node, act: str, detail: dict[str, object]) -> None:
+    """Write the audit event of something that a node did in a ceremony."""
     Actor.of_node(node).record_audit_event(
         act, f"ceremony:{ceremony.session_id}", detail, ceremony.request.organisation_id
     )

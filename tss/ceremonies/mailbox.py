@@ -118,12 +118,7 @@ def _validate_envelope(mailbox: Mailbox | None, node: Node, envelope: Envelope) 
 def _record_denial(ceremony: Ceremony, node: Node, description: str) -> None:
     """Write a throttled audit event for a message that the node submitted but did not sign."""
     if throttle.should_record((node.pk, "message")):
-        Actor.of_node(node).record_audit_event(
-            "denied",
-            f"ceremony:{ceremony.session_id}",
-            {"reason": f"the node submitted {description}"},
-            ceremony.request.organisation_id,
-        )
+        evidence.record_node_event(ceremony, node, "denied", {"reason": f"the node submitted {description}"})
 
 
 def _store_and_advance(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], list[bool]]:

@@ -84,7 +84,7 @@ def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Cert
         previous_hash=certificate.statement.context.previous_certificate_hash.hex(),
         active=True,
     )
-    webhook_events.emit_set_activated(share_set)
+    webhook_events.emit_share_set(share_set, "activated")
     if group.status != GroupStatus.NEW:
         _replace_holders(group, request)
     _update_group(group, request)
@@ -180,7 +180,7 @@ def supersede_active_set(group: Group, *, by: Ceremony) -> None:
     now = timezone.now()
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=now)
-        webhook_events.emit_set_superseded(share_set)
+        webhook_events.emit_share_set(share_set, "superseded")
         informed = set(by.members.values_list("node", flat=True))
         epoch_copies.check_group(group.pk, parse_manifest(share_set.manifest).node_ids, informed=informed)
     # Only one of two sets dealt from the same base can become final (R26), so these ceremonies never will.

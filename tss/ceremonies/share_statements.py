@@ -4,7 +4,7 @@ from django.db import IntegrityError, transaction
 
 from mpc.dealing_messages import ROUND_ACTIVATED
 from tss import webhook_events
-from tss.ceremonies import supervisor
+from tss.ceremonies import evidence, supervisor
 from tss.ceremonies.failure_reasons import ABANDONED
 from tss.documents import get_dealing_context, load_participant_names
 from tss.errors import ItemRefused
@@ -101,12 +101,8 @@ def _store_statement(
                 ceremony=ceremony, node=node, state=statement.state, signed=statement.to_json()
             )
             webhook_events.emit_share_statement(row)
-            Actor.of_node(node).record_audit_event(
-                f"share_set.{statement.state}",
-                f"ceremony:{ceremony.session_id}",
-                {"group": statement.group_id, "epoch": statement.epoch},
-                ceremony.request.organisation_id,
-            )
+            detail = {"group": statement.group_id, "epoch": statement.epoch}
+            evidence.record_node_event(ceremony, node, f"share_set.{statement.state}", detail)
     except IntegrityError:  # The same node submitted the statement concurrently.
         if not SetStatement.objects.filter(ceremony=ceremony, node=node, state=statement.state).exists():
             raise

@@ -110,11 +110,10 @@ def _record_events(node: Node, report: BackupReport) -> None:
                     unique_fields=["share_set", "node"],
                     update_fields=[column],
                 )
-                Actor.of_node(node).record_audit_event(
+                Actor.of_node(node).record_change(
                     "node.backed_up" if event is report.backup else "node.drilled",
-                    f"node:{node.pk}",
+                    node,
                     {"sets": list(sets.values())},
-                    node.organisation_id,
                 )
 
 

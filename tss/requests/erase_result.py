@@ -24,7 +24,7 @@ def apply_erase(request: TssRequest, proof: bytes, actor: Actor) -> None:
     epoch_copies.check_group(group.pk, set(members.distinct()) - {None})
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=timezone.now())
-        webhook_events.emit_set_superseded(share_set)
+        webhook_events.emit_share_set(share_set, "superseded")
     stalled = Ceremony.objects.filter(request__target_group=group, state=CeremonyState.STALLED)
     stalled.update(state=CeremonyState.FAILED)
     if group.retired_at is None:

@@ -47,6 +47,6 @@ def _change_roles(request: TssRequest) -> None:
     if not keep:
         for share_set in ShareSet.objects.filter(group=main, active=True).select_related("group__vault"):
             ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=timezone.now())
-            webhook_events.emit_set_superseded(share_set)
+            webhook_events.emit_share_set(share_set, "superseded")
     webhook_events.emit_group_updated(main)
     webhook_events.emit_group_updated(request.target_group)

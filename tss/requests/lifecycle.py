@@ -186,9 +186,7 @@ def _emit_webhook(request: TssRequest, action: str) -> None:
 
 
 def _record_audit_event(request: TssRequest, actor: Actor, action: str, detail: dict[str, Any]) -> None:
-    actor.record_audit_event(
-        f"tss_request.{action}", f"tss_request:{request.id}", detail, request.organisation_id
-    )
+    actor.record_change(f"tss_request.{action}", request, detail)
 
 
 def _enqueue_start(request: TssRequest) -> None:

@@ -90,4 +90,4 @@ def accept_upload(*, actor: Actor, vault: Vault, digest: str) -> None:
         if not UnconfirmedUpload.objects.filter(vault=vault, digest=digest).update(accepted=True):
             raise wrong_state(f"No upload with the digest {digest} is waiting for a confirmation.")
         detail = {"digest": digest}
-        actor.record_audit_event("vault.upload_accepted", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.upload_accepted", vault, detail)

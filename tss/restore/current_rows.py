@@ -62,7 +62,7 @@ def update_group(group: Group, type: str, *, in_use: bool) -> None:
         publish.supersede_active_set(group, by=newest.ceremony)
     if in_use and active != newest:
         ShareSet.objects.filter(pk=newest.pk).update(active=True, superseded_at=None)
-        webhook_events.emit_set_activated(newest)
+        webhook_events.emit_share_set(newest, "activated")
     if group.status == GroupStatus.NEW or group.manifest != newest.manifest:
         _replace_holders(group, newest)
         _store_keys(group, newest)

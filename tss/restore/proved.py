@@ -60,7 +60,7 @@ def follow_side(*, actor: Actor, vault: Vault, choice: bytes) -> None:
         policy_updates.announce_governance_change(vault.pk)
         expiry.recheck_requests(vault)
         detail = {"side": choice.hex()}
-        actor.record_audit_event("vault.side_chosen", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.side_chosen", vault, detail)
 
 
 def follow_history(actor: Actor, vault: Vault, choice: bytes = b"") -> bool:

@@ -143,7 +143,7 @@ def drop_sets(sets: QuerySet[ShareSet]) -> None:
     Their requests and ceremonies stay. A proved set can be recorded again from its entry.
     """
     for share_set in sets.filter(active=True).select_related("group__vault"):
-        webhook_events.emit_set_superseded(share_set)
+        webhook_events.emit_share_set(share_set, "superseded")
     sets.delete()
 
 

@@ -51,7 +51,7 @@ def reinstate_group(*, actor: Actor, group: Group, dropped_set: bytes = b"") -> 
             current_rows.update_group(group, GroupType.RECOVERY, in_use=True)
         _announce(vault)
         detail = {"group_id": str(group.pk)}
-        actor.record_audit_event("vault.group_reinstated", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.group_reinstated", vault, detail)
 
 
 def list_dropped_sets(vault: Vault) -> dict[bytes, Entry]:
@@ -85,9 +85,7 @@ def end_reinstatement(*, actor: Actor, group: Group) -> None:
         proved.follow_history(actor, vault)
         _announce(vault)
         detail = {"group_id": str(group.pk)}
-        actor.record_audit_event(
-            "vault.reinstatement_ended", f"vault:{vault.pk}", detail, vault.organisation_id
-        )
+        actor.record_change("vault.reinstatement_ended", vault, detail)
 
 
 def _announce(vault: Vault) -> None:

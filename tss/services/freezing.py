@@ -57,5 +57,5 @@ def freeze_vault(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
         pubsub.notify(Holder.objects.filter(group__vault=vault).values_list("node", flat=True).distinct())
         recheck_requests(vault)
         detail = {"reason": word.reason, "holder": node.tss_node_id}
-        actor.record_audit_event("vault.frozen", f"vault:{vault.id}", detail, vault.organisation_id)
+        actor.record_change("vault.frozen", vault, detail)
     return row

@@ -27,9 +27,7 @@ def retire_node(*, actor: Actor, node: Node) -> None:
             raise wrong_state(use)
         if Node.objects.filter(pk=node.pk, retired_at=None).update(retired_at=timezone.now()):
             changes.note("node.retired", node.pk)
-            actor.record_audit_event(
-                "node.retired", f"node:{node.pk}", {"name": node.name}, node.organisation_id
-            )
+            actor.record_change("node.retired", node, {"name": node.name})
 
 
 def explain_use(node: Node) -> str:

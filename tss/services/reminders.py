@@ -99,5 +99,5 @@ def _record(actor: Actor, request_id: str, kind: ReminderKind, number: int, has_
     if has_event:
         data = {"data_type": "Reminder", **describe_request(request), "by_hand": actor != _SCHEDULE}
         outbox.emit(organisation_id=str(request.organisation_id), type=_EVENTS[kind], data=data)
-    actor.record_audit_event(f"tss_request.{kind}", f"tss_request:{request.pk}", {}, request.organisation_id)
+    actor.record_change(f"tss_request.{kind}", request, {})
     return True

@@ -208,6 +208,4 @@ def parse_networks(values: Sequence[str]) -> list[str]:
 
 
 def _record_audit_event(actor: Actor, action: str, api_key: ApiKey, detail: Mapping[str, object]) -> None:
-    actor.record_audit_event(
-        action, f"api_key:{api_key.id}", {"name": api_key.name, **detail}, api_key.organisation_id
-    )
+    actor.record_change(action, api_key, {"name": api_key.name, **detail})

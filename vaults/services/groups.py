@@ -105,7 +105,7 @@ def restore_group(*, vault: Vault, type: str, manifest: Manifest) -> Group:
     nodes = Node.objects.in_bulk(manifest.node_ids)
     members = [(nodes[node_id], HolderChoice(node_id)) for node_id in manifest.node_ids]
     group = _create_rows(vault, type, manifest, members)
-    _emit_event(group, "created", _event_detail(group))
+    emit_group_event(group, "created", _event_detail(group))
     return group
 
 
@@ -174,7 +174,7 @@ def record_group_change(*, actor: Actor, group: Group, action: str, detail: Mapp
 
     `action` is the last part of both event names.
     """
-    _emit_event(group, action, detail)
+    emit_group_event(group, action, detail)
     actor.record_audit_event(
         f"group.{action}",
         f"group:{group.id}",
@@ -183,7 +183,7 @@ def record_group_change(*, actor: Actor, group: Group, action: str, detail: Mapp
     )
 
 
-def _emit_event(group: Group, action: str, detail: Mapping[str, Json]) -> None:
+def emit_group_event(group: Group, action: str, detail: Mapping[str, Json]) -> None:
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),
         type=f"quorate.group.{action}",

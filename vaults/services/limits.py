@@ -29,7 +29,7 @@ def set_labels(*, actor: Actor, vault: Vault, labels: Iterable[str]) -> list[str
         for name in old.symmetric_difference(names):
             changes.note("vault.label", f"{vault.pk}:{name}", kinds.NOTHING if name in old else kinds.GRANTED)
         detail = {"from": sorted(old), "labels": names}
-        actor.record_audit_event("vault.labels_set", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.labels_set", vault, detail)
     return names
 
 
@@ -51,8 +51,5 @@ def limit_member(
         member.save(update_fields=["vault_ids", "vault_labels"])
         if limits.has_lost(before, member):
             changes.note("member.limit", member.pk, kinds.fingerprint_limit(member))
-        subject = f"member:{member.pk}"
-        actor.record_audit_event(
-            "member.limited" if detail else "member.limit_lifted", subject, detail, member.organisation_id
-        )
+        actor.record_change("member.limited" if detail else "member.limit_lifted", member, detail)
     return member

@@ -177,9 +177,7 @@ def publish_card(*, node: Node, card: HolderCard) -> None:
                 "or a different card with this version."
             )
         detail = {"version": card.version, "method": card.method, "passkeys": len(card.credentials)}
-        Actor.of_node(node).record_audit_event(
-            "node.card_changed", f"node:{node.tss_node_id}", detail, node.organisation_id
-        )
+        Actor.of_node(node).record_change("node.card_changed", node, detail)
 
 
 def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node:
@@ -203,9 +201,7 @@ def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node
             )
         changes.note("node.owner", node.pk, str(owner.pk) if owner else kinds.NOTHING)
         detail = {"owner": str(owner.pk) if owner else ""}
-        actor.record_audit_event(
-            "node.owner_assigned", f"node:{node.tss_node_id}", detail, node.organisation_id
-        )
+        actor.record_change("node.owner_assigned", node, detail)
     node.owner = owner
     return node
 

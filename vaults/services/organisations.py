@@ -52,9 +52,7 @@ def create_organisation(*, actor: Actor, name: str, id: UUID | None = None) -> O
         raise wrong_state(f"The organisation {id} exists already.")
     with transaction.atomic():
         organisation = Organisation.objects.create(id=id or uuid4(), name=name)
-        actor.record_audit_event(
-            "organisation.created", f"organisation:{organisation.id}", {"name": name}, organisation.id
-        )
+        actor.record_change("organisation.created", organisation, {"name": name})
     return organisation
 
 
@@ -65,10 +63,7 @@ def set_service_signer(*, actor: Actor, organisation: Organisation, enabled: boo
         changes.note(
             "organisation.service_signer", organisation.pk, kinds.GRANTED if enabled else kinds.NOTHING
         )
-        subject = f"organisation:{organisation.id}"
-        actor.record_audit_event(
-            "organisation.service_signer_set", subject, {"enabled": enabled}, organisation.id
-        )
+        actor.record_change("organisation.service_signer_set", organisation, {"enabled": enabled})
     organisation.service_signer_enabled = enabled
     return organisation
 
@@ -78,8 +73,7 @@ def set_time_zone(*, actor: Actor, organisation: Organisation, name: str) -> Org
     check_time_zone(name)
     with transaction.atomic():
         Organisation.objects.filter(pk=organisation.pk).update(time_zone=name)
-        subject = f"organisation:{organisation.id}"
-        actor.record_audit_event("organisation.time_zone_set", subject, {"name": name}, organisation.id)
+        actor.record_change("organisation.time_zone_set", organisation, {"name": name})
     organisation.time_zone = name
     return organisation
 
@@ -94,8 +88,7 @@ def set_reminders(*, actor: Actor, organisation: Organisation, hours: Mapping[st
     upgrades.require_finished("0.8.0", "Changing the reminders")
     with transaction.atomic():
         if Organisation.objects.filter(pk=organisation.pk).exclude(**hours).update(**hours):
-            subject = f"organisation:{organisation.id}"
-            actor.record_audit_event("organisation.reminders_set", subject, hours, organisation.id)
+            actor.record_change("organisation.reminders_set", organisation, hours)
 
 
 def create_admin(
@@ -242,9 +235,7 @@ def complete_member(*, actor: Actor, member: Member, role: str, name: str, passw
         member.name, member.role = name, role
         member.save(update_fields=["name", "role"])
         changes.note("member.role", member.pk, role)
-        actor.record_audit_event(
-            "member.added", f"member:{member.id}", {"name": name, "role": role}, member.organisation_id
-        )
+        actor.record_change("member.added", member, {"name": name, "role": role})
     return member
 
 
@@ -259,7 +250,7 @@ def change_role(*, actor: Actor, member: Member, role: str) -> Member:
             )
         changes.note("member.role", member.pk, role)
         detail = {"from": member.role, "to": role}
-        actor.record_audit_event("member.role_changed", f"member:{member.id}", detail, member.organisation_id)
+        actor.record_change("member.role_changed", member, detail)
     member.role = role
     return member
 

@@ -41,9 +41,7 @@ def update_project(*, actor: Actor, project: Project, name: str) -> Project:
     name = validate_name(name, field="name", max_length=_MAX_PROJECT_NAME)
     with transaction.atomic():
         Project.objects.filter(pk=project.pk).update(name=name)
-        actor.record_audit_event(
-            "project.updated", f"project:{project.id}", {"name": name}, project.organisation_id
-        )
+        actor.record_change("project.updated", project, {"name": name})
     project.name = name
     return project
 
@@ -107,7 +105,7 @@ def update_vault(*, actor: Actor, vault: Vault, name: str) -> Vault:
         detail = {"from": vault.name, "to": name}
         vault.name = name
         announce_vault(vault, "mpc_vaults.updated")
-        actor.record_audit_event("vault.updated", f"vault:{vault.id}", detail, vault.organisation_id)
+        actor.record_change("vault.updated", vault, detail)
     return vault
 
 
@@ -179,7 +177,7 @@ def store_first_policy(actor: Actor, vault: Vault, policy: VaultPolicy) -> None:
         policies.store_new_attachments(vault, policy)
         announce_policy(vault)
         detail = {"policy_hash": policy.hash().hex(), "policy": policy.to_json()}
-        actor.record_audit_event("vault.policy_changed", f"vault:{vault.id}", detail, vault.organisation_id)
+        actor.record_change("vault.policy_changed", vault, detail)
 
 
 def mark_exported(vault: Vault) -> None:

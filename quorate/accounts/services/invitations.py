@@ -73,7 +73,7 @@ def invite(
             due_at=db_clock.now(),
         )
         detail = {"by_email": by_email, "may_add_node": may_add_node}
-        actor.record_audit_event("member.invited", f"member:{member.pk}", detail, member.organisation_id)
+        actor.record_change("member.invited", member, detail)
     return invitation, code
 
 
@@ -86,9 +86,7 @@ def revoke(*, actor: Actor, member: Member) -> None:
             Invitation.objects.filter(member=member).update(sealed_code=b"")
             changes.note("user.links", member.user)
             expire_enrolment_codes(member)
-            actor.record_audit_event(
-                "member.invitation_revoked", f"member:{member.pk}", {}, member.organisation_id
-            )
+            actor.record_change("member.invitation_revoked", member, {})
 
 
 def revoke_all_links(*, actor: Actor, user: User, **_: object) -> None:

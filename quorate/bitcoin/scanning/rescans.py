@@ -43,7 +43,7 @@ def start_rescan(*, actor: Actor, vault: Vault, network: str, from_block: int) -
             first = from_block if postponed is None else min(from_block, postponed)
         _move_rescan(account, first)
         detail = {"network": network, "block": first, "last_block": last}
-        actor.record_audit_event("vault.rescan_started", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.rescan_started", vault, detail)
     return account
 
 
@@ -59,7 +59,7 @@ def cancel_rescan(*, actor: Actor, vault: Vault, network: str) -> None:
             )
         detail = {"network": network, "block": account.rescan_next}
         _move_rescan(account, _give_up(account))
-        actor.record_audit_event("vault.rescan_cancelled", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.rescan_cancelled", vault, detail)
 
 
 @contextmanager

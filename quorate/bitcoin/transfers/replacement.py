@@ -84,9 +84,7 @@ def replace_transfer(
             replaces=replaced,
         )
         detail = {"request": attempt.request_id, "kind": "cancellation" if attempt.cancels else "speed-up"}
-        actor.record_audit_event(
-            "transfer.replacement_requested", f"transfer:{transfer.pk}", detail, transfer.organisation_id
-        )
+        actor.record_change("transfer.replacement_requested", transfer, detail)
     return attempt.request
 
 

@@ -68,7 +68,7 @@ def prepare_rescan(
             check_index=0,
         )
         detail = {"chain_id": chain_id, "block": from_block, "last_block": last}
-        actor.record_audit_event("vault.rescan_started", f"vault:{vault.pk}", detail, vault.organisation_id)
+        actor.record_change("vault.rescan_started", vault, detail)
         scan.refresh_from_db()
         return scan
 
@@ -109,7 +109,7 @@ def cancel_rescan(*, actor: Actor, vault: Vault, chain_id: int) -> None:
     _doubt_older_rescan(scan)
     rows.update(rescan_at=None, rescan_first=None, rescan_error="")
     detail = {"chain_id": chain_id, "block": scan.rescan_next}
-    actor.record_audit_event("vault.rescan_cancelled", f"vault:{vault.pk}", detail, vault.organisation_id)
+    actor.record_change("vault.rescan_cancelled", vault, detail)
 
 
 def _find_dropped(scan: VaultScan, first: int, last: int, head: int) -> int | None:
@@ -157,9 +157,7 @@ def watch_address(*, actor: Actor, vault: Vault, index: int) -> None:
     require_address_key(vault)
     row = accounts.as_watched(vault, accounts.sender_at(vault, index))
     WatchedAddress.objects.bulk_create([row], ignore_conflicts=True)
-    actor.record_audit_event(
-        "vault.address_watched", f"vault:{vault.pk}", {"index": index}, vault.organisation_id
-    )
+    actor.record_change("vault.address_watched", vault, {"index": index})
     note_extension(vault.pk)
     VaultScan.objects.filter(vault=vault).update(
         check_at=db_clock.now_for_write(), check_index=Least("check_index", index), checked_at=None

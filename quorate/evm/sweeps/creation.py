@@ -113,7 +113,7 @@ def create_sweep(plan: SweepPlan, actor: Actor, signed_call: SignedHttpRequest |
         "to": sweep.to,
         "senders": len(plan.senders),
     }
-    actor.record_audit_event("vault.sweep_started", f"vault:{vault.pk}", detail, vault.organisation_id)
+    actor.record_change("vault.sweep_started", vault, detail)
     return sweep
 
 

@@ -277,12 +277,7 @@ def request_attempt(
         transfer, request, unsigned, details=details, withheld=not has_provider(transfer.account.chain_id)
     )
     action = "cancellation" if attempt.cancels else "speed-up"
-    actor.record_audit_event(
-        "transfer.replacement_requested",
-        f"transfer:{transfer.pk}",
-        {"request": request.pk, "kind": action},
-        transfer.organisation_id,
-    )
+    actor.record_change("transfer.replacement_requested", transfer, {"request": request.pk, "kind": action})
     wake_account(transfer.account)
     return request
 

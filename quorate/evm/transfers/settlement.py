@@ -36,9 +36,7 @@ def settle_transfer(*, actor: Actor, transfer: Transfer, paid: bool, note: str) 
     def record() -> None:
         outcomes.report_new_outcome(transfer)
         detail = {"state": state.value, "note": note}
-        actor.record_audit_event(
-            "transfer.settled", f"transfer:{transfer.pk}", detail, transfer.organisation_id
-        )
+        actor.record_change("transfer.settled", transfer, detail)
 
     try:
         _check_still_unknown(transfer)

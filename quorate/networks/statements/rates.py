@@ -89,9 +89,7 @@ def delete_rates(actor: Actor, organisation: Organisation, fields: Mapping[str, 
             "first_day": str(first),
             "last_day": str(last),
         }
-        actor.record_audit_event(
-            "organisation.rates_deleted", f"organisation:{organisation.pk}", detail, organisation.pk
-        )
+        actor.record_change("organisation.rates_deleted", organisation, detail)
     return count
 
 
@@ -123,9 +121,7 @@ class RateList:
             rows, batch_size=500, update_conflicts=True, unique_fields=key, update_fields=["rate"]
         )
         detail = {"count": len(rows), "first_day": str(rows[0].day), "last_day": str(rows[-1].day)}
-        actor.record_audit_event(
-            "organisation.rates_saved", f"organisation:{organisation.pk}", detail, organisation.pk
-        )
+        actor.record_change("organisation.rates_saved", organisation, detail)
         return len(rows)
 
 

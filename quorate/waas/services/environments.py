@@ -40,7 +40,7 @@ def create_environment(
             id=key, organisation=organisation, name=name, signer=signer, custodial=custodial
         )
         detail = {"name": name, "signer": signer.pk, "custodial": custodial}
-        _audit(actor, "wallet_environment.created", environment, detail)
+        actor.record_change("wallet_environment.created", environment, detail)
     return environment
 
 
@@ -59,7 +59,7 @@ def add_issuer(*, actor: Actor, environment: Environment, issuer: Issuer) -> Iss
         )
         changes.note("issuer_key", _fingerprint(key), kinds.GRANTED)
         detail = {"issuer": issuer.name, "key": key.pk}
-        _audit(actor, "wallet_environment.issuer_added", environment, detail)
+        actor.record_change("wallet_environment.issuer_added", environment, detail)
     return key
 
 
@@ -70,7 +70,7 @@ def remove_issuer(*, actor: Actor, key: IssuerKey) -> None:
         key.delete()
         if not _find_issuer_keys(_fingerprint(key)):
             changes.note("issuer_key", _fingerprint(key))
-        _audit(actor, "wallet_environment.issuer_removed", key.environment, detail)
+        actor.record_change("wallet_environment.issuer_removed", key.environment, detail)
 
 
 def remove_issuer_again(subject: str, value: str) -> IssuerKey | None:
@@ -94,9 +94,3 @@ def parse_issuer(name: str, algorithm: str, public_key: str, audience: str = "")
         return Issuer(name, algorithm, public_key, audience)
     except TokenError as error:
         raise invalid("issuer", str(error)) from None
-
-
-def _audit(actor: Actor, event: str, environment: Environment, detail: dict[str, object]) -> None:
-    actor.record_audit_event(
-        event, f"wallet_environment:{environment.pk}", detail, environment.organisation_id
-    )

@@ -12,6 +12,7 @@ RECORDERS = {
     "audit.record": ("act", None, ""),
     "foundation/audit/services.py:record": ("act", None, ""),
     "record_audit_event": ("act", 0, ""),
+    "record_change": ("act", 0, ""),
     "record_user_event": ("act", 0, ""),
     "record_account_event": ("act", 1, ""),
     "record_voter_audit_event": ("act", 1, ""),
@@ -25,9 +26,8 @@ RECORDERS = {
     "change_transfer": ("event", None, "transfer."),
     "quorate/cobo/orders.py:_audit": ("action", 2, ""),
     "record_wallet_event": ("action", 2, ""),
-    "quorate/waas/services/environments.py:_audit": ("event", 1, ""),
     "quorate/webhooks/services.py:_audit": ("event", 1, "webhook_endpoint."),
-    "tss/ceremonies/evidence.py:_record_audit_event": ("act", 2, ""),
+    "record_node_event": ("act", 2, ""),
     "tss/requests/lifecycle.py:_record_audit_event": ("action", 2, "tss_request."),
     "vaults/services/api_keys.py:_record_audit_event": ("action", 1, ""),
 }
