@@ -55,7 +55,9 @@ def test_messages_of_an_open_ceremony_stay(coordinator: SimulatedCoordinator) ->
     assert prune_after(days=30)["messages"] == 0
 
 
-def test_a_signature_loses_its_messages_after_the_grace_period_and_a_key_gen_does_not(keyed):
+def test_a_signature_loses_its_messages_after_the_grace_period_and_a_key_gen_does_not(keyed, monkeypatch):
+    # The KeyGen is cached, so it can be more than an hour old in a long run.
+    monkeypatch.setattr(metrics, "_HOUR", timedelta(days=1))
     of_key_gen = Message.objects.count()
     ceremony = keyed.started(**sign_params())
     request = keyed.sign(ceremony)

@@ -3,6 +3,7 @@
 from datetime import UTC
 
 import pytest
+from django.db.models import Q
 
 from quorate.bitcoin.models import BitcoinDayTotals
 from quorate.console.exports import payments_csv
@@ -70,6 +71,6 @@ def test_a_payment_has_the_id_of_its_output(bitcoin, monkeypatch):
     bitcoin.mine()
     movements = bitcoin.read("statement/movements", PERIOD)[1:]
     assert [each["external_id"] for each in movements] == ["a", "june", "b", "b", "c", "june"]
-    filters = {"vault": None, "since": None, "until": None, "time_zone": UTC}
+    filters = {"in_vaults": Q(), "since": None, "until": None, "time_zone": UTC}
     exported = payments_csv._payment_rows(transfer.organisation, filters)
     assert [each["external id"] for each in exported] == ["a", "june", "b", "c"]

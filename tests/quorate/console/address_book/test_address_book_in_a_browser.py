@@ -71,7 +71,7 @@ def test_the_address_book_is_edited_and_sent_to_the_vote(transactional_db, monke
             click("link", "Add limit")
             page.get_by_label("Amount").fill(amount)
             page.get_by_label("Asset").select_option(symbol)
-            page.get_by_label("Approvals").fill("3")
+            page.get_by_label("Approvals:", exact=True).fill("3")
             click("button", "Save to draft")
         at.keep_all("book-tiers")
         overwrite_policy(coordinator, book={"payees": [payee("Payroll", 5), *payees[1:]], "tokens": []})
