@@ -6,14 +6,16 @@ The maxima come from the OpenAPI document and from the manual's table of limits,
 import json
 import re
 from datetime import date, timedelta
+from itertools import batched, cycle, islice
 from pathlib import Path
+from secrets import token_hex
 
 import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
 
 from quorate.bitcoin.models import BitcoinTransfer
-from quorate.dashboard.models import KeyPlan
+from quorate.dashboard.models import BulkItem, KeyPlan
 from quorate.deposits.models import Rate
 from quorate.payments.models import Sweep, Transfer, WatchedAddress
 from tests.quorate.bitcoin.conftest import NETWORK, bitcoin, outside_address
@@ -24,9 +26,14 @@ from tests.quorate.console.conftest import _reset_throttles
 from tests.quorate.deposits.conftest import ada, pipeline, vault
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.tss.key_transfers import import_params
+from tests.tss.paying_servers import add_person
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM
+from tests.vaults.client import Client
 from tests.wire.cobo_bodies import source
 from vaults import services
-from vaults.models import ApiKey, Group
+from vaults.models import ApiKey, Group, Node, Vault
+from vaults.scopes import KNOWN_SCOPES, READ_SCOPES
 
 __all__ = ["_reset_throttles", "ada", "backend", "bitcoin", "pipeline", "vault"]
 pytestmark = pytest.mark.paired
@@ -37,6 +44,8 @@ SCHEMAS = DOCUMENT["components"]["schemas"]
 # JSON libraries escape each of these characters into six bytes.
 NOTE = "\u652f" * 1000
 SENT = set()
+LIMITED = ("WantedMember", "WantedToken", "WantedApiKey", "NewWebhookEndpoint", "WebhookEndpointChange")
+LABELS = [f"{each:a>30}" for each in range(20)]
 
 
 def find_lists(value, name=""):
@@ -251,6 +260,90 @@ def test_subscribed_events(pipeline, most):
     assert len(body["subscribed_events"]) == most
     made = accepted(pipeline.api.post("/webhooks/endpoints", body | {"url": "https://a.example/"}))
     accepted(pipeline.api.put(f"/webhooks/endpoints/{made['endpoint_id']}", body))
+
+
+@pytest.fixture
+def manager(vault):
+    """Return a client with every scope."""
+    values = {"organisation": vault.organisation, "name": "all", "scopes": KNOWN_SCOPES}
+    return Client(services.generate_api_key(actor=SYSTEM, **values).secret)
+
+
+def add_vaults(vault, count):
+    values = {"organisation": vault.organisation, "type": vault.type, "policy": vault.policy}
+    rows = Vault.objects.bulk_create(Vault(name=f"Copy {each}", **values) for each in range(count))
+    return [str(each.pk) for each in rows]
+
+
+def start_bulk_change(manager, type, **body):
+    return accepted(manager.post("/bulk_changes", {"type": type, "external_id": token_hex(), **body}))
+
+
+@sends(
+    *(f"{each}.vault_ids" for each in LIMITED),
+    also=[*(f"{each}.vault_labels" for each in LIMITED), "WantedApiKey.scopes", "WantedApiKey.valid_ips"],
+)
+def test_the_limits_of_rights(vault, manager, most):
+    assert {LISTS[f"{each}.vault_labels"]["maxItems"] for each in LIMITED} == {len(LABELS)}
+    limited = {"vault_ids": add_vaults(vault, most), "vault_labels": LABELS}
+    person = {"username": "zoe", "name": "Zoe", "role": "operator", "invitation_code": "22" * 32}
+    member_id = accepted(manager.put("/members", person | limited))["member_id"]
+    token = {"token": f"quorate_read_{'33' * 32}", "name": "wall", "days": 7, "member_id": member_id}
+    accepted(manager.put("/tokens", token | limited))
+    networks = [f"2001:db8::{each:x}:0/112" for each in range(LISTS["WantedApiKey.valid_ips"]["maxItems"])]
+    scopes = list(islice(cycle(READ_SCOPES), LISTS["WantedApiKey.scopes"]["maxItems"]))
+    key = {"public_key": Client("11" * 32).public_key, "name": "wide", "scopes": scopes}
+    accepted(manager.put("/api_keys", key | limited | {"valid_ips": networks}))
+    endpoint = {"url": "https://a.example/", "subscribed_events": ["*"]}
+    made = accepted(manager.post("/webhooks/endpoints", endpoint | limited))
+    changed = accepted(manager.put(f"/webhooks/endpoints/{made['endpoint_id']}", limited))
+    assert len(changed["vault_ids"]) == most
+
+
+@sends(
+    "NewBulkChange.names",
+    "NewBulkChange.vault_ids",
+    also=["NewBulkChange.labels", "NewBulkChange.vault_labels", "VaultLabelsChange.labels"],
+)
+def test_the_vaults_and_labels_of_a_bulk_change(pipeline, vault, manager, most):
+    main = {"tss_node_ids": [each.node_id for each in pipeline.coordinator.signers], "threshold": 2}
+    names = [f"{NOTE[:26]} {each}" for each in range(most)]
+    start_bulk_change(manager, "CreateVaults", names=names, main=main, labels=LABELS)
+    start_bulk_change(manager, "Refresh", vault_ids=add_vaults(vault, most))
+    accepted(manager.put(f"{pipeline.path}/labels", {"labels": LABELS}))
+    start_bulk_change(manager, "Refresh", vault_labels=LABELS)
+    assert BulkItem.objects.count() == 2 * most + 1
+
+
+@sends(
+    "NewBulkChange.tss_node_ids",
+    "NewBulkChange.replacements",
+    "NewOffboarding.replacements",
+    also=["NewOffboarding.revoke"],
+)
+def test_the_nodes_of_a_bulk_change_and_of_a_leaver(pipeline, vault, manager, most):
+    nodes = [each.node_id for each in pipeline.coordinator.join(*(f"N{each}" for each in range(2 * most)))]
+    pairs = [{"tss_node_id": old, "new_tss_node_id": new} for old, new in batched(nodes, 2, strict=True)]
+    start_bulk_change(manager, "Reshare", vault_ids=[str(vault.pk)], tss_node_ids=nodes[:most], threshold=2)
+    start_bulk_change(manager, "Reshare", vault_ids=[str(vault.pk)], replacements=pairs)
+    leaver = create_member(pipeline.coordinator, "Lee", "operator")
+    Node.objects.filter(pk__in=nodes[::2]).update(owner=leaver)
+    values = {"organisation": vault.organisation, "member": leaver, "scopes": list(READ_SCOPES)}
+    count = LISTS["NewOffboarding.revoke"]["maxItems"]
+    keys = ApiKey.objects.bulk_create(ApiKey(public_key=token_hex(32), **values) for _ in range(count))
+    body = {"replacements": pairs, "revoke": [str(each.pk) for each in keys]}
+    assert accepted(manager.post(f"/members/{leaver.pk}/offboarding", body))["credentials"] == []
+
+
+@sends("NewRequest.approvers", "NewBulkChange.approvers", "FirstPolicy.approvers")
+def test_the_approvers_of_a_policy(pipeline, vault, manager, most):
+    assert most == limit("Approvers in a policy")
+    people = [add_person(pipeline.coordinator, f"Person{each:02}") for each in range(most)]
+    policy = {"approvers": [{"id": str(each.pk)} for each in people]}
+    accepted(pipeline.api.post(f"{pipeline.path}/requests", {"type": "PolicyChange", "policy": policy}))
+    start_bulk_change(manager, "PolicyChange", vault_ids=[str(vault.pk)], policy=policy)
+    empty = services.create_vault(actor=SYSTEM, organisation=vault.organisation, name="B", type=vault.type)
+    assert len(accepted(manager.put(f"/vaults/{empty.pk}/policy", policy))["policy"]["approvers"]) == most
 
 
 def test_all_lists_of_a_vault_policy_at_once(pipeline, vault, ada):

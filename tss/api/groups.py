@@ -131,7 +131,7 @@ class VaultPolicyView(PreparingApiView[list[str]]):
         "mpc_vault.update",
         "Set the vault policy before the vault has a key",
         "Vaults",
-        body=schemas.POLICY_CHANGES,
+        body=schemas.FIRST_POLICY,
         uses_provider=True,
     )
     def handle_put(self, request: ApiRequest, **ids: str) -> Policy:

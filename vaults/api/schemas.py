@@ -165,3 +165,4 @@ LIMIT_FIELDS = {
         "description": "Lifts a limit. Empty lists alone never grant all vaults",
     },
 }
+FIRST_POLICY = Component("FirstPolicy", POLICY_CHANGES)

@@ -1167,6 +1167,81 @@ export type ExportPackage = {
   messages: Array<string>;
 };
 
+export type FirstPolicy = {
+  creators?: {
+    KeyGen?: Array<"admin" | "operator" | "approver" | "robot">;
+    KeyGenFromKeyGroup?: Array<"admin" | "operator" | "approver" | "robot">;
+    Recovery?: Array<"admin" | "operator" | "approver" | "robot">;
+    Refresh?: Array<"admin" | "operator" | "approver" | "robot">;
+    Reshare?: Array<"admin" | "operator" | "approver" | "robot">;
+    Import?: Array<"admin" | "operator" | "approver" | "robot">;
+    Sign?: Array<"admin" | "operator" | "approver" | "robot">;
+    Export?: Array<"admin" | "operator" | "approver" | "robot">;
+    RoleChange?: Array<"admin" | "operator" | "approver" | "robot">;
+    PolicyChange?: Array<"admin" | "operator" | "approver" | "robot">;
+    Erase?: Array<"admin" | "operator" | "approver" | "robot">;
+  } | null;
+  request_lifetime?: number | null;
+  required_approvals?: number | null;
+  export_approvals?: number | null;
+  erase_grace?: number | null;
+  erase_after_backup?: boolean | null;
+  requester_votes?: boolean | null;
+  shared_nodes?: boolean | null;
+  book?: {
+    payees?: Array<{
+      name: string;
+      /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
+      chain: string;
+      address: string;
+      /** The memo or tag that each payment to the recipient needs, on Solana, Tron or Cosmos */
+      memo?: string | null;
+    }> | null;
+    tokens?: Array<{
+      /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
+      chain: string;
+      contract: string;
+      symbol: string;
+      decimals: number;
+    }> | null;
+    contracts?: Array<{
+      name: string;
+      /** `Bitcoin`, `Solana`, or an EVM chain by its name or id, such as `Ethereum` or `chain 1` */
+      chain: string;
+      address: string;
+      /** An ERC-7730 descriptor, a JSON ABI, or the hash of a descriptor of this vault */
+      descriptor?: unknown | null;
+      /** The symbol of an ERC-4626 contract's underlying token */
+      asset?: string | null;
+      /** Instead of `descriptor`: several descriptors and the files that they include, as JSON or as text, by
+       * file name */
+      files?: Record<string, unknown> | null;
+    }> | null;
+  } | null;
+  spending?: Array<{
+    above: Record<string, string>;
+    /** Holders of the group that signs; optional beside `outside_approvals` */
+    approvals?: number | null;
+    /** Main holders and `approvers` outside the group that signs */
+    outside_approvals?: number | null;
+  }> | null;
+  calls?: Array<{
+    contract: string;
+    function: string;
+    arguments?: Record<string, unknown> | null;
+    payable?: boolean | null;
+    suffix?: boolean | null;
+  }> | null;
+  approvers?: Array<{
+    /** The id of a member who has a passkey */
+    id: string;
+    /** The name that nodes show. The default is the member's name */
+    name?: string | null;
+    /** The default is the member's four newest passkeys */
+    credentials?: Array<Record<string, unknown>> | null;
+  }> | null;
+};
+
 export type GroupBackups = {
   epoch: number;
   key_share_holder_group_id: string;
