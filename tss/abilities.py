@@ -83,13 +83,16 @@ def list_abilities(member: Member | None, proposal: Proposal, *, is_listed: bool
     """
     abilities = {find_holder_ability(each) for each in proposal.voters if owns(member, each.node)}
     abilities |= {Ability.VOTE} if is_listed else set()
-    if may_request(member, proposal.policy, proposal.type) and proposal.can_be_approved(member):
-        abilities.add(Ability.SUBMIT)
+    abilities |= {Ability.SUBMIT} if can_submit(member, proposal) else set()
     return [each for each in Ability if each in (*abilities, Ability.WATCH)]
 
 
+def can_submit(member: Member | None, proposal: Proposal) -> bool:
+    return may_request(member, proposal.policy, proposal.type) and proposal.can_be_approved(member)
+
+
 def list_submitters(members: Iterable[Member], proposal: Proposal) -> list[Member]:
-    return [member for member in members if Ability.SUBMIT in list_abilities(member, proposal)]
+    return [member for member in members if can_submit(member, proposal)]
 
 
 def find_holder_ability(voter: Voter) -> Ability:

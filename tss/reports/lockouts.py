@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from django.db.models import Prefetch
 
 from mpc.session import MAX_PAIRED
-from tss.abilities import Ability, Proposal, list_abilities, may_request
+from tss.abilities import Proposal, can_submit, may_request
 from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import TssRequest
 from tss.outside_voters import person_behind
@@ -96,7 +96,7 @@ class Team:
             proposal = Proposal(
                 type, self.policy, max(needed, at_least), roster.size, roster.nodes, roster.absent
             )
-            if any(Ability.SUBMIT in list_abilities(member, proposal) for member in requesters):
+            if any(can_submit(member, proposal) for member in requesters):
                 return True
         return False
 
@@ -109,11 +109,14 @@ class Requesters:
         self._members = Member.objects.filter(organisation__in=ids, user__is_active=True)
         self._keys = ApiKey.objects.filter(organisation__in=ids, member=None, revoked_at=None)
         self._passkeys = VotingPasskeys(*ids)
+        self._by_organisation: dict[object, list[Member]] = {}
 
     def build_team(self, vault: Vault, rosters: Iterable[Roster]) -> Team:
         """Return the vault's team. A service account counts only for types that no member may request."""
         policy, organisation = parse_policy(vault.policy), vault.organisation_id
-        members = [each for each in self._members if each.organisation_id == organisation]
+        if (members := self._by_organisation.get(organisation)) is None:
+            members = [each for each in self._members if each.organisation_id == organisation]
+            self._by_organisation[organisation] = members
         types = [each for each in _TYPES if not any(may_request(member, policy, each) for member in members)]
         if types and members:
             scopes = {
