@@ -3,7 +3,7 @@
 import re
 from uuid import UUID
 
-from django.db.models import CharField, Exists, Min, OuterRef, Q, QuerySet, Value
+from django.db.models import CharField, Exists, Min, Model, OuterRef, Q, QuerySet, Value
 from django.db.models.functions import Cast, Coalesce, Replace
 
 from mpc.xpub import ExtendedPublicKey
@@ -31,7 +31,7 @@ def get_wallet(caller: WalletCaller, wallet_id: str) -> Wallet:
 
     Raises `WalletError` 400 for a malformed id, and 404 for a wallet that is not the caller's.
     """
-    return _first_or_404(caller_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")))
+    return first_or_404(caller_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")))
 
 
 def get_wallet_by_address(caller: WalletCaller, address: str) -> Wallet:
@@ -39,7 +39,7 @@ def get_wallet_by_address(caller: WalletCaller, address: str) -> Wallet:
     # Accept URIs such as bitcoin:BC1Q...?amount=1 and ethereum:0x...@1. PostgreSQL rejects U+0000.
     text = re.split("[?@]", address.rpartition(":")[2])[0].strip().replace("\x00", " ")[:100]
     lookup = "iexact" if text.lower().startswith(_CASE_INSENSITIVE_PREFIXES) else "exact"
-    return _first_or_404(caller_wallets(caller).filter(**{f"address__{lookup}": text}))
+    return first_or_404(caller_wallets(caller).filter(**{f"address__{lookup}": text}))
 
 
 def caller_wallets(caller: WalletCaller) -> QuerySet[Wallet]:
@@ -62,11 +62,10 @@ def signed_state(wallet: Wallet) -> WalletState | None:
     return WalletState.from_stored(wallet.state) if wallet.state else None
 
 
-def _first_or_404(wallets: QuerySet[Wallet]) -> Wallet:
-    wallet = wallets.first()
-    if wallet is None:
-        raise not_found("wallet")
-    return wallet
+def first_or_404[M: Model](rows: QuerySet[M], what: str = "wallet") -> M:
+    if (row := rows.first()) is None:
+        raise not_found(what)
+    return row
 
 
 def active_backups(wallet: Wallet) -> list[Backup]:
@@ -141,9 +140,7 @@ def get_active_share_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
                 "The wallet has no active share set yet. Finish its ceremony, then register its backup."
             )
         return default_set
-    share_set = sets.filter(pk=parse_uuid(share_set_id, "shareSetId")).first()
-    if share_set is None:
-        raise not_found("share set")
+    share_set = first_or_404(sets.filter(pk=parse_uuid(share_set_id, "shareSetId")), "share set")
     if share_set.state != ShareSetState.ACTIVE:
         raise not_active(f"Share set {share_set.pk} is {share_set.state}. Use the active share set.")
     return share_set
@@ -177,10 +174,7 @@ def get_ceremony(caller: WalletCaller, room_id: str) -> Ceremony:
     ceremonies = Ceremony.objects.filter(wallet__in=caller_wallets(caller)).select_related(
         "wallet", "new_set", "share_set"
     )
-    ceremony = ceremonies.filter(room_id=parse_uuid(room_id, "roomId")).first()
-    if ceremony is None:
-        raise not_found("ceremony")
-    return ceremony
+    return first_or_404(ceremonies.filter(room_id=parse_uuid(room_id, "roomId")), "ceremony")
 
 
 def find_wallets_with_same_key(wallet: Wallet) -> list[Wallet]:

@@ -4,7 +4,8 @@ import json
 from typing import Any
 
 from django.contrib.auth.models import User
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
+from django.shortcuts import get_object_or_404
 from django.views.decorators.http import require_http_methods, require_POST
 
 from quorate.accounts import sessions
@@ -71,9 +72,7 @@ def remove(request: HttpRequest, passkey_id: int) -> HttpResponse:
 @require_http_methods(["GET"])
 def download(request: HttpRequest, passkey_id: int) -> HttpResponse:
     """Return the passkey's public credential as a JSON file that can be added to a holder's node."""
-    passkey = Passkey.objects.filter(user=require_login(request), pk=passkey_id).first()
-    if passkey is None:
-        raise Http404
+    passkey = get_object_or_404(Passkey, user=require_login(request), pk=passkey_id)
     text = json.dumps(passkey.credential, indent=2, sort_keys=True) + "\n"
     name = f"passkey-{passkey.credential_id[:8]}.json"
     headers = {"Content-Disposition": f'attachment; filename="{name}"'}

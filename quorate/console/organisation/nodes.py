@@ -5,7 +5,8 @@ from typing import Any
 from django import forms
 from django.contrib import messages
 from django.core.exceptions import BadRequest
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.shortcuts import get_object_or_404
 from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 
@@ -129,7 +130,5 @@ def retire(request: HttpRequest, tss_node_id: str) -> HttpResponse:
 
 
 def _require_administrator(request: HttpRequest, tss_node_id: str) -> tuple[MemberContext, Node]:
-    node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
-    if node is None:
-        raise Http404("node")
+    node = get_object_or_404(Node.objects.exclude(organisation=None), pk=tss_node_id)
     return require_member(request, node.organisation_id), node

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from django import forms
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.shortcuts import get_object_or_404
 from django.urls import reverse
 
 from quorate.console.actions import ActionLink
@@ -164,9 +165,7 @@ class ReplacementNodeForm(forms.Form):
 @form_view
 def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     """Let the user choose a replacement for a node, and then link to the request that each group needs."""
-    node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
-    if node is None:
-        raise Http404("node")
+    node = get_object_or_404(Node.objects.exclude(organisation=None), pk=tss_node_id)
     ctx = require_member(request, node.organisation_id, "mpc_key_group.update")
     positions = load_positions(ctx, node)
     vacant = [position for position in positions if position.holder.replacement is None]
