@@ -139,7 +139,7 @@ def empty_stack(tmp_path):
     [
         pytest.param(20, marks=[pytest.mark.story, pytest.mark.timeout(1800)], id="story"),
         pytest.param(
-            int(os.environ.get("QUORATE_VAULTS", "200")),
+            int(os.environ.get("QUORATE_CAMPAIGN_VAULTS", "200")),
             marks=[pytest.mark.campaign, pytest.mark.timeout(14400)],
             id="campaign",
         ),
