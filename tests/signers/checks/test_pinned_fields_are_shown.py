@@ -34,12 +34,15 @@ from wire.intents.intent import (
 from wire.intents.sign_batch import SignPayload
 from wire.policy.address_book import NamedRecipient
 from wire.policy.allowed_calls import AllowedCall
+from wire.policy.approvers import Approver
 from wire.policy.vault_policy import SpendingTier, VaultPolicy
 
 ADDRESS, HASH, NODE = "0x" + "66" * 20, b"\x07" * 32, card("mallory").node_id
+PASSKEY = Authenticator(origin="https://a.b.example", rp_id="a.b.example").credential("key")
 RULES = {
     "book": replace(BOOK, payees=(NamedRecipient("Shop", "Solana", "1" * 32, "7"), *BOOK.payees)),
-    "spending": (SpendingTier({"ETH": 10**36, "USDC": 10**38}, 2),),
+    "spending": (SpendingTier({"ETH": 10**36, "USDC": 10**38}, 2, 1),),
+    "approvers": (Approver("0f8fad5b-d9cb-469f-a165-70867728950e", "Olga", (PASSKEY,)),),
     "calls": (AllowedCall.from_json(SUPPLY_ENTRY | {"payable": False, "suffix": False}, ""),),
 }
 # Other values for the fields that can be empty, or in which a small change would only be invalid.
@@ -83,6 +86,11 @@ SAMPLES: dict[str, list[Any]] = {
     "VaultPolicy.book": [BOOK],
     "VaultPolicy.spending": [(SpendingTier({"ETH": 10**36}, 2),)],
     "VaultPolicy.calls": [RULES["calls"]],
+    "VaultPolicy.approvers": [RULES["approvers"]],
+    "Approver.credentials": [(Authenticator().credential("key"),)],
+    "PasskeyCredential.public_key": [Authenticator().credential().public_key],
+    "PasskeyCredential.rp_id": ["b.example"],
+    "PasskeyCredential.origins": [("https://a.b.example:8443",)],
     "AddressBook.payees": [BOOK.payees],
     "AddressBook.tokens": [BOOK.tokens],
     "AddressBook.contracts": [BOOK.contracts],
@@ -105,9 +113,14 @@ UNSHOWN = {
 UNSHOWN_IN_TYPE = {
     ("Sign", "Intent.operators_needed"): "A signature does not change who could use the key.",
     ("Erase", "Intent.overlap_accepted"): "It waives a check of new rosters, and an Erase has none.",
+    **{
+        (type, "Approver.id"): "It only routes votes. What counts is the passkey, whose fingerprint is shown."
+        for type in ("KeyGen", "Import", "PolicyChange")
+    },
 }
 # No other value of these fields of a new policy is valid, apart from descriptors, which have their own tests.
 ALWAYS_REFUSED = {"VaultPolicy.vault_id", "VaultPolicy.predecessor", "NamedContract.descriptor"}
+ALWAYS_REFUSED |= {"PasskeyCredential.algorithm"}
 
 
 def vary(value: Any, name: str, *, is_item: bool = False) -> Iterator[tuple[str, Any]]:

@@ -143,10 +143,15 @@ def approve(store: NodeStore, asked: Intent, decision: str = "approve", **change
     store.approved_payments.add(asked, now_ms())
 
 
+def as_signer(store: NodeStore, asked: Intent) -> Intent:
+    """Return the request with this node among those that may sign it."""
+    return replace(asked, eligible=(store.card().node_id, *asked.eligible[1:]))
+
+
 def test_an_earlier_approval_gives_one_warning_and_a_veto_another(store) -> None:
     identify(store, again := pay(2))
     assert warnings(store, again) == []
-    decision_facts.record_approval(store, first := pay(1), OPERATOR, now_ms())
+    decision_facts.record_approval(store, first := as_signer(store, pay(1)), OPERATOR, now_ms())
     assert ["you approved" in each for each in warnings(store, again)] == [True]
     approve(store, first)
     assert ["is valid until" in each for each in warnings(store, again)] == [True]
@@ -157,7 +162,7 @@ def test_an_earlier_approval_gives_one_warning_and_a_veto_another(store) -> None
 def test_a_double_payment_needs_an_approval_that_can_still_be_used_or_was_used(store, monkeypatch) -> None:
     now = now_ms()
     monkeypatch.setattr("signers.checks.payments.payment_memory.clock", lambda: now)
-    approve(store, pay(1, expires=now))
+    approve(store, as_signer(store, pay(1, expires=now)))
     approve(store, pay(2), "withdraw")
     assert find_double_payments(store, pay(9)) == []
     approve(store, pay(3), "withdraw", attempt=1)
