@@ -8,9 +8,8 @@ from collections.abc import Collection, Iterator, Sequence
 from datetime import timedelta
 from itertools import batched, islice
 
-from django.contrib.postgres.expressions import ArraySubquery
 from django.db import transaction
-from django.db.models import OuterRef
+from django.db.models import Count, OuterRef, Subquery
 from django.utils import timezone
 
 from tss.builders.node_versions import supports
@@ -139,10 +138,10 @@ def _list_proposed_groups(node: Node) -> Iterator[tuple[Vault, Manifest, list[Ho
         state__in=OPEN_STATES,
         type__in=(KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE),
         voters__node=node,
-    ).annotate(staying=ArraySubquery(staying.values("node")))
+    ).annotate(staying=Subquery(staying.values("request").annotate(n=Count("pk")).values("n")))
     for request in requests.select_related("vault").order_by("-created_at")[:_MAX_GROUPS]:
         manifest = Manifest.parse(request.manifest.encode())
-        yield request.vault, manifest, _list_further_dealers(request, manifest, len(request.staying))
+        yield request.vault, manifest, _list_further_dealers(request, manifest, request.staying or 0)
     groups = Group.objects.filter(
         holders__node=node, status=GroupStatus.NEW, retired_at=None, vault__root_keys=None
     )
