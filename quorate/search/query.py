@@ -59,7 +59,8 @@ def match_requests(rows: QuerySet[TssRequest], text: str) -> Iterator[QuerySet[T
     """Yield the requests that match the text by their terms, by a part of their note, and by id or digest."""
     if 0 < len(patterns := parse_query(text)) <= _MAX_WORDS:
         yield rows.filter(*(pattern.request_condition() for pattern in patterns))
-    # An external id can look like an amount or an address, but the index has it as words.
+    # An external id can look like an amount or an address, but the index has it as words. A plain word
+    # needs no second query, because the first has found every term that starts with it.
     if (words := word_terms(text)) and not any(text.casefold() in each.starts for each in patterns):
         yield rows.filter(TermPattern((max(words, key=len),)).request_condition(), external_id__iexact=text)
     if len(text) >= _MIN_SUBSTRING_LENGTH:

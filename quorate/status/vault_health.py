@@ -209,7 +209,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_ECDSA
         if not payers.can_pay():
             return NO_REQUESTER
-        if team.policy.outside_approvals and not team.has_enough_outside_voters():
+        if not team.has_enough_outside_voters():
             return NO_OUTSIDE_VOTERS
         if (health := health or _assess_protection(in_use)) != READY or (
             health := _assess_tiers(signers)

@@ -31,7 +31,7 @@ def get_wallet(caller: WalletCaller, wallet_id: str) -> Wallet:
 
     Raises `WalletError` 400 for a malformed id, and 404 for a wallet that is not the caller's.
     """
-    return first_or_404(caller_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")))
+    return _first_or_404(caller_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")), "wallet")
 
 
 def get_wallet_by_address(caller: WalletCaller, address: str) -> Wallet:
@@ -39,7 +39,7 @@ def get_wallet_by_address(caller: WalletCaller, address: str) -> Wallet:
     # Accept URIs such as bitcoin:BC1Q...?amount=1 and ethereum:0x...@1. PostgreSQL rejects U+0000.
     text = re.split("[?@]", address.rpartition(":")[2])[0].strip().replace("\x00", " ")[:100]
     lookup = "iexact" if text.lower().startswith(_CASE_INSENSITIVE_PREFIXES) else "exact"
-    return first_or_404(caller_wallets(caller).filter(**{f"address__{lookup}": text}))
+    return _first_or_404(caller_wallets(caller).filter(**{f"address__{lookup}": text}), "wallet")
 
 
 def caller_wallets(caller: WalletCaller) -> QuerySet[Wallet]:
@@ -62,7 +62,8 @@ def signed_state(wallet: Wallet) -> WalletState | None:
     return WalletState.from_stored(wallet.state) if wallet.state else None
 
 
-def first_or_404[M: Model](rows: QuerySet[M], what: str = "wallet") -> M:
+def _first_or_404[M: Model](rows: QuerySet[M], what: str) -> M:
+    """Return the first row. Raises `WalletError` 404, which names `what`."""
     if (row := rows.first()) is None:
         raise not_found(what)
     return row
@@ -140,7 +141,7 @@ def get_active_share_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
                 "The wallet has no active share set yet. Finish its ceremony, then register its backup."
             )
         return default_set
-    share_set = first_or_404(sets.filter(pk=parse_uuid(share_set_id, "shareSetId")), "share set")
+    share_set = _first_or_404(sets.filter(pk=parse_uuid(share_set_id, "shareSetId")), "share set")
     if share_set.state != ShareSetState.ACTIVE:
         raise not_active(f"Share set {share_set.pk} is {share_set.state}. Use the active share set.")
     return share_set
@@ -174,7 +175,7 @@ def get_ceremony(caller: WalletCaller, room_id: str) -> Ceremony:
     ceremonies = Ceremony.objects.filter(wallet__in=caller_wallets(caller)).select_related(
         "wallet", "new_set", "share_set"
     )
-    return first_or_404(ceremonies.filter(room_id=parse_uuid(room_id, "roomId")), "ceremony")
+    return _first_or_404(ceremonies.filter(room_id=parse_uuid(room_id, "roomId")), "ceremony")
 
 
 def find_wallets_with_same_key(wallet: Wallet) -> list[Wallet]:

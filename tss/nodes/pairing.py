@@ -9,12 +9,13 @@ from datetime import timedelta
 from itertools import batched, islice
 
 from django.db import transaction
-from django.db.models import Count, OuterRef, Subquery
+from django.db.models import OuterRef
 from django.utils import timezone
 
 from tss.builders.node_versions import supports
 from tss.models import OPEN_STATES, PairingSlot, ShareSet, TssRequest, Voter
 from tss.nodes.handlers import NodeRequest, authenticate, authenticate_empty, read_body
+from tss.reports.readiness import count_in_subquery
 from vaults.models import Group, GroupStatus, Node, Vault
 from vaults.services import lock_vault
 from wire.codec.canonical_json import Json
@@ -138,10 +139,10 @@ def _list_proposed_groups(node: Node) -> Iterator[tuple[Vault, Manifest, list[Ho
         state__in=OPEN_STATES,
         type__in=(KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE),
         voters__node=node,
-    ).annotate(staying=Subquery(staying.values("request").annotate(n=Count("pk")).values("n")))
+    ).annotate(staying=count_in_subquery(staying))
     for request in requests.select_related("vault").order_by("-created_at")[:_MAX_GROUPS]:
         manifest = Manifest.parse(request.manifest.encode())
-        yield request.vault, manifest, _list_further_dealers(request, manifest, request.staying or 0)
+        yield request.vault, manifest, _list_further_dealers(request, manifest, request.staying)
     groups = Group.objects.filter(
         holders__node=node, status=GroupStatus.NEW, retired_at=None, vault__root_keys=None
     )

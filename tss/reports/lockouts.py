@@ -64,6 +64,8 @@ class Team:
 
     def has_enough_outside_voters(self) -> bool:
         """Return whether a group that signs has enough people outside it for the highest tier (R42)."""
+        if not self.policy.outside_approvals:
+            return True
         main = (node for each in self.rosters if each.type == GroupType.MAIN for node in each.nodes)
         people = {*self.approvers, *(person_behind(node) for node in main if node.kind != NodeKind.SERVICE)}
         signing = signing_type({each.type for each in self.rosters})

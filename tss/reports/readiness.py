@@ -96,9 +96,9 @@ def load_readiness(vaults: Any, *conditions: Q) -> dict[uuid.UUID, list[GroupRea
             strict_policy=Case(
                 When(is_plain, then=Value("")), default="vault__policy", output_field=TextField()
             ),
-            voters=_count(voters),
-            able=_count(able),
-            online=_count(online),
+            voters=count_in_subquery(voters),
+            able=count_in_subquery(able),
+            online=count_in_subquery(online),
             is_frozen=Exists(select_active_freezes(OuterRef("vault"))),
             is_behind=Exists(select_epochs_ahead(OuterRef("vault"))),
             has_ban=Exists(able.filter(Exists(banned))),
@@ -117,7 +117,5 @@ def load_readiness(vaults: Any, *conditions: Q) -> dict[uuid.UUID, list[GroupRea
     return dict(groups)
 
 
-def _count(holders: QuerySet[Holder]) -> Subquery:
-    return Subquery(
-        holders.order_by().values(count=Func("pk", function="COUNT", output_field=IntegerField()))
-    )
+def count_in_subquery(rows: QuerySet[Any]) -> Subquery:
+    return Subquery(rows.order_by().values(count=Func("pk", function="COUNT", output_field=IntegerField())))
