@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 from typing import Any
 
 from django.db import transaction
@@ -68,11 +69,15 @@ class Inventory:
 
     member: Member
     nodes: Sequence[Node]
-    shares: Sequence[Share]
     credentials: Sequence[Credential]
     requests: Sequence[TssRequest]
     approver_in: Sequence[Vault]
     changes: Sequence[BulkChange]
+
+    @cached_property
+    def shares(self) -> Sequence[Share]:
+        """Return the shares that are still usable. They are costly, and a submitted form needs none."""
+        return _list_shares(self.member, self.nodes)
 
     @property
     def has_access(self) -> bool:
@@ -109,7 +114,6 @@ def load_inventory(member: Member) -> Inventory:
     return Inventory(
         member,
         nodes,
-        _list_shares(member, nodes),
         [each for each in _list_credentials(member) if not each.row.revoked_at],
         list(requests.select_related("vault").order_by("pk")),
         _list_approver_vaults(member),
@@ -240,12 +244,17 @@ def _list_shares(member: Member, nodes: Sequence[Node]) -> list[Share]:
         ceremony__in=Participant.objects.filter(node__in=nodes).values("ceremony"),
     )
     keepers = defaultdict[str, list[Node]](list)
-    others = select_keeping().filter(ceremony__in=sets.values("ceremony")).exclude(node__in=nodes)
+    retired = sets.exclude(active=True, group__retired_at=None)
+    others = select_keeping().filter(ceremony__in=retired.values("ceremony")).exclude(node__in=nodes)
     for each in others.select_related("node").order_by("index"):
         keepers[each.ceremony_id].append(each.node)
     backups = {(x.share_set_id, x.node_id): x.made_at for x in ShareBackup.objects.filter(node__in=nodes)}
     shares = []
-    for row in sets.select_related("group__vault").defer("certificate").order_by("group__vault__name", "pk"):
+    for row in (
+        sets.select_related("group__vault")
+        .defer("certificate", "group__vault__policy")
+        .order_by("group__vault__name", "pk")
+    ):
         roster, is_retired = parse_manifest(row.manifest), not row.active or row.group.retired_at is not None
         own, left = [node for node in nodes if node.pk in roster.node_ids], keepers[row.ceremony_id]
         # Shares that reach the threshold alone stay usable whatever the others erase, and are always listed.

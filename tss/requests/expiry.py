@@ -79,9 +79,8 @@ def recheck_requests(*vaults: Vault) -> None:
     Call it last in the transaction that changed the vaults, before the audit event.
     """
     changed = update_exclusions([each.pk for each in vaults])
-    stoppable = TssRequest.objects.filter(vault__in=vaults, state__in=CANCELLABLE_STATES).select_related(
-        "target_group", "vault"
-    )
+    stoppable = TssRequest.objects.filter(vault__in=vaults, state__in=CANCELLABLE_STATES)
+    stoppable = stoppable.select_related("target_group", "vault").prefetch_related("approvals", "voters")
     for _ in range(_MAX_TRIES):
         if not (waiting := list(stoppable.order_by("pk"))):
             return

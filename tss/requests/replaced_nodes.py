@@ -38,16 +38,21 @@ def update_exclusions(vault_ids: Sequence[uuid.UUID]) -> set[str]:
     _update_holders(holders)
     with_replaced = [key for key, own in holders.items() if not all(each.can_approve for each in own)]
     may_run = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True, expires_at__gt=timezone.now())
-    requests, changed = TssRequest.objects.filter(may_run, vault__in=vault_ids), set()
-    for request in requests.filter(Q(vault__in=with_replaced) | ~Q(excluded_nodes="")).order_by("pk"):
+    may_change = Q(vault__in=with_replaced) | ~Q(excluded_nodes="")
+    requests = list(TssRequest.objects.filter(may_run, may_change, vault__in=vault_ids).order_by("pk"))
+    refusals = Refusal.objects.filter(request__in=[x for x in requests if x.excluded_nodes])
+    unable = set(refusals.filter(code=REFRESH_NEEDED).values_list("request", "node"))
+    changed = defaultdict[str, list[str]](list)
+    for request in requests:
         before = set(request.excluded_nodes.split())
-        unable = Refusal.objects.filter(request=request, node__in=before, code=REFRESH_NEEDED)
-        after = {*list_excluded(request, holders[request.vault_id]), *unable.values_list("node", flat=True)}
+        after = {x for x in before if (request.pk, x) in unable}
+        after |= list_excluded(request, holders[request.vault_id])
         if after != before:
-            TssRequest.objects.filter(pk=request.pk).update(excluded_nodes=" ".join(sorted(after)))
-            changed.add(request.pk)
+            changed[" ".join(sorted(after))].append(request.pk)
             notify_nodes.wake_nodes(after ^ before)
-    return changed
+    for excluded, ids in changed.items():
+        TssRequest.objects.filter(pk__in=ids).update(excluded_nodes=excluded)
+    return {each for ids in changed.values() for each in ids}
 
 
 def list_excluded(request: TssRequest, holders: Sequence[Holder]) -> set[str]:
