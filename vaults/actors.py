@@ -14,7 +14,9 @@ from vaults.models import ApiKey, Member, Node, Organisation, ReadToken
 
 class OwnedRow(Protocol):
     pk: Any
-    organisation_id: Any
+
+    @property
+    def organisation_id(self) -> Any: ...
 
 
 @dataclass(frozen=True)

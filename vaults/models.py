@@ -407,6 +407,10 @@ class Group(models.Model):
     def __str__(self) -> str:
         return f"{self.type} {self.threshold} of {self.participants}"
 
+    @property
+    def organisation_id(self) -> uuid.UUID:
+        return self.vault.organisation_id
+
 
 class HolderStatus(models.TextChoices):
     VALID = "Valid"

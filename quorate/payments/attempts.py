@@ -63,10 +63,13 @@ def will_be_retried(request: TssRequest) -> bool:
     """Return whether a request that is not open can still be signed, and retry it when that is due."""
     if request.state != State.FAILED or not request.retryable:
         return False
-    if timezone.now() < request.updated_at + RETRY_DELAY:
-        return True
+    return timezone.now() < request.updated_at + RETRY_DELAY or try_retry(lifecycle.ACTOR, request)
+
+
+def try_retry(actor: Actor, request: TssRequest) -> bool:
+    """Retry a failed request, and return False if it stays failed."""
     try:
-        retry_request(actor=lifecycle.ACTOR, request=request)
+        retry_request(actor=actor, request=request)
     except ServiceError:
         # Somebody else may have retried it just now.
         request.refresh_from_db()

@@ -11,14 +11,13 @@ from typing import Any
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from quorate.payments.attempts import usable_group_id
+from quorate.payments.attempts import try_retry, usable_group_id
 from quorate.rpc import rpc_keys
 from quorate.rpc.errors import FORBIDDEN, PENDING, REJECTED, RpcError
 from quorate.rpc.models import RpcKey
 from tss.documents import parse_intent
 from tss.models import State, TssRequest
 from tss.representation import request_url
-from tss.services import retry_request
 from vaults.actors import Actor
 from vaults.api import denial_audit
 from vaults.errors import ServiceError
@@ -81,15 +80,7 @@ def resume_if_failed(context: RpcContext, request: TssRequest) -> bool:
 
     A failed Sign request is already approved, so the nodes only try to sign it again.
     """
-    if request.state != State.FAILED or not request.retryable:
-        return True
-    try:
-        retry_request(actor=context.actor, request=request)
-    except ServiceError:
-        # An identical concurrent request may already have retried it.
-        request.refresh_from_db()
-        return request.state != State.FAILED
-    return True
+    return request.state != State.FAILED or not request.retryable or try_retry(context.actor, request)
 
 
 def pending_request_error(request: TssRequest, warnings: Sequence[str] = ()) -> RpcError:

@@ -16,6 +16,7 @@ from typing import Any
 import click
 
 import product
+from config.environment import InvalidSetting
 from quorate.setup import (
     database,
     environment_file,
@@ -161,7 +162,7 @@ def setup(holders: str, environment: Path, unit_folder: Path, caddy: Path | None
         if is_first and sys.stdin.isatty():
             options = _prompt_for_optional_settings(options)
         _apply_plan(plan, options)
-    except (SetupError, EnvironmentFileError) as error:
+    except (SetupError, InvalidSetting, EnvironmentFileError) as error:
         raise click.ClickException(str(error)) from None
 
 

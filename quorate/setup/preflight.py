@@ -1,4 +1,4 @@
-"""Preflight checks that `quorate setup` runs before it changes anything. Each raises SetupError."""
+"""Checks that `quorate setup` runs before it changes anything. They raise SetupError or InvalidSetting."""
 
 import os
 import socket
@@ -14,7 +14,6 @@ from nacl.signing import SigningKey
 from redis.sentinel import MasterNotFoundError
 
 from config import url_parsing
-from config.environment import InvalidSetting
 from foundation.runtime import server_requirements
 from foundation.runtime.redis_client import redis_client
 from quorate.setup import smoke_test, systemd_units
@@ -52,10 +51,7 @@ def validate_public_url(url: str) -> str:
     """
     if not url:
         return ""
-    try:
-        origin = url_parsing.parse_origin("--url", url)
-    except InvalidSetting as error:
-        raise SetupError(str(error)) from None
+    origin = url_parsing.parse_origin("--url", url)
     if not origin.startswith("https://"):
         raise SetupError("--url must start with https://, because the reverse proxy serves only HTTPS.")
     if url_parsing.is_ip(urlsplit(origin).hostname or ""):
@@ -65,11 +61,8 @@ def validate_public_url(url: str) -> str:
 
 def check_redis(url: str, *, on_command_line: bool) -> None:
     """Check that Redis meets the requirements, and that its password was not given on the command line."""
-    try:
-        parts = url_parsing.parse_redis_url(url)
-        normalized_url = url_parsing.normalize_redis_url(url)
-    except InvalidSetting as error:
-        raise SetupError(str(error)) from None
+    parts = url_parsing.parse_redis_url(url)
+    normalized_url = url_parsing.normalize_redis_url(url)
     if on_command_line and (parts.password or "sentinel_password" in parts.options):
         raise SetupError(
             "Do not put a password in --redis, because other users can read the command line. Set REDIS_URL"
@@ -101,10 +94,7 @@ def check_redis(url: str, *, on_command_line: bool) -> None:
 def check_settings(values: Mapping[str, str]) -> None:
     """Add `values` to this process's environment, and check that the Django settings accept them."""
     os.environ.update(values)
-    try:
-        import_module(values["DJANGO_SETTINGS_MODULE"])
-    except InvalidSetting as error:
-        raise SetupError(str(error)) from None
+    import_module(values["DJANGO_SETTINGS_MODULE"])
 
 
 def check_port(port: int, host: str, signing_seed: str) -> None:

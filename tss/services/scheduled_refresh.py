@@ -65,9 +65,4 @@ def _request_refresh(group: Group) -> None:
             )
         except ServiceError as error:
             # Another request is open, or the policy forbids a Refresh. The next period tries again.
-            SCHEDULE_ACTOR.record_audit_event(
-                "group.refresh_skipped",
-                f"group:{group.id}",
-                {"reason": error.message},
-                group.vault.organisation_id,
-            )
+            SCHEDULE_ACTOR.record_change("group.refresh_skipped", group, {"reason": error.message})

@@ -53,8 +53,7 @@ def undelete_group(*, actor: Actor, group: Group, rows: Callable[[], None]) -> N
     group.retired_at = None
     count_group(group)
     rows()
-    detail = {"vault_id": str(group.vault_id), "type": group.type}
-    actor.record_audit_event("group.undeleted", f"group:{group.id}", detail, group.vault.organisation_id)
+    actor.record_change("group.undeleted", group, {"vault_id": str(group.vault_id), "type": group.type})
 
 
 def supersede_main(group: Group) -> None:

@@ -175,12 +175,7 @@ def record_group_change(*, actor: Actor, group: Group, action: str, detail: Mapp
     `action` is the last part of both event names.
     """
     emit_group_event(group, action, detail)
-    actor.record_audit_event(
-        f"group.{action}",
-        f"group:{group.id}",
-        {"vault_id": str(group.vault_id), **detail},
-        group.vault.organisation_id,
-    )
+    actor.record_change(f"group.{action}", group, {"vault_id": str(group.vault_id), **detail})
 
 
 def emit_group_event(group: Group, action: str, detail: Mapping[str, Json]) -> None:
