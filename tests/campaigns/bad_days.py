@@ -40,7 +40,9 @@ def restore_older_dump(stack: Stack) -> str:
     for name in COORDINATOR_PROCESSES:
         stack.kill(name)
     commands = _documented_commands(f"restored load {_DOCUMENTED_FILE}\n")
-    stack.shell(commands.replace(_DOCUMENTED_FILE, "quorate.dump"))
+    # The campaign's Postgres is not the machine's own, which `backup test` would use without this setting.
+    setting = 'export DATABASE_ADMIN_URL="$DATABASE_URL"\n'
+    stack.shell(setting + commands.replace(_DOCUMENTED_FILE, "quorate.dump"))
     stack.shell("quorate manage restored access --reviewed")
     assert stack.sql("SELECT count(*) FROM tss_shareset") == [(1,)]
     began = time.monotonic()
