@@ -201,6 +201,10 @@ class Containers(Boot):
         configuration = file.replace("/run/secrets", str(self.secrets))
         self.processes.start("redis", programs.redis().command(program, configuration))
 
+    def await_the_daily_backup(self):
+        self.up("backup")
+        self.wait_for(lambda: any(self.volumes["backups"].glob("*.dump")), "the daily backup")
+
     def restore_a_dump(self, postgres):
         """Make a dump as the superuser, revoke the API key, and load the dump in the service `migrate`."""
         url = f"{postgres.url.rpartition('/')[0]}/quorate_coordinator"
@@ -211,7 +215,7 @@ class Containers(Boot):
         with psycopg.connect(url) as database:
             [(key,)] = database.execute("SELECT public_key FROM vaults_apikey")
         self.succeed("site", "quorate", "manage", "access", "revoke-key", "--public-key", key)
-        names = "site", "worker", "sweeper"
+        names = "site", "worker", "sweeper", "backup"
         for name in names:
             # A signal to buildah alone would leave the service running.
             process = self.processes.children.pop(name).process
@@ -223,9 +227,9 @@ class Containers(Boot):
         done = self.run("migrate", "quorate", "manage", "restored", "load", "/quorate.dump")
         assert done.returncode == 0, done.stdout + done.stderr
         result = json.loads(done.stdout)
-        assert (result["restored"], len(result["withdrawn_again"]), "access" in result) == (1, 1, False), (
-            result
-        )
+        assert (result["restored"], len(result["withdrawn_again"])) == (1, 1), result
+        assert result["access"]["api_keys"] == []
+        self.succeed("migrate", "quorate", "manage", "restored", "access", "--reviewed")
         for name in ("migrate", *names):
             self.up(name)
         status = "site", "quorate", "manage", "restored", "status"
@@ -304,6 +308,8 @@ def run(base, folder, say):
             with timed(say, "audit log verified, nothing written in the image"):
                 containers.check_afterwards()
                 containers.check_nothing_was_written()
+            with timed(say, "the daily backup is in its volume"):
+                containers.await_the_daily_backup()
             with timed(say, "a dump restored, a revoked key stays revoked, the state Restored ended"):
                 containers.restore_a_dump(postgres)
                 containers.check_nothing_was_written()

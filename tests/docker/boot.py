@@ -33,9 +33,8 @@ class Boot:
         self.services = compose()["services"]
         self.port = self.signer_port = port
         self.secrets = folder / "secrets"
-        self.volumes = {
-            name: folder / "volumes" / name for name in ("demo", "service_signer", "service_signer_backups")
-        }
+        names = ("backups", "demo", "service_signer", "service_signer_backups")
+        self.volumes = {name: folder / "volumes" / name for name in names}
         self.processes = ProcessSupervisor(folder / "logs")
         subprocess.run([sys.executable, DOCKER / "make_secrets.py", self.secrets], check=True)
 
