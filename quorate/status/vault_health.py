@@ -195,16 +195,18 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return EXPORTED
         signers = signing.get(vault.pk, ())
         health, in_use = _assess_signing(signers), list(groups[vault.pk].values())
-        if (risk := risks.get(vault.pk)) and vault.pk not in empty:
-            return _add_sentences(AT_RISK, risk.sentence, health.sentence if health else "")
-        if health and health.level == "bad":
-            is_whole = all(each.is_counted for each in chain(*in_use))
-            return _add_sentences(health, "" if is_whole else "Holders whose owner is disabled do not count.")
-        if risk:
-            return _add_sentences(NO_ADDRESSES, risk.sentence)
-        health = restored.get(vault.pk, health)
         team = requesters.build_team(vault, (Roster.of(x[0].group, x) for x in in_use))
         payers = replace(team, rosters=[Roster.of(x[0].group, x, _list_absent(x)) for x in in_use])
+        is_stopped, risk = health is not None and health.level == "bad", risks.get(vault.pk)
+        if risk and not (is_stopped and vault.pk in empty):
+            # The risk is more urgent, but must not hide what stops payments.
+            hidden = (health, None if is_stopped or payers.can_pay() else NO_REQUESTER)
+            sentences = (each.sentence for each in hidden if each)
+            return _add_sentences(NO_ADDRESSES if vault.pk in empty else AT_RISK, risk.sentence, *sentences)
+        if health and is_stopped:
+            is_whole = all(each.is_counted for each in chain(*in_use))
+            return _add_sentences(health, "" if is_whole else "Holders whose owner is disabled do not count.")
+        health = restored.get(vault.pk, health)
         if not team.can_sign_ecdsa():
             return NO_ECDSA
         if not payers.can_pay():

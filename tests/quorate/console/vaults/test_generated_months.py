@@ -12,6 +12,7 @@ import pytest
 from django.db import transaction
 from django.urls import reverse
 
+from quorate.status.vault_health import NO_REQUESTER, PARTLY
 from tests.chains import evm_builders
 from tests.quorate.console.browsing import submit_form
 from tests.quorate.console.vaults.team import team
@@ -199,7 +200,9 @@ def finish(team, request):
 
 
 def check_payments(team, replaced, tile):
-    label = team.open("vault").context["health"].label
+    health = team.open("vault").context["health"]
+    # A key at risk takes the label, and its text then says what stops payments.
+    label = next((x.label for x in (NO_REQUESTER, PARTLY) if x.sentence in health.sentence), health.label)
     approvals, paid = dict(team.open("vault_policy").context["signing_groups"]), set()
     for group in team.groups():
         try:
