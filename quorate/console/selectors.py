@@ -16,7 +16,7 @@ from foundation.events.models import WebhookEndpoint
 from quorate.console.payments.payment_status import prefetch_transfers
 from quorate.console.permissions import Viewer
 from quorate.status.nodes import NodeListItem, describe_nodes, match_involved, select_nodes
-from quorate.status.vault_health import find_ready_to_sign
+from quorate.status.readiness import Survey
 from quorate.vault_setup.archiving import HAS_KEY, in_archive
 from quorate.waas.models import Environment
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, ShareSet, State, TssRequest, Voter
@@ -26,7 +26,7 @@ from tss.representation import get_voter_names, tallies_or_empty
 from tss.selectors import open_votes
 from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, Role, Vault
-from vaults.selectors import groups_in_use, retired_nodes
+from vaults.selectors import retired_nodes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.typed_input import chain_name
@@ -68,8 +68,11 @@ def _waiting_requests(viewer: Viewer) -> QuerySet[TssRequest]:
     """
     rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL)
     if not viewer.is_superuser:
+        rows = rows.filter(organisation__in=viewer.organisations)
+    # Postgres takes 10 ms to plan the test of a vote, which an administrator does not need.
+    if not (viewer.is_superuser or viewer.organisations <= viewer.administers):
         vaults = [key for key, role in viewer.managed.items() if role == Role.ADMIN]
-        rows = rows.filter(organisation__in=viewer.organisations).filter(
+        rows = rows.filter(
             Q(organisation__in=viewer.administers) | Q(vault__in=vaults) | _has_own_open_vote(viewer)
         )
     return prefetch_votes(rows)
@@ -221,21 +224,16 @@ class HealthSummary:
     endpoints_working: int
 
 
-def health(viewer: Viewer) -> HealthSummary:
-    """Return the health summary of the vaults, nodes and webhook endpoints that the viewer may see."""
-
-    def vaults(groups: QuerySet[Group]) -> int:
-        return viewer.filter_visible(groups, "vault__organisation").values("vault").distinct().count()
-
+def health(viewer: Viewer, survey: Survey) -> HealthSummary:
+    """Return the health summary of the surveyed vaults, and of the viewer's nodes and webhook endpoints."""
     since = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
     sets = viewer.filter_visible(ShareSet.objects.filter(active=True), "group__vault__organisation")
-    holders = viewer.filter_visible(backup_status.select_holders_with_backups(), "group__vault__organisation")
-    # The last row of a node remains, which is that of its least recently tested share.
-    restore_tests = dict(
-        holders.order_by(F("tested_at").desc(nulls_last=True)).values_list("node", "tested_at")
-    )
+    recoverable = viewer.filter_visible(backup_status.select_recoverable_groups(), "vault__organisation")
+    shares = [holder for vault in survey.vaults for holder in survey.list_holders(vault)]
+    holders, cutoff = {each.node_id for each in shares}, backup_status.get_restore_test_cutoff()
+    untested = {each.node_id for each in shares if not each.tested_at or each.tested_at < cutoff}
     wallet_signers = viewer.filter_visible(Environment.objects.all(), "organisation").values("signer")
-    needed = Q(pk__in=list(restore_tests)) | Q(pk__in=wallet_signers)
+    needed = Q(pk__in=holders) | Q(pk__in=wallet_signers)
     # The service signer belongs to no organisation, so it is visible only as a holder.
     own = viewer.filter_visible(Node.objects.exclude(pk__in=retired_nodes()), "organisation").values("pk")
     online = Q(last_seen_at__gte=since)
@@ -248,11 +246,11 @@ def health(viewer: Viewer) -> HealthSummary:
         all=Count("pk"), failing=Count("pk", filter=Q(failing_since__isnull=False) | ~Q(disabled_reason=""))
     )
     return HealthSummary(
-        vaults=vaults(groups_in_use()),
-        can_sign=len(find_ready_to_sign(viewer.filter_visible(Vault.objects.all(), "organisation"))),
-        recoverable=vaults(backup_status.select_recoverable_groups()),
-        holders=len(restore_tests),
-        holders_tested=sum(not backup_status.is_restore_test_overdue(at) for at in restore_tests.values()),
+        vaults=len(survey.groups),
+        can_sign=sum(map(survey.can_sign, survey.vaults)),
+        recoverable=recoverable.values("vault").distinct().count(),
+        holders=len(holders),
+        holders_tested=len(holders - untested),
         oldest_shares=sets.aggregate(oldest=Min("created_at"))["oldest"],
         waiting=count_waiting(viewer),
         nodes=nodes["needed"],

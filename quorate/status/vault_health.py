@@ -2,28 +2,26 @@
 
 import uuid
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import chain
-from types import SimpleNamespace
 from typing import Any
 
-from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
+from django.db.models import Count, Exists, OuterRef, Q, QuerySet
 
 from mpc.session import MAX_PAIRED
 from quorate.networks.reader import list_readers
 from quorate.payments.drivers import list_drivers
 from quorate.payments.models import OPEN_STATES, RestartWait, VaultRestore
+from quorate.status.readiness import GroupReadiness, Survey
 from tss.models import State, TssRequest
 from tss.nodes import backup_status, key_risk
 from tss.reports.labels import label_for
-from tss.reports.lockouts import Requesters, Roster
-from tss.reports.readiness import GroupReadiness, load_readiness
-from vaults.models import GroupType, Holder, Node, PolicyAttachment, Vault
-from vaults.policies import find_vaults_without_book
-from vaults.representation import exported_at, is_online
-from vaults.selectors import deleted_groups, groups_in_use
+from tss.reports.lockouts import Requesters, Roster, Team
+from vaults.models import GroupType, Holder, Vault
+from vaults.representation import exported_at
+from vaults.selectors import deleted_groups
 
 
 @dataclass(frozen=True)
@@ -167,25 +165,22 @@ class HolderBackup:
         return backup_status.is_restore_test_overdue(self.tested_at)
 
 
-def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
+def assess(survey: Survey) -> dict[uuid.UUID, Health]:
     """Return the health of each vault by its id, with no query for each vault. Prefetch `root_keys`."""
-    without_book = find_vaults_without_book(vaults)
-    groups = _load_holders(vaults)
-    # With `Holder.IS_COUNTED`, each count of holders would join three more tables.
-    uncounted = [x.id for each in groups.values() for x in chain(*each.values()) if not x.is_counted]
-    signing = load_readiness(vaults, ~Q(pk__in=uncounted))
-    requesters = Requesters(vaults)
-    restored = _assess_restores(vaults)
-    risks = {key: key_risk.judge(chain(*each.values())) for key, each in groups.items()}
+    vaults = survey.vaults
+    requesters, restored = Requesters(vaults), _assess_restores(vaults)
+    risks = {
+        each.pk: key_risk.judge(survey.list_holders(each)) for each in vaults if each.pk in survey.groups
+    }
     unused = [each.pk for each in vaults if risks.get(each.pk) and key_risk.is_unused(each)]
     empty = set(_select_empty(unused).values_list("pk", flat=True))
 
-    def assess_one(vault: Vault) -> Health:
-        if any(group.is_frozen for group in signing.get(vault.pk, ())):
+    def assess_one(vault: Vault, signers: Sequence[GroupReadiness]) -> Health:
+        if vault.pk in survey.frozen:
             return FROZEN
         if vault.history_conflict:
             return CONFLICT
-        if vault.pk in without_book:
+        if vault.pk in survey.without_book:
             return NO_BOOK
         if not vault.root_keys.all():
             return NO_KEY
@@ -193,63 +188,55 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return restored[vault.pk]
         if exported_at(vault):
             return EXPORTED
-        signers = signing.get(vault.pk, ())
-        health, in_use = _assess_signing(signers), list(groups[vault.pk].values())
-        team = requesters.build_team(vault, (Roster.of(x[0].group, x) for x in in_use))
-        payers = replace(team, rosters=[Roster.of(x[0].group, x, _list_absent(x)) for x in in_use])
+        health, in_use = _assess_signing(signers), survey.groups.get(vault.pk, [])
         is_stopped, risk = health is not None and health.level == "bad", risks.get(vault.pk)
+        team = requesters.build_team(vault, (Roster.of(x[0].group, x, _list_absent(x)) for x in in_use))
+        blocks, limits = _list_blocks(team), _list_limits(team, signers)
         if risk and not (is_stopped and vault.pk in empty):
             # The risk is more urgent, but must not hide what stops payments.
-            hidden = (health, None if is_stopped or payers.can_pay() else NO_REQUESTER)
+            hidden = [health] if is_stopped else [health, *blocks, *limits]
             sentences = (each.sentence for each in hidden if each)
             return _add_sentences(NO_ADDRESSES if vault.pk in empty else AT_RISK, risk.sentence, *sentences)
         if health and is_stopped:
             is_whole = all(each.is_counted for each in chain(*in_use))
             return _add_sentences(health, "" if is_whole else "Holders whose owner is disabled do not count.")
-        health = restored.get(vault.pk, health)
-        if not team.can_sign_ecdsa():
-            return NO_ECDSA
-        if not payers.can_pay():
-            return NO_REQUESTER
-        if not team.has_enough_outside_voters():
-            return NO_OUTSIDE_VOTERS
-        if (health := health or _assess_protection(in_use)) != READY or (
-            health := _assess_tiers(signers)
-        ) != READY:
-            return health
-        if not payers.can_pay(any_amount=True):
-            return NO_LARGE_REQUESTER
-        return READY if team.can_unfreeze() else NO_UNFREEZE
+        health = next(blocks, None) or restored.get(vault.pk, health) or _assess_protection(in_use)
+        return health or next(limits, READY)
 
     deleted = defaultdict(list)
     for vault_id, type in deleted_groups().filter(vault__in=vaults).values_list("vault", "type").distinct():
         deleted[vault_id].append(label_for(type))
-    healths = {vault.pk: _add_deletions(assess_one(vault), deleted[vault.pk]) for vault in vaults}
-    return {
-        key: _add_outdated_rules(health, chain(*groups[key].values()), signing.get(key, ()))
-        for key, health in healths.items()
-    }
+    healths = {}
+    for vault in vaults:
+        signers = list(survey.judge_signers(vault))
+        health = _add_deletions(assess_one(vault, signers), deleted[vault.pk])
+        healths[vault.pk] = _add_outdated_rules(health, survey.list_holders(vault), signers)
+    return healths
 
 
-def _load_holders(vaults: Sequence[Vault]) -> defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]]:
-    """Return the holders by vault and group, as plain objects, which cost much less than models."""
-    rows = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
-    rows = rows.annotate(can_approve=Q(Holder.CAN_APPROVE), outdated_rules=F("node__setup__outdated_rules"))
-    rows = rows.values(
-        "id", "group_id", "node_id", "name", "status", "needs_refresh", *rows.query.annotations
-    )
-    groups = (
-        groups_in_use().filter(vault__in=vaults).only("vault", "type", "threshold", "participants").in_bulk()
-    )
-    nodes = Node.objects.only("kind", "owner", "last_seen_at").in_bulk({row["node_id"] for row in rows})
-    holders = defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]](lambda: defaultdict(list))
-    for row in rows:
-        # A group may have come into use, or gone out of use, between the queries.
-        if group := groups.get(row["group_id"]):
-            holders[group.vault_id][group.pk].append(
-                SimpleNamespace(**row, group=group, node=nodes[row["node_id"]])
-            )
-    return holders
+def _list_blocks(team: Team) -> Iterator[Health]:
+    """Yield what stops payments although enough holders are online, the most urgent first."""
+    if not team.can_sign_ecdsa():
+        yield NO_ECDSA
+    if not team.can_pay():
+        yield NO_REQUESTER
+    if not team.has_enough_outside_voters():
+        yield NO_OUTSIDE_VOTERS
+
+
+def _list_limits(team: Team, signers: Sequence[GroupReadiness]) -> Iterator[Health]:
+    """Yield what a vault cannot do although its nodes can sign the payments below all spending tiers."""
+    group = max(signers, key=lambda each: each.online - each.needed_at_most)
+    if group.online < group.needed_at_most:
+        sentence = (
+            f"The highest spending tier needs {group.needed_at_most} approvals, but only {group.online} "
+            "holders can sign now. Smaller payments can be signed."
+        )
+        yield Health("warn", "Large payments blocked", sentence, *_HOLDERS_TAB)
+    elif team.policy.spending and not team.can_pay(any_amount=True) and team.can_pay():
+        yield NO_LARGE_REQUESTER
+    if not team.can_unfreeze():
+        yield NO_UNFREEZE
 
 
 def _add_outdated_rules(health: Health, holders: Iterable[Any], signers: Sequence[GroupReadiness]) -> Health:
@@ -311,7 +298,7 @@ def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
 
 
 def _list_absent(holders: Sequence[Any]) -> set[str]:
-    return {x.node_id for x in holders if x.needs_refresh or not x.is_counted or not is_online(x.node)}
+    return {x.node_id for x in holders if x.needs_refresh or not x.is_counted or not x.is_online}
 
 
 def _assess_signing(groups: Sequence[GroupReadiness]) -> Health | None:
@@ -340,20 +327,8 @@ def _assess_signing(groups: Sequence[GroupReadiness]) -> Health | None:
     return replace(OFFLINE, sentence=sentence)
 
 
-def _assess_tiers(groups: Sequence[GroupReadiness]) -> Health:
-    """Return the health of a vault that is ready for payments below all spending tiers."""
-    group = max(groups, key=lambda each: each.online - each.needed_at_most)
-    if group.online >= group.needed_at_most:
-        return READY
-    sentence = (
-        f"The highest spending tier needs {group.needed_at_most} approvals, but only {group.online} holders "
-        "can sign now. Smaller payments can be signed."
-    )
-    return Health("warn", "Large payments blocked", sentence, *_HOLDERS_TAB)
-
-
-def _assess_protection(groups: Sequence[Sequence[Any]]) -> Health:
-    """Return the health of a vault that can sign. Each group is a list of its holders with their backups."""
+def _assess_protection(groups: Sequence[Sequence[Any]]) -> Health | None:
+    """Return what endangers a vault that can sign. Each group is a list of its holders with their backups."""
     if any(not holder.can_approve for holders in groups for holder in holders):
         return REPLACING
     health = NO_BACKUPS
@@ -361,7 +336,7 @@ def _assess_protection(groups: Sequence[Sequence[Any]]) -> Health:
         saved, threshold = [each for each in holders if each.backed_up_at], holders[0].group.threshold
         if sum(not backup_status.is_restore_test_overdue(each.tested_at) for each in saved) >= threshold:
             can_act = all(sum(each.is_counted for each in x) >= x[0].group.threshold for x in groups)
-            return READY if can_act else LEAVERS
+            return None if can_act else LEAVERS
         if len(saved) >= threshold:
             health = UNTESTED
     return health
@@ -384,13 +359,3 @@ def count_awaiting_approval(vaults: Sequence[Vault]) -> dict[uuid.UUID, int]:
     """Return the number of requests that await approval by vault id, omitting vaults without any."""
     rows = TssRequest.objects.filter(vault__in=vaults, state=State.AWAITING_APPROVAL)
     return dict(rows.order_by().values_list("vault").annotate(Count("pk")))
-
-
-def find_ready_to_sign(vaults: QuerySet[Vault]) -> set[uuid.UUID]:
-    """Return the ids of those vaults that can sign now."""
-    rows = vaults.filter(history_conflict=False)
-    # Only an address book that the policy names by its hash can be missing. The test is made in SQL, so that
-    # the page loads no policies.
-    stored = PolicyAttachment.objects.filter(vault=OuterRef("pk"), vault__policy__contains=F("hash"))
-    rows = rows.filter(~Q(policy__contains='"book":{"hash":') | Exists(stored))
-    return {id for id, groups in load_readiness(rows).items() if any(group.can_sign for group in groups)}

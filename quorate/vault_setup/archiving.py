@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from quorate.dashboard.models import KeyPlan
 from quorate.vault_setup.key_plans import cancel_plan, is_planned
-from tss.models import OPEN_STATES, CeremonyState, TssRequest
+from tss.models import OPEN_STATES, Ceremony, CeremonyState, TssRequest
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import RootKey, Vault
@@ -20,7 +20,8 @@ from vaults.services import lock_vault
 HAS_KEY = Exists(RootKey.objects.filter(vault=OuterRef("pk")))
 _REQUESTS = TssRequest.objects.filter(vault=OuterRef("pk"))
 # The nodes of a stalled ceremony have stored their shares, and may still complete it.
-_MAY_GET_KEY = Q(state__in=OPEN_STATES) | Q(ceremonies__state=CeremonyState.STALLED)
+_STALLED = Ceremony.objects.filter(state=CeremonyState.STALLED)
+_MAY_GET_KEY = Q(state__in=OPEN_STATES) | Q(pk__in=_STALLED.values("request"))
 _REVIVING = _REQUESTS.filter(_MAY_GET_KEY | Q(created_at__gt=OuterRef("archived_at")))
 _ARCHIVED = Vault.objects.filter(
     ~HAS_KEY,

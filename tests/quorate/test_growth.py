@@ -24,13 +24,13 @@ from quorate.payments.models import RestoreCause, VaultRestore
 from quorate.restore import state
 from quorate.status import vault_health
 from quorate.status.api import views
+from quorate.status.readiness import Survey
 from quorate.webhooks import services as webhooks
 from tests.quorate.console.browsing import submit_form
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
-from tests.tss.request_helpers import create_member, group_with_shares
+from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
-from tss.reports.readiness import load_readiness
 from vaults.models import AccessChange, Holder, Vault
 from vaults.services import create_vault
 
@@ -189,20 +189,19 @@ def test_the_status_of_a_restore_makes_no_query_for_each_vault(pipeline):
 
 def test_the_health_of_vaults_reads_few_columns_and_tables_for_each_holder(pipeline):
     with CaptureQueriesContext(connection) as queries:
-        vault_health.assess(list(Vault.objects.prefetch_related("root_keys")))
+        vault_health.assess(Survey(list(Vault.objects.prefetch_related("root_keys"))))
     [sql] = [each["sql"] for each in queries if "tss_sharebackup" in each["sql"]]
     assert (sql.count('FROM "tss_sharebackup"'), sql.count('JOIN "auth_user"')) == (2, 1)
     assert "signing_key" not in sql
     assert not [each for each in queries if each["sql"].endswith("LIMIT 21")]  # This loads a deferred column.
 
 
-def test_readiness_counts_no_holders_of_groups_that_do_not_sign(pipeline):
-    group_with_shares(pipeline.coordinator, "RecoveryGroup", "Dora", "Erin")
-    with CaptureQueriesContext(connection) as queries:
-        load_readiness(Vault.objects.all())
-    with connection.cursor() as cursor:
-        cursor.execute(queries[0]["sql"])
-        assert len(cursor.fetchall()) == 1
+def test_the_overview_reads_the_holders_of_all_vaults_once(pipeline):
+    create_member(pipeline.coordinator, "ada", "admin")
+    ada = recently_logged_in("ada")
+    with _one_connection(), CaptureQueriesContext(connection) as queries:
+        assert ada.get(reverse("admin:index")).context["health"].holders == 3
+    assert sum('AS "tested_at"' in each["sql"] for each in queries) == 1
 
 
 def test_too_many_query_values_are_refused_with_the_limit(pipeline):

@@ -9,13 +9,12 @@ from datetime import timedelta
 from itertools import batched, islice
 
 from django.db import transaction
-from django.db.models import OuterRef
+from django.db.models import Func, IntegerField, OuterRef
 from django.utils import timezone
 
 from tss.builders.node_versions import supports
 from tss.models import OPEN_STATES, PairingSlot, ShareSet, TssRequest, Voter
 from tss.nodes.handlers import NodeRequest, authenticate, authenticate_empty, read_body
-from tss.reports.readiness import count_in_subquery
 from vaults.models import Group, GroupStatus, Node, Vault
 from vaults.services import lock_vault
 from wire.codec.canonical_json import Json
@@ -139,7 +138,7 @@ def _list_proposed_groups(node: Node) -> Iterator[tuple[Vault, Manifest, list[Ho
         state__in=OPEN_STATES,
         type__in=(KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE),
         voters__node=node,
-    ).annotate(staying=count_in_subquery(staying))
+    ).annotate(staying=staying.values(count=Func("pk", function="COUNT", output_field=IntegerField())))
     for request in requests.select_related("vault").order_by("-created_at")[:_MAX_GROUPS]:
         manifest = Manifest.parse(request.manifest.encode())
         yield request.vault, manifest, _list_further_dealers(request, manifest, request.staying)

@@ -23,7 +23,7 @@ _TYPES = (SIGN, POLICY_CHANGE, RESHARE, RECOVERY)
 
 @dataclass(frozen=True)
 class Roster:
-    """A group as it is or would be. `size`, `nodes` and `absent` are as in `Proposal`."""
+    """A group as it is or would be, with the fields of `Proposal`. Only payments depend on `absent`."""
 
     type: str
     threshold: int
@@ -95,9 +95,8 @@ class Team:
             if is_capped(type, role, is_proved=self.is_proved):
                 services = sum(self.is_proved and node.kind == NodeKind.SERVICE for node in roster.leaving)
                 needed = min(needed, max(roster.size - services, roster.threshold))
-            proposal = Proposal(
-                type, self.policy, max(needed, at_least), roster.size, roster.nodes, roster.absent
-            )
+            absent = roster.absent if type == SIGN else ()
+            proposal = Proposal(type, self.policy, max(needed, at_least), roster.size, roster.nodes, absent)
             if any(can_submit(member, proposal) for member in requesters):
                 return True
         return False

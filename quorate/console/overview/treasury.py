@@ -18,6 +18,7 @@ from quorate.console.views import live_update_response
 from quorate.networks.amounts import shorten
 from quorate.networks.reader import list_readers, list_vault_readers
 from quorate.status import vault_health
+from quorate.status.readiness import Survey
 from tss.restore import first_keys
 from vaults import limits
 from vaults.models import Member, Organisation, Role, Vault
@@ -41,9 +42,10 @@ def load_overview(request: HttpRequest) -> dict[str, Any]:
     if viewer is None:
         return {}
     waiting, more = selectors.inbox(viewer, size=5)
+    survey = Survey(list(selectors.select_vaults(viewer)))
     return {
-        **_load_treasury(viewer, request.GET.get("chart", "")),
-        "health": selectors.health(viewer),
+        **_load_treasury(survey, request.GET.get("chart", "")),
+        "health": selectors.health(viewer, survey),
         "lost_vaults": _select_offering(request),
         "waiting": waiting,
         "more": more,
@@ -61,10 +63,10 @@ def overview_live(request: HttpRequest, viewer: Viewer) -> JsonResponse:
     return live_update_response(request, state, announcement, context, ("treasury",))
 
 
-def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
+def _load_treasury(survey: Survey, chart: str) -> dict[str, Any]:
     """Return the context of the overview's figures, and wake a worker for balances that were never read."""
-    vaults = list(selectors.select_vaults(viewer))
-    totals, health, prices = load_totals(vaults), vault_health.assess(vaults), Prices(vaults)
+    vaults = survey.vaults
+    totals, health, prices = load_totals(vaults), vault_health.assess(survey), Prices(vaults)
     unread = [
         each
         for each in vaults

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
+from quorate.status.readiness import count_payment_approvals
 from tss.documents import parse_intent, parse_policy
 from tss.models import OPEN_STATES, RequestType, TssRequest
-from tss.reports.readiness import count_payment_approvals
 from vaults.models import Group, GroupType
 from vaults.selectors import groups_in_use
 from wire.intents.intent import CONVERTED

@@ -26,6 +26,7 @@ from quorate.console.vaults.old_shares_panel import load_old_shares_panel
 from quorate.console.views import TemplateAndContext, get_vault_or_404, live_update_response
 from quorate.networks.reader import list_readers
 from quorate.status import vault_health
+from quorate.status.readiness import Survey
 from quorate.vault_setup.archiving import is_archived
 from quorate.vault_setup.key_plans import is_planned
 from tss.abilities import owns
@@ -63,7 +64,7 @@ def vault_list(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     search = VaultSearchForm(request.GET)
     vaults, more = selectors.list_vaults(viewer, **search.cleaned_data) if search.is_valid() else ([], False)
     totals, waiting = vault_balances.load_totals(vaults), vault_health.count_awaiting_approval(vaults)
-    health, in_archive = vault_health.assess(vaults), search.cleaned_data.get("archived")
+    health, in_archive = vault_health.assess(Survey(vaults)), search.cleaned_data.get("archived")
     return "console/vaults.html", {
         "title": "Archived vaults" if in_archive else "Vaults",
         "in_archive": in_archive,
@@ -249,7 +250,7 @@ def _live_context(viewer: Viewer, vault: Vault, address: str, max_age: timedelta
         "vault": vault,
         "is_live": True,
         "is_planned": not vault.root_keys.all() and is_planned(vault),
-        "health": vault_health.assess([vault])[vault.pk],
+        "health": vault_health.assess(Survey([vault]))[vault.pk],
         "balances": vault_balances.load_balances(vault, address, max_age),
         "waiting": waiting,
         "held": count_held_deposits([vault]),

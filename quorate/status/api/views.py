@@ -9,6 +9,7 @@ from quorate.restore.state import select_open
 from quorate.status import vault_health
 from quorate.status.api import responses
 from quorate.status.nodes import describe_nodes, match_involved, select_nodes
+from quorate.status.readiness import Survey
 from tss.api.filters import parse_uuids
 from tss.models import Ban, ShareSet, State
 from tss.nodes.backup_status import serialize_backup_statuses
@@ -103,8 +104,8 @@ class WaitingRequestListView(ApiView):
 
 def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     prefetch_related_objects(vaults, "root_keys", "freezes", "groups", "labels")
-    health, waiting = vault_health.assess(vaults), vault_health.count_awaiting_approval(vaults)
-    ready = vault_health.find_ready_to_sign(Vault.objects.filter(pk__in=health))
+    survey = Survey(vaults)
+    health, waiting = vault_health.assess(survey), vault_health.count_awaiting_approval(vaults)
     restored = set(select_open().filter(vault__in=vaults).values_list("vault", flat=True))
     backups = serialize_backup_statuses(vaults)
     rows = Ban.objects.filter(holder__group__vault__in=vaults, holder__group__retired_at=None).order_by("pk")
@@ -114,7 +115,7 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
             **vault_with_signing_group(vault),
             "labels": sorted(each.name for each in vault.labels.all()),
             "health": {"level": state.level, "label": state.label, "message": state.sentence},
-            "can_sign": vault.pk in ready,
+            "can_sign": survey.can_sign(vault),
             "restored": vault.pk in restored,
             "freezes": [
                 {"tss_node_id": each.card.node_id, "reason": each.reason, "created_timestamp": each.time}

@@ -10,6 +10,7 @@ from quorate.evm import addresses
 from quorate.payments.models import RestoreCause, VaultRestore
 from quorate.restore import access, guard, state
 from quorate.status import vault_health
+from quorate.status.readiness import Survey
 from tests.quorate.restore.dumps import lose_redis, manage
 from tests.tss.simulation import SYSTEM
 from vaults.errors import ServiceError
@@ -46,7 +47,7 @@ def test_a_transfer_that_nodes_hand_back_outlasts_the_state(site, monkeypatch):
     site.answer()
     assert not site.is_restored
     check_allocation_waits(site)
-    assert vault_health.assess([site.vault])[site.vault.pk] == vault_health.NO_ALLOCATION
+    assert vault_health.assess(Survey([site.vault]))[site.vault.pk] == vault_health.NO_ALLOCATION
     addresses.state_first_free_index(actor=SYSTEM, vault=site.vault, index=first + 1)
     assert allocate(site, "second") == first + 1
 

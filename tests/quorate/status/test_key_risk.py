@@ -17,6 +17,7 @@ from quorate.evm import accounts, addresses
 from quorate.payments.models import BalanceSnapshot, RestoreCause, VaultRestore
 from quorate.rpc import rpc_keys
 from quorate.status import vault_health
+from quorate.status.readiness import Survey
 from tests.quorate.bitcoin.conftest import NETWORK, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.cobo.backend import adopt
@@ -47,7 +48,7 @@ def save(*signers):
 
 def health():
     Node.objects.update(last_seen_at=timezone.now())
-    (found,) = vault_health.assess(list(Vault.objects.prefetch_related("root_keys"))).values()
+    (found,) = vault_health.assess(Survey(list(Vault.objects.prefetch_related("root_keys")))).values()
     return found
 
 

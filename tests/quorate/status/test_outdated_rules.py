@@ -4,6 +4,7 @@ import pytest
 from django.utils import timezone
 
 from quorate.status import vault_health
+from quorate.status.readiness import Survey
 from tests.signers.world import DEMO_POLICY
 from tests.tss.push_network import text_batch
 from tests.tss.real_vaults import coordinator, current_main_group
@@ -20,7 +21,7 @@ OLD = 'version = 2\n[[rule]]\ntypes = ["Sign", "Refresh"]\nvaults = ["*"]\nactio
 
 def health():
     Node.objects.update(last_seen_at=timezone.now())
-    (found,) = vault_health.assess(list(Vault.objects.prefetch_related("root_keys"))).values()
+    (found,) = vault_health.assess(Survey(list(Vault.objects.prefetch_related("root_keys")))).values()
     return found
 
 

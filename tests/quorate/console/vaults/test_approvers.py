@@ -12,6 +12,7 @@ from foundation.events.models import OutboxEvent, WebhookEndpoint
 from quorate.accounts.models import Passkey
 from quorate.bulk.offboarding import load_inventory, offboard
 from quorate.console.address_book.drafts import load_draft
+from quorate.status.readiness import Survey
 from quorate.status.vault_health import NO_OUTSIDE_VOTERS, assess
 from quorate.webhooks import chat
 from signers.workflow.history.policy_description import describe_policy
@@ -186,7 +187,7 @@ def test_the_form_for_tiers_keeps_the_outside_approvals_of_other_rows(company):
 
 def test_a_vault_is_not_ready_once_too_few_people_are_left_for_a_tier(company):
     def is_blocked():
-        return assess([Vault.objects.get()])[company.vault.pk] == NO_OUTSIDE_VOTERS
+        return assess(Survey([Vault.objects.get()]))[company.vault.pk] == NO_OUTSIDE_VOTERS
 
     change(company, "PolicyChange", policy={"spending": [TIER | {"outside_approvals": 5}]})
     assert not is_blocked()

@@ -6,6 +6,7 @@ import pytest
 from django.apps import apps
 from django.urls import reverse
 
+from quorate.status.readiness import GroupReadiness, Survey
 from signers.errors import RefusalError
 from tests.quorate.console.browsing import preview_and_submit, submit_form, words
 from tests.quorate.console.vaults.team import team
@@ -14,7 +15,6 @@ from tests.tss.real_vaults import SIGN
 from tests.tss.restore.helpers import reshare, succeed_with_consent, sync
 from tests.tss.simulation import SYSTEM
 from tss.models import ReportedSet
-from tss.reports.readiness import GroupReadiness, load_readiness
 from tss.selectors import open_votes
 from tss.services import cancel_request
 from vaults.errors import ServiceError
@@ -165,7 +165,7 @@ def test_only_a_holder_with_older_shares_is_counted_as_unable_to_sign(team):
     group = team.groups()[0]
     for name, step in (("Alice", -1), ("Bob", 1)):
         ReportedSet.objects.create(group=group, node_id=team.id(name), epoch=group.epoch + step)
-    (readiness,) = load_readiness([group.vault_id])[group.vault_id]
+    (readiness,) = Survey([group.vault]).judge_signers(group.vault)
     assert (readiness.able, readiness.is_behind) == (2, True)
 
 
@@ -173,6 +173,6 @@ def test_only_a_holder_with_older_shares_is_counted_as_unable_to_sign(team):
 def test_a_ban_stops_two_online_holders_only_if_it_is_between_them(both_are_online):
     counts = {"threshold": 2, "needed": 2, "needed_at_most": 2, "voters": 3, "able": 3, "online": 2}
     readiness = GroupReadiness(
-        "MainGroup", **counts, is_frozen=False, is_behind=False, has_ban=True, has_online_ban=both_are_online
+        "MainGroup", **counts, is_behind=False, has_ban=True, has_online_ban=both_are_online
     )
     assert readiness.can_sign != both_are_online

@@ -8,6 +8,7 @@ from django.utils import timezone
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
 from quorate.status import vault_health
+from quorate.status.readiness import Survey
 from tests.quorate.console.browsing import submit_form, text_of
 from tests.quorate.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes, create_member
@@ -30,7 +31,7 @@ def client(coordinator, name=""):
 
 def health():
     Node.objects.update(last_seen_at=timezone.now())
-    (found,) = vault_health.assess(list(Vault.objects.prefetch_related("root_keys"))).values()
+    (found,) = vault_health.assess(Survey(list(Vault.objects.prefetch_related("root_keys")))).values()
     return found
 
 

@@ -7,6 +7,7 @@ import pytest
 from django.core import mail
 from django.urls import reverse
 
+from quorate.status import vault_health
 from signers.store.tables.undelivered import DECISION
 from tests.quorate.console.browsing import submit_form, words
 from tests.quorate.console.vaults.team import team
@@ -17,6 +18,7 @@ from tests.tss.restore.helpers import run_with_consent
 from tests.tss.simulation import SYSTEM
 from tss.abilities import Proposal
 from tss.models import Ban
+from tss.nodes import key_risk
 from tss.reports.review_flags import list_review_flags
 from tss.services import cancel_request, resubmit_request
 from vaults import policies
@@ -167,6 +169,18 @@ def test_a_change_that_locks_the_members_out_is_flagged_before_the_vote(three):
     body = {"type": "PolicyChange", "policy": {"required_approvals": 3}}
     created = three.api().post(f"/vaults/{three.real.vault.pk}/requests", body)
     assert ["no member could get" in each for each in created.json["warnings"]] == [True]
+
+
+def test_a_key_at_risk_hides_no_other_problem(three, monkeypatch):
+    three.change(creators={"Sign": ["admin"], "PolicyChange": ["operator"]}, spending=TIER)
+    Node.objects.filter(name="Carol").update(last_seen_at=None)
+    monkeypatch.setattr("tss.reports.lockouts.MAX_PAIRED", 2)
+    monkeypatch.setattr(key_risk, "judge", lambda _: key_risk.KeyRisk(["Bob"]))
+    health = three.open("vault").context["health"]
+    assert health.label in (vault_health.AT_RISK.label, vault_health.NO_ADDRESSES.label)
+    for hidden in (vault_health.NO_ECDSA, vault_health.NO_UNFREEZE):
+        assert hidden.sentence in health.sentence
+    assert "The highest spending tier needs 3 approvals, but only 2 holders" in health.sentence
 
 
 def test_a_vault_whose_freeze_no_member_could_lift_is_not_ready(three):
