@@ -8,8 +8,9 @@ that signing needs no further query, and the console reads what the votes are co
 import uuid
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from typing import Any
 
-from django.db.models import F, Q
+from django.db.models import F, Q, QuerySet
 from django.utils import timezone
 
 from tss import history
@@ -30,16 +31,20 @@ REFRESH_NEEDED = "refresh_needed"
 
 def update_exclusions(vault_ids: Sequence[uuid.UUID]) -> set[str]:
     """Store whose approvals count in the locked vaults, and return the ids of the changed requests."""
-    groups = groups_in_use().filter(vault__in=vault_ids).only("vault", "type", "threshold").in_bulk()
+    rows = Holder.objects.filter(group__in=groups_in_use().filter(vault__in=vault_ids))
+    rows = rows.annotate(vault=F("group__vault"))
+    _update_holders(rows)
+    # A node that can approve in all its groups is never excluded.
     holders = defaultdict[uuid.UUID, list[Holder]](list)
-    for holder in Holder.objects.filter(group__in=groups):
-        holder.group = groups[holder.group_id]
-        holders[holder.group.vault_id].append(holder)
-    _update_holders(holders)
+    for holder in rows.filter(node__in=rows.exclude(Holder.CAN_APPROVE).values("node")):
+        holders[holder.vault].append(holder)
     with_replaced = [key for key, own in holders.items() if not all(each.can_approve for each in own)]
     may_run = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True, expires_at__gt=timezone.now())
     may_change = Q(vault__in=with_replaced) | ~Q(excluded_nodes="")
-    requests = list(TssRequest.objects.filter(may_run, may_change, vault__in=vault_ids).order_by("pk"))
+    requests = TssRequest.objects.filter(may_run, may_change, vault__in=vault_ids).order_by("pk")
+    requests = requests.only(
+        "vault", "type", "source_group", "target_group", "source_node_ids", "excluded_nodes"
+    )
     refusals = Refusal.objects.filter(request__in=[x for x in requests if x.excluded_nodes])
     unable = set(refusals.filter(code=REFRESH_NEEDED).values_list("request", "node"))
     changed = defaultdict[str, list[str]](list)
@@ -82,7 +87,12 @@ def recount_votes(request: TssRequest, actor: Actor) -> bool:
     return True
 
 
-def _update_holders(holders: Mapping[uuid.UUID, Sequence[Holder]]) -> None:
+def _update_holders(rows: QuerySet[Any]) -> None:
+    # Tuples cost much less than models, which matters if a node is replaced in many vaults.
+    columns = ("pk", "vault", "group_id", "group__type", "group__threshold", "node_id", "status")
+    holders = defaultdict[uuid.UUID, list[Any]](list)
+    for holder in rows.values_list(*columns, "replaced_elsewhere", named=True):
+        holders[holder.vault].append(holder)
     replaced = load_revoked({key: {each.node_id for each in own} for key, own in holders.items()})
     for key, own in holders.items():
         replaced[key] |= {each.node_id for each in own if each.status == HolderStatus.CHANGED}
@@ -94,10 +104,9 @@ def _update_holders(holders: Mapping[uuid.UUID, Sequence[Holder]]) -> None:
     for key, own in holders.items():
         others = Counter(holder.group_id for holder in own if holder.node_id not in replaced[key])
         for holder in own:
-            group, needed = holder.group, max(holder.group.threshold, required.get(key, 0))
-            is_needed = group.type != GroupType.SIGNING and others[group.pk] < needed
+            needed = max(holder.group__threshold, required.get(key, 0))
+            is_needed = holder.group__type != GroupType.SIGNING and others[holder.group_id] < needed
             if holder.replaced_elsewhere != (holder.node_id in replaced[key] and not is_needed):
-                holder.replaced_elsewhere = not holder.replaced_elsewhere
                 changed.append(holder.pk)
     Holder.objects.filter(pk__in=changed).update(replaced_elsewhere=~F("replaced_elsewhere"))
 

@@ -19,7 +19,6 @@ from quorate.console.forms.base import (
 from quorate.console.forms.holder_fields import NOT_OFFERED, NodeOffer, RequesterVotesField, offer_nodes
 from quorate.console.forms.review import require_review
 from quorate.console.requests.request_actions import RequestForm
-from quorate.console.vaults.key_change_context import explain_old_software
 from quorate.dashboard.models import BulkType
 from tss.reports.labels import label_for
 from vaults import limits
@@ -78,7 +77,7 @@ class NewVaultsForm(RequestForm):
 
     def __init__(self, ctx: MemberContext) -> None:
         super().__init__(ctx.post_data)
-        nodes, note = offer_nodes(ctx, explain_old_software).choices, self.fields.pop("description")
+        nodes, note = offer_nodes(ctx).choices, self.fields.pop("description")
         self.fields["names"] = forms.CharField(
             label="Vault names", help_text="Write one name on each line.", widget=forms.Textarea({"rows": 5})
         )
@@ -146,7 +145,7 @@ class ChangeForm(RequestForm):
         self.fields["description"] = note
 
     def _add_holder_fields(self, ctx: MemberContext, holding: QuerySet[Node]) -> None:
-        offered, none = offer_nodes(ctx, explain_old_software).choices, [("", "None")]
+        offered, none = offer_nodes(ctx).choices, [("", "None")]
         old = NodeOffer(ctx, list(holding.select_related("owner").order_by("name")), []).choices
         self.fields["old_node"] = forms.ChoiceField(
             label="Node to replace", choices=none + old, required=False

@@ -9,7 +9,7 @@ from quorate.console.forms.holder_fields import NOT_OFFERED
 from quorate.console.forms.review import require_review
 from quorate.console.organisation.member_fields import load_member
 from quorate.console.requests.request_progress import number_steps
-from quorate.console.vaults.replace_node import load_positions, offer_replacements
+from quorate.console.vaults.replace_node import list_places, offer_replacements
 
 _STEPS = ("Withdraw access", "Request new shares", "Holders approve", "Nodes erase old shares")
 
@@ -21,7 +21,7 @@ def offboard(request: HttpRequest, member_id: str) -> HttpResponse:
     places = list(offboarding.select_unrequested(member).order_by("pk"))
     vacant, no_choice = {each.node_id for each in places if each.replacement_id is None}, None
     for node in (each for each in found.nodes if each.pk in vacant):
-        offer = offer_replacements(ctx, load_positions(ctx, node))
+        offer = offer_replacements(ctx, list_places(node))
         no_choice = no_choice if offer.nodes else offer.enrol_advice(f"No node can replace {node.name} yet.")
         form.fields[node.pk] = forms.ChoiceField(
             label=f"Replacement for the node {node.name}",

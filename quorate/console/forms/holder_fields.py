@@ -1,8 +1,9 @@
 """Form fields for choosing nodes and a threshold. They offer only the nodes that can receive a share."""
 
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from types import MappingProxyType
 from typing import Any
 from urllib.parse import urlencode
 
@@ -12,6 +13,7 @@ from django.urls import reverse
 from quorate.console.actions import ActionLink
 from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
+from tss.builders.node_versions import find_min_software, supports
 from tss.selectors import list_replaced_nodes
 from vaults.models import Group, Node, NodeKind, Organisation, Vault
 from vaults.recovery_overlap import describe_overlap
@@ -61,17 +63,24 @@ class NodeOffer:
 
 
 def offer_nodes(
-    ctx: MemberContext, explain_exclusion: Callable[[Node], str], holders: Collection[str] = ()
+    ctx: MemberContext, exclusions: Mapping[str, str] = MappingProxyType({}), holders: Collection[str] = ()
 ) -> NodeOffer:
-    """Offer the organisation's nodes and then the service signers, unless `explain_exclusion` has a reason.
+    """Offer the organisation's nodes and then the service signers, unless `exclusions` has their id or kind.
 
-    A reason is the rest of a sentence that starts with the node's name. A node that any vault has replaced is
-    left out too, unless its id is among the group's current `holders`.
+    Each exclusion is the rest of a sentence that starts with the node's name. A node is also left out if its
+    software is too old, or if any vault has replaced it and it is not among the group's current `holders`.
     """
     rows = usable_nodes(organisation=ctx.organisation)
     nodes = sorted(rows.select_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
     replaced = dict.fromkeys(list_replaced_nodes(ctx.organisation.pk).difference(holders), _REPLACED)
-    reasons = {node: explain_exclusion(node) or replaced.get(node.pk, "") for node in nodes}
+    minimum = find_min_software()
+    old = {
+        x.pk: f"must first be upgraded to version {minimum} or newer"
+        for x in nodes
+        if not supports(x, minimum)
+    }
+    by_id = {**replaced, **old, **exclusions}
+    reasons = {node: by_id.get(node.pk) or exclusions.get(node.kind) for node in nodes}
     return NodeOffer(
         ctx,
         [node for node in nodes if not reasons[node]],

@@ -1,4 +1,4 @@
-"""The state of a vault that decides which key changes a member can request, and which nodes they can name.
+"""The state of a vault that decides which key changes a member can request.
 
 The services remain the authority. These checks let a form explain an obstacle before it is filled in, and
 they include rules that only the nodes enforce, such as the ban on replaced nodes (R6).
@@ -6,6 +6,7 @@ they include rules that only the nodes enforce, such as the ban on replaced node
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from django.db.models import Prefetch
 from django.urls import reverse
@@ -14,14 +15,13 @@ from mpc.session import MAX_PAIRED
 from quorate.console.actions import ActionLink
 from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
+from quorate.console.vaults.node_exclusions import load_replaced
 from tss import freezes
 from tss.abilities import Proposal, list_submitters, may_request
-from tss.builders.node_versions import find_min_software, supports
-from tss.documents import parse_intent, parse_policy
+from tss.documents import parse_policy
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, RequestType, State, TssRequest
 from tss.reports.labels import label_for
 from tss.requests.preconditions import find_unsatisfiable_reason
-from tss.requests.replaced_nodes import load_revoked
 from vaults.models import Group, GroupType, Holder, Member, Node, Role, Vault
 from vaults.representation import is_online
 from vaults.selectors import groups_in_use, signing_groups
@@ -33,8 +33,7 @@ from wire.votes.freeze import FROZEN_TYPES
 class KeyChangeContext:
     """A vault with its groups in use and its unfinished key changes, as the member `ctx` can act on them.
 
-    `members` are the organisation's active members. `replaced` has the ids of the nodes that a successful
-    request has replaced in this vault.
+    `members` are the organisation's active members.
     """
 
     ctx: MemberContext
@@ -42,11 +41,14 @@ class KeyChangeContext:
     members: Iterable[Member] = ()
     groups: list[Group] = field(default_factory=list)
     unfinished: list[TssRequest] = field(default_factory=list)
-    replaced: set[str] = field(default_factory=set)
 
     @property
     def policy(self) -> VaultPolicy:
         return parse_policy(self.vault.policy)
+
+    @cached_property
+    def replaced(self) -> set[str]:
+        return load_replaced([self.vault])[self.vault.pk]
 
     @property
     def main(self) -> Group | None:
@@ -171,35 +173,6 @@ class KeyChangeContext:
                 return Obstacle(text, replace_links([holder.node]))
         return None
 
-    def explain_exclusion(self, node: Node, group: Group | None = None) -> str:
-        """Return why the node cannot receive a share of `group`, or of a new group, or "" if it can."""
-        return self.list_exclusions(group).get(node.pk) or explain_old_software(node)
-
-    def list_exclusions(self, group: Group | None) -> dict[str, str]:
-        """Return why the vault's own past and present nodes cannot receive a share of `group`, by node id."""
-        name, is_shared = self.vault.name, self.policy.shared_nodes
-        reasons = dict.fromkeys(
-            self.replaced, f"was replaced in the vault {name}, and can never receive a share of it again"
-        )
-        for each in self.groups:
-            for holder in each.holders.all():
-                if holder.replacement_id is not None:
-                    reasons.setdefault(holder.node_id, f"is being replaced in the vault {name}")
-                if each != group and not is_shared:
-                    reason = (
-                        f"is in the {label_for(each.type)}, and the policy of the vault {name} allows a node "
-                        "in one group only"
-                    )
-                    for node_id in filter(None, (holder.node_id, holder.replacement_id)):
-                        reasons.setdefault(node_id, reason)
-        return reasons
-
-
-def explain_old_software(node: Node) -> str:
-    """Return why the node's software is too old for a new request, or "" if it is new enough."""
-    minimum = find_min_software()
-    return "" if supports(node, minimum) else f"must first be upgraded to version {minimum} or newer"
-
 
 def replace_links(nodes: Iterable[Node]) -> tuple[ActionLink, ...]:
     """Return a link to the replacement of each node. Service signers have no such page."""
@@ -220,10 +193,7 @@ def load_key_change_context(ctx: MemberContext, vault: Vault) -> KeyChangeContex
 
 
 def load_key_change_contexts(ctx: MemberContext, vaults: Iterable[Vault]) -> list[KeyChangeContext]:
-    """Return the state of each of these vaults of the member's organisation.
-
-    The number of queries grows only with the vaults in which a node was replaced.
-    """
+    """Return the state of each of these vaults of the member's organisation, with no query for each vault."""
     # The states share this query, which runs once and only if an obstacle names members.
     members = Member.objects.filter(organisation=ctx.organisation, user__is_active=True).order_by("name")
     states = {vault.pk: KeyChangeContext(ctx, vault, members) for vault in vaults}
@@ -240,10 +210,4 @@ def load_key_change_contexts(ctx: MemberContext, vaults: Iterable[Vault]) -> lis
     for ceremony in stalled.select_related("request__target_group"):
         if ceremony.request.state == State.FAILED and not find_unsatisfiable_reason(ceremony.request):
             states[ceremony.vault_id].unfinished.append(ceremony.request)
-    replacing = requests.filter(type__in=(RequestType.RECOVERY, RequestType.RESHARE), state=State.SUCCEEDED)
-    for vault_id, intent in replacing.values_list("vault", "intent"):
-        states[vault_id].replaced.update(each.old for each in parse_intent(intent).replaces)
-    proved = {key: each.replaced for key, each in states.items() if each.replaced and each.vault.history_tip}
-    for vault_id, revoked in load_revoked(proved).items():
-        states[vault_id].replaced = revoked
     return list(states.values())

@@ -12,6 +12,7 @@ from quorate.console.forms.guided_flow import render_obstacle
 from quorate.console.forms.holder_fields import HoldersForm, create_chosen_group, offer_nodes
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
 from quorate.console.vaults.key_change_context import load_key_change_context
+from quorate.console.vaults.node_exclusions import list_exclusions
 from quorate.console.vaults.vault_forms import find_first_key_obstacle, require_vault_member
 from tss.api.key_import import KeyImportBody
 from tss.models import RequestType, TssRequest
@@ -98,7 +99,7 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
 
     return preview_or_submit(
         ctx,
-        ImportKeyForm(ctx.post_data, offer_nodes(ctx, state.explain_exclusion)),
+        ImportKeyForm(ctx.post_data, offer_nodes(ctx, list_exclusions([state.vault]))),
         create,
         title=title,
         lead="Anyone who has the private key today can still use it after the import. One holder loads the "

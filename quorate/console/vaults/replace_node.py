@@ -1,10 +1,12 @@
 """Pages that guide the replacement of a lost node in every group in which it holds a share (R28)."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
+from uuid import UUID
 
 from django import forms
+from django.core.paginator import Paginator
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 from django.urls import reverse
@@ -23,25 +25,27 @@ from quorate.console.forms.holder_fields import NOT_OFFERED, NodeOffer, offer_no
 from quorate.console.forms.review import require_review
 from quorate.console.requests.follow_ups import new_group_url
 from quorate.console.requests.request_actions import RequestForm
-from quorate.console.requests.request_progress import Step, number_steps
+from quorate.console.requests.request_progress import number_steps
 from quorate.console.vaults.key_change_context import (
     KeyChangeContext,
-    explain_old_software,
     join_node_names,
     load_key_change_context,
     load_key_change_contexts,
     replace_links,
 )
+from quorate.console.vaults.node_exclusions import list_exclusions
 from quorate.console.vaults.vault_forms import GroupField, require_vault_member
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.labels import label_for
 from tss.services import guarded_group_changes
 from vaults.errors import wrong_state
-from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
+from vaults.models import Group, GroupType, Holder, Node, NodeKind
 from vaults.representation import is_online
 from vaults.selectors import groups_in_use
 
 _RESHARE, _RECOVERY = RequestType.RESHARE, RequestType.RECOVERY
+PLACES_PER_PAGE = 20
+_STEPS = ("Choose a replacement", "Request new shares", "Holders approve", "Back up the new shares")
 _RECOVERY_DELAY = "By default, the nodes wait one day first, so that other holders can object."
 
 
@@ -56,26 +60,12 @@ class Route:
 
 @dataclass(frozen=True)
 class Position:
-    """The lost node's place in one group."""
+    """The lost node's place in one group, and the id of the request that is replacing it there, or ""."""
 
     state: KeyChangeContext
     group: Group
     holder: Holder
-
-    @property
-    def open_request(self) -> TssRequest | None:
-        """Return the request that is replacing the node, if there is one."""
-        if self.holder.replacement is None:
-            return None
-        own = (request for request in self.state.unfinished if request.target_group_id == self.group.pk)
-        return next(
-            (
-                request
-                for request in own
-                if request.type in (_RESHARE, _RECOVERY) and request.state in OPEN_STATES
-            ),
-            None,
-        )
+    request_id: str
 
     @property
     def routes(self) -> list[Route]:
@@ -136,18 +126,6 @@ class Position:
             ),
         )
 
-    def list_exclusions(self) -> dict[str, str]:
-        """Return why nodes cannot take this position, by their ids or by the kind `NodeKind.SERVICE`."""
-        others = [holder for holder in self.group.holders.all() if holder != self.holder]
-        nodes = [each for holder in others for each in (holder.node, holder.replacement) if each is not None]
-        where = f"the {label_for(self.group.type)} of {self.state.vault.name}"
-        reasons = self.state.list_exclusions(self.group) | {
-            each.pk: f"is already in {where}" for each in nodes
-        }
-        if any(each.kind == NodeKind.SERVICE for each in nodes):
-            reasons[NodeKind.SERVICE] = f"would be a second service signer in {where}"
-        return reasons | {self.holder.node_id: "is the node to be replaced"}
-
 
 class ReplacementNodeForm(forms.Form):
     new_tss_node_id = forms.ChoiceField(
@@ -167,28 +145,33 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     """Let the user choose a replacement for a node, and then link to the request that each group needs."""
     node = get_object_or_404(Node.objects.exclude(organisation=None), pk=tss_node_id)
     ctx = require_member(request, node.organisation_id, "mpc_key_group.update")
-    positions = load_positions(ctx, node)
-    vacant = [position for position in positions if position.holder.replacement is None]
-    chosen = [position for position in positions if position.holder.replacement is not None]
-    undoable = [position for position in chosen if position.open_request is None]
+    places = list_places(node)
+    vacant = [each for each in places if each.replacement_id is None]
+    chosen = [each for each in places if each.replacement_id is not None]
+    requests = _find_open_requests(chosen)
+    undoable = [each for each in chosen if each.group_id not in requests]
     offer = offer_replacements(ctx, vacant)
     is_undo = request.POST.get("act") == "undo"
     form = forms.Form(ctx.post_data) if is_undo else ReplacementNodeForm(ctx.post_data, offer)
     if not is_undo:
-        require_review(request, form, [position.group.pk for position in vacant])
+        require_review(request, form, [each.group_id for each in vacant])
     if form.is_valid():
         # Naming the holder's own node cancels the choice.
         changed, new_id = (undoable, node.pk) if is_undo else (vacant, form.cleaned_data["new_tss_node_id"])
         with as_form_errors(form):
-            _set_replacement(ctx, changed, new_id)
+            if not changed:
+                raise wrong_state("Nothing was changed, because this page was out of date. Check it again.")
+            guarded_group_changes.replace_holders(actor=ctx.actor, holders=changed, new_tss_node_id=new_id)
             return HttpResponseRedirect(request.path)
+    page = Paginator(places, PLACES_PER_PAGE).get_page(request.GET.get("page"))
     return ctx.render(
         "replace_node",
         status=400 if form.errors else 200,
         title=f"Replace {node.name}",
         node=node,
-        positions=positions,
-        steps=_list_steps(chosen, vacant),
+        page=page,
+        positions=_load_positions(ctx, page, requests),
+        steps=number_steps(_STEPS, 0 if vacant or not chosen else 1 if undoable else 2),
         errors=form.non_field_errors(),
         form=ReplacementNodeForm(None, offer) if is_undo else form,
         vacant=vacant,
@@ -203,37 +186,43 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     )
 
 
-def offer_replacements(ctx: MemberContext, positions: list[Position]) -> NodeOffer:
-    """Offer the nodes that can take all these positions."""
-    reasons = {key: text for each in reversed(positions) for key, text in each.list_exclusions().items()}
-    return offer_nodes(ctx, lambda x: reasons.get(x.pk) or reasons.get(x.kind) or explain_old_software(x))
+def list_places(node: Node) -> list[Holder]:
+    """Return the node's places in the groups in use, with their groups and vaults."""
+    rows = Holder.objects.filter(node=node, group__in=groups_in_use()).select_related("group__vault")
+    return list(rows.order_by("group__vault__name", "group__created_at"))
 
 
-def load_positions(ctx: MemberContext, node: Node) -> list[Position]:
-    held = groups_in_use().filter(holders__node=node).values("vault")
-    vaults = Vault.objects.filter(organisation=ctx.organisation, pk__in=held).select_related("organisation")
+def offer_replacements(ctx: MemberContext, places: Collection[Holder]) -> NodeOffer:
+    """Offer the nodes that can take all these places of one node."""
+    where = {x.group_id: f"the {label_for(x.group.type)} of {x.group.vault.name}" for x in places}
+    reasons = list_exclusions({each.group.vault for each in places}, where)
+    others = Holder.objects.filter(group__in=where).exclude(pk__in=[each.pk for each in places])
+    columns = ("group", "node", "replacement", "node__kind", "replacement__kind")
+    for group_id, node_id, new_id, *kinds in others.order_by("-pk").values_list(*columns):
+        reasons |= dict.fromkeys(filter(None, (node_id, new_id)), f"is already in {where[group_id]}")
+        if NodeKind.SERVICE in kinds:
+            reasons[NodeKind.SERVICE] = f"would be a second service signer in {where[group_id]}"
+    return offer_nodes(ctx, reasons | {each.node_id: "is the node to be replaced" for each in places})
+
+
+def _load_positions(
+    ctx: MemberContext, places: Sequence[Holder], requests: Mapping[UUID, str]
+) -> list[Position]:
+    states = load_key_change_contexts(ctx, {each.group.vault: None for each in places})
+    ids = {each.pk for each in places}
     return [
-        Position(state, group, holder)
-        for state in load_key_change_contexts(ctx, vaults.order_by("name"))
+        Position(state, group, holder, requests.get(group.pk, ""))
+        for state in states
         for group in state.groups
         for holder in group.holders.all()
-        if holder.node_id == node.pk
+        if holder.pk in ids
     ]
 
 
-def _set_replacement(ctx: MemberContext, positions: list[Position], new_id: str) -> None:
-    """Set the replacement of all positions or of none. Raises ServiceError."""
-    if not positions:
-        raise wrong_state("Nothing was changed, because this page was out of date. Check it again.")
-    holders = [each.holder for each in positions]
-    guarded_group_changes.replace_holders(actor=ctx.actor, holders=holders, new_tss_node_id=new_id)
-
-
-def _list_steps(chosen: list[Position], vacant: list[Position]) -> list[Step]:
-    is_requested = all(position.open_request for position in chosen)
-    current = 0 if vacant or not chosen else 2 if is_requested else 1
-    labels = ("Choose a replacement", "Request new shares", "Holders approve", "Back up the new shares")
-    return number_steps(labels, current)
+def _find_open_requests(chosen: Sequence[Holder]) -> dict[UUID, str]:
+    """Return the ids of the requests that are giving these places to their replacement, by group id."""
+    rows = TssRequest.objects.filter(type__in=(_RESHARE, _RECOVERY), state__in=OPEN_STATES)
+    return dict(rows.filter(target_group__in=[x.group_id for x in chosen]).values_list("target_group", "pk"))
 
 
 class RecoveryForm(RequestForm):

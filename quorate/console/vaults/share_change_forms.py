@@ -34,6 +34,7 @@ from quorate.console.vaults.key_change_context import (
     load_key_change_context,
     replace_links,
 )
+from quorate.console.vaults.node_exclusions import list_exclusions
 from quorate.console.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
@@ -204,7 +205,7 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         )
 
     holders = [holder.node_id for holder in group.holders.all()]
-    offer = offer_nodes(ctx, lambda node: state.explain_exclusion(node, group), holders)
+    offer = offer_nodes(ctx, list_exclusions([state.vault], [group.pk]), holders)
     changes = "".join(
         f" {holder.replacement.name} replaces {holder.node.name}."
         for holder in group.holders.all()

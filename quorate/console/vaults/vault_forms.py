@@ -27,10 +27,10 @@ from quorate.console.permissions import get_viewer
 from quorate.console.requests.request_actions import RequestForm
 from quorate.console.vaults.key_change_context import (
     KeyChangeContext,
-    explain_old_software,
     join_node_names,
     load_key_change_context,
 )
+from quorate.console.vaults.node_exclusions import list_exclusions
 from quorate.console.vaults.signing_groups import SIGNS_INSTEAD
 from quorate.console.views import get_vault_or_404
 from quorate.vault_setup.archiving import is_archived
@@ -133,7 +133,7 @@ def check_name_unused(organisation: Organisation, name: str) -> str:
 def new_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Create a vault together with the KeyGen request for its key."""
     ctx = require_member(request, organisation_id, "mpc_vault.create")
-    offer = offer_nodes(ctx, explain_old_software)
+    offer = offer_nodes(ctx)
     form = NewVaultForm(ctx.post_data, offer, ctx.organisation)
     return run_flow(
         ctx,
@@ -180,7 +180,7 @@ def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a KeyGen request for a vault that was created without one, or whose first request failed."""
     ctx, vault = require_vault_member(request, vault_id)
     state = load_key_change_context(ctx, vault)
-    offer = offer_nodes(ctx, state.explain_exclusion)
+    offer = offer_nodes(ctx, list_exclusions([state.vault]))
     form = HoldersForm(ctx.post_data, offer)
     return run_flow(
         ctx,
@@ -316,7 +316,7 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
             accept_overlap=values["accept_overlap"],
         )
 
-    offer = offer_nodes(ctx, state.explain_exclusion)
+    offer = offer_nodes(ctx, list_exclusions([state.vault]))
     guide = Guide(
         request_type,
         "The Main group creates shares of the same key for the new group, and keeps its own shares. The "

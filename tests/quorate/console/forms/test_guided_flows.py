@@ -100,6 +100,29 @@ def test_the_lost_holder_form_offers_only_nodes_that_fit_every_group(keyed, reco
     assert "out of date" in response_text(submit_form(olga, "replace", lost.node_id, act="undo"), 400)
 
 
+def test_the_lost_holder_form_shows_its_groups_in_pages_and_acts_on_all(
+    keyed, recovery_group, olga, monkeypatch
+):
+    monkeypatch.setattr("quorate.console.vaults.replace_node.PLACES_PER_PAGE", 1)
+    (dora,), lost = keyed.join("Dora"), keyed.signers[2].node_id
+    page = read(olga, "replace", lost)
+    assert re.findall(r"<h2>(\w+) group of ", page) == ["Main"]
+    assert "These are groups 1 to 1 of 2." in page
+    assert offered(page, "new_tss_node_id") == {dora.node_id}
+    assert submit_form(olga, "replace", lost, new_tss_node_id=dora.node_id).status_code == 302
+    page = response_text(olga.get(url("replace", lost), {"page": 2}))
+    assert re.findall(r"<h2>(\w+) group of ", page) == ["Recovery"]
+    assert re.search(r"Dora\S* replaces", page)
+    assert olga.get(re.findall(r'href="([^"]+)">a bulk change', page)[0]).status_code == 200
+
+
+def test_only_a_group_without_a_service_signer_is_offered_one(keyed, olga):
+    (dora,), (a, b, _) = keyed.join("Dora"), keyed.signers
+    Node.objects.filter(pk__in=[a.node_id, dora.node_id]).update(kind=NodeKind.SERVICE)
+    assert "Dora would be a second service signer in the Main group" in read(olga, "replace", b.node_id)
+    assert offered(read(olga, "replace", a.node_id), "new_tss_node_id") == {dora.node_id}
+
+
 def test_a_policy_without_shared_nodes_limits_the_choices(keyed, recovery_group, olga):
     (dora,) = keyed.join("Dora")
     assert len(offered(read(olga, "replace", keyed.signers[0].node_id), "new_tss_node_id")) == 3
