@@ -1,11 +1,11 @@
 """Serialization of transactions, for API responses, webhook events and callbacks."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, cast
 from uuid import UUID
 
 from quorate.cobo.models import Entry
-from quorate.cobo.networks.adapter import choose_adapter
+from quorate.cobo.networks.adapter import choose_adapter, list_adapters
 from quorate.cobo.opt_in import show_status
 from quorate.cobo.responses import CoboTransaction
 from quorate.cobo.statuses import FINAL_EVENTS, RESTORED
@@ -22,7 +22,31 @@ from wire.node_api.node_api_limits import WRONG_CODE
 WALLET_KIND = {"wallet_type": TYPE, "wallet_subtype": SUBTYPE}
 
 
-def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransaction:
+def serialize_entries(entries: Sequence[Entry], *, with_signature: bool = True) -> list[CoboTransaction]:
+    """Serialize entries. No query is made for each one if they come from `selectors.select_entries`."""
+    awaited = {key for each in entries if each.status not in FINAL_EVENTS for key in _list_awaited(each)}
+    refusals = Refusal.objects.filter(request__in=awaited, request__state__in=OPEN_STATES).order_by("pk")
+    refusals = refusals.exclude(code=WRONG_CODE)
+    reasons: dict[UUID, str | None] = {}
+    for adapter in list_adapters():
+        if deposits := [own for each in entries if (own := getattr(each, adapter.deposit_column))]:
+            reasons.update(
+                zip((x.pk for x in deposits), adapter.explain_not_creditable(deposits), strict=True)
+            )
+    return [_serialize(each, refusals, reasons, with_signature=with_signature) for each in entries]
+
+
+def serialize_entry(entry: Entry) -> CoboTransaction:
+    return serialize_entries([entry])[0]
+
+
+def _serialize(
+    entry: Entry,
+    refusals: Iterable[Refusal],
+    not_creditable: Mapping[UUID, str | None],
+    *,
+    with_signature: bool,
+) -> CoboTransaction:
     fields = entry.details | {
         "transaction_id": str(entry.pk),
         "cobo_id": str(entry.pk),
@@ -39,16 +63,17 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
         "updated_timestamp": milliseconds(entry.updated_at),
     }
     if entry.status not in FINAL_EVENTS:
-        fields |= _explain_wait(entry)
+        fields |= _explain_wait(entry, refusals)
     if deposit := entry.any_deposit:
         block = deposit.state != DepositState.REORGED and _describe_block(deposit)
         fields |= {"transaction_hash": deposit.transaction_hash, "block_info": block}
-        reason = choose_adapter(entry.chain_id).explain_not_creditable(deposit)
+        reason = not_creditable[deposit.pk]
         fields |= {"creditable": not reason, "not_creditable_reason": reason}
     elif entry.any_transfer:
         fields |= _describe_progress(entry, entry.any_transfer)
     elif with_signature and (request := entry.request) and entry.status == "Completed":
-        (output,) = signatures.assemble_signed_payloads(request, signatures.serialize_signatures(request))
+        signed = signatures.serialize_signatures(request, request.signing_result.signatures)
+        (output,) = signatures.assemble_signed_payloads(request, signed)
         (signature,) = output.values()
         fields["result"] = {"result_type": "Signature", "signature": f"0x{signature}"}
     return cast(
@@ -56,17 +81,22 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
     )
 
 
-def _explain_wait(entry: Entry) -> dict[str, Any]:
+def _list_awaited(entry: Entry) -> list[str]:
+    """Return the ids of the requests for whose signature an open entry may wait."""
+    if not entry.any_transfer:
+        return [entry.request_id] if entry.request_id else []
+    own = _list_attempts(entry, entry.any_transfer)
+    return [each.request_id for each in own if each.state == AttemptState.PENDING]
+
+
+def _explain_wait(entry: Entry, refusals: Iterable[Refusal]) -> dict[str, Any]:
     """Return the reasons for an open status, including those that change without an event."""
-    reasons, requests, delay = [entry.reason], [entry.request_id] if entry.request_id else [], None
+    reasons, requests, delay = [entry.reason], _list_awaited(entry), None
     if entry.any_transfer:
-        own = _list_attempts(entry, entry.any_transfer)
-        requests = [each.request_id for each in own if each.state == AttemptState.PENDING]
         causes, delay = choose_adapter(entry.chain_id).explain_wait(entry.any_transfer)
         reasons += causes
-    refusals = Refusal.objects.filter(request__in=requests, request__state__in=OPEN_STATES).order_by("pk")
-    refusals = refusals.exclude(code=WRONG_CODE)
-    reasons += (f"A holder's node refused ({each.code}): {each.message.rstrip('.')}." for each in refusals)
+    own = (each for each in refusals if each.request_id in requests)
+    reasons += (f"A holder's node refused ({each.code}): {each.message.rstrip('.')}." for each in own)
     return {"state_reason": " ".join(filter(None, dict.fromkeys(reasons))), "waits_for": delay}
 
 

@@ -22,7 +22,7 @@ def get_wallet(organisation: Organisation, wallet_id: str, vault_ids: VaultIds) 
 def select_entries(organisation: Organisation, vault_ids: VaultIds) -> QuerySet[Entry]:
     rows = Entry.objects.filter(
         in_vaults(vault_ids, "wallet__vault"), organisation=organisation
-    ).prefetch_related("request")
+    ).prefetch_related("request__signing_result")
     for each in list_adapters():
         rows = rows.select_related(*each.joined) if each.joined else rows
         rows = rows.prefetch_related(*each.prefetched, f"{each.transfer_column}__attempts")

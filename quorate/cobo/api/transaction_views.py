@@ -3,13 +3,13 @@
 from functools import partial
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import Prefetch, Q, QuerySet
 
 from quorate.cobo import callbacks, opt_in, selectors, statuses
 from quorate.cobo.api import query
 from quorate.cobo.models import Entry, Order, drop_id
 from quorate.cobo.networks.adapter import list_adapters
-from quorate.cobo.representation import serialize_entry
+from quorate.cobo.representation import serialize_entries, serialize_entry
 from quorate.cobo.responses import CALLBACK_STATUSES, TYPES, CoboCallbackMessage, CoboTransaction
 from quorate.networks.api.query import parse_texts, parse_times
 from quorate.payments.drivers import list_drivers
@@ -44,7 +44,8 @@ class TransactionListView(ApiView):
             _filter_entries(request),
             PageOrder(descending=request.query_value("direction") == "DESC"),
         )
-        return paginate(rows, request, total=rows.count(), shape=serialize_entry, order=order)
+        page = paginate(rows, request, total=rows.count(), shape=lambda row: row, order=order)
+        return {"data": serialize_entries(page["data"]), "pagination": page["pagination"]}
 
 
 def _filter_entries(request: ApiRequest) -> QuerySet[Entry]:
@@ -88,28 +89,29 @@ class CallbackMessageListView(ApiView):
     def handle_get(self, request: ApiRequest, **ids: str) -> Page[CoboCallbackMessage]:
         rows = Order.objects.filter(
             request.in_vaults("entry__wallet__vault"), organisation=request.organisation
-        ).select_related("entry__transfer")
+        ).prefetch_related(
+            Prefetch("entry", selectors.select_entries(request.organisation, request.vault_ids))
+        )
         for column, values in (
             *((column, query.parse_ids(request, name)) for name, column in _MESSAGE_IDS.items()),
             ("request_id", query.parse_list(request, "request_ids")),
             ("callback_status", query.parse_list(request, "status", CALLBACK_STATUSES) or CALLBACK_STATUSES),
         ):
             rows = rows.filter(**{f"{column}__in": values}) if values else rows
-        rows = rows.prefetch_related(
-            *(f"entry__{each.transfer_column}__attempts" for each in list_adapters())
-        )
-        shape = partial(_serialize_message, reader=request.actor.member)
-        return paginate(rows, request, total=rows.count(), shape=shape)
+        page = paginate(rows, request, total=rows.count(), shape=lambda row: row)
+        shown = serialize_entries([each.entry for each in page["data"]], with_signature=False)
+        messages = map(partial(_serialize_message, request.actor.member), page["data"], shown, strict=True)
+        return {"data": list(messages), "pagination": page["pagination"]}
 
 
-def _serialize_message(order: Order, reader: Member | None) -> CoboCallbackMessage:
+def _serialize_message(reader: Member | None, order: Order, data: CoboTransaction) -> CoboCallbackMessage:
     return {
         "id": str(order.pk),
         "request_id": order.request_id,
         "transaction_id": str(order.entry_id),
         "wallet_id": str(order.entry.wallet_id),
         "url": show_url(order.callback_url, reader),
-        "data": serialize_entry(order.entry, with_signature=False),
+        "data": data,
         "status": order.callback_status,
         "result": callbacks.RESULTS.get(order.callback_status),
         "created_timestamp": milliseconds(order.created_at),

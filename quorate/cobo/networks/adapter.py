@@ -88,7 +88,7 @@ class CoboAdapter(ABC):
         """Return those of the deposits that belong to a wallet, by block, with their entries' columns."""
 
     @abstractmethod
-    def explain_not_creditable(self, deposit: Any) -> str | None: ...
+    def explain_not_creditable(self, deposits: Sequence[Any]) -> Iterable[str | None]: ...
 
     @abstractmethod
     def select_deposits(self, wallet: Wallet, chain: str) -> Rows:

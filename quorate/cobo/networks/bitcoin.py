@@ -149,8 +149,8 @@ class BitcoinCoboAdapter(CoboAdapter):
             details = _describe_deposit(deposit, wallet_id)
             yield deposit, {"wallet_id": wallet_id, "chain_id": name, "token_id": name, "details": details}
 
-    def explain_not_creditable(self, deposit: BitcoinDeposit) -> str:
-        return deposit.not_creditable_reason
+    def explain_not_creditable(self, deposits: Sequence[BitcoinDeposit]) -> list[str]:
+        return [each.not_creditable_reason for each in deposits]
 
     def select_deposits(self, wallet: Wallet, chain: str) -> Rows:
         return BitcoinDeposit.objects.filter(address__pool=str(wallet.pk), network=BITCOIN_NETWORKS[chain])

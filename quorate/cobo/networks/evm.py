@@ -6,7 +6,7 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Q, QuerySet, prefetch_related_objects
 from django.db.models.functions import Lower
 
 from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
@@ -18,7 +18,7 @@ from quorate.cobo.networks.adapter import CoboAdapter
 from quorate.cobo.representation import WALLET_KIND, describe_output, describe_receipt, start_entry
 from quorate.cobo.responses import CoboAddress, CoboChain, CoboTokenBalance
 from quorate.deposits.models import AddressBalance, ChainCursor, Deposit, DepositState
-from quorate.deposits.representation import find_transfer, serialize_deposit
+from quorate.deposits.representation import find_transfer, serialize_deposits
 from quorate.evm import addresses
 from quorate.evm.accounts import Sender, as_sender
 from quorate.evm.scanning.selectors import IS_HELD, followed_chains
@@ -123,6 +123,8 @@ class EvmCoboAdapter(CoboAdapter):
         ids = [key for key, address in senders.items() if address in owners]
         fresh = Transfer.objects.select_related("account").prefetch_related("attempts").in_bulk(ids)
         entries = Entry.objects.in_bulk(ids)
+        new = [fresh[key] for key in ids if key not in entries]
+        prefetch_related_objects(new, "attempts__request")
         for key in ids:
             entry = entries.get(key) or _describe_native(fresh[key], owners[senders[key]])
             entry.transfer = fresh[key]
@@ -150,8 +152,8 @@ class EvmCoboAdapter(CoboAdapter):
         for deposit in deposits.filter(address__in=owners).order_by("block_number"):
             yield deposit, _describe_deposit(deposit, owners[deposit.address_id])
 
-    def explain_not_creditable(self, deposit: Deposit) -> str | None:
-        return serialize_deposit(deposit)["not_creditable_reason"]
+    def explain_not_creditable(self, deposits: Sequence[Deposit]) -> list[str | None]:
+        return [each["not_creditable_reason"] for each in serialize_deposits(deposits)]
 
     def select_deposits(self, wallet: Wallet, chain: str) -> Rows:
         return Deposit.objects.filter(address__in=wallet.addresses.values("watched"))
