@@ -1,16 +1,18 @@
 """The state of a vault against which requests are checked when they are created and when they start."""
 
 import uuid
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import starmap
 from typing import Any
 
 from django.db.models import CharField, Exists, F, Func, Max, OuterRef, QuerySet, Subquery
 from django.db.models.functions import Coalesce
 
-from foundation.db import Batched, CompiledQuery, run_batched
+from foundation.db import Batched, CompiledQuery, gather, run_batched
 from foundation.runtime import db_clock
 from tss.documents import parse_intent
 from tss.models import Freeze, ReportedSet, RequestType, ShareSet, State, TssRequest
@@ -51,6 +53,16 @@ class VaultSnapshot:
 def load_vault_snapshot(request: TssRequest) -> VaultSnapshot:
     """Return the current state of the request's vault."""
     return run_batched(read_vault_snapshot(request.vault_id, [request]))
+
+
+def load_vault_snapshots(requests: Iterable[TssRequest]) -> dict[uuid.UUID, VaultSnapshot]:
+    """Return the current state of the requests' vaults by id, in one round trip."""
+    by_vault = defaultdict(list)
+    for request in requests:
+        by_vault[request.vault_id].append(request)
+    return dict(
+        zip(by_vault, run_batched(gather(*starmap(read_vault_snapshot, by_vault.items()))), strict=True)
+    )
 
 
 def read_vault_snapshot(vault_id: uuid.UUID, requests: Iterable[TssRequest] = ()) -> Batched[VaultSnapshot]:

@@ -7,6 +7,7 @@ or hide the text around them.
 import re
 import unicodedata
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import groupby
 
 from chains.confusables import alphabet_of, is_spelling_joiner, is_visible, mixes_alphabets
@@ -53,12 +54,11 @@ def sanitize_text(text: str, limit: int = MAX_SHOWN) -> SanitizedText:
 
 def reveal(text: str) -> str:
     """Replace each deceptive character with its code point, in a finished text that can have no markup."""
-    return _WORD.sub(lambda word: _reveal_word(word[0]), text)
+    return _WORD.sub(lambda x: x[0] if x[0].isascii() and x[0].isprintable() else _reveal_word(x[0]), text)
 
 
+@lru_cache(maxsize=256)  # The rows of a table repeat their dashes and quotation marks.
 def _reveal_word(word: str) -> str:
-    if word.isascii() and word.isprintable():
-        return word
     return "".join(piece.text for piece in sanitize_text(word, len(word)).pieces)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from django.db.models import Count, Exists, F, Min, OuterRef, Prefetch, Q, QuerySet
+from django.db.models import Count, Exists, Min, OuterRef, Prefetch, Q, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -26,6 +26,7 @@ from tss.representation import get_voter_names, tallies_or_empty
 from tss.selectors import open_votes
 from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, Role, Vault
+from vaults.representation import is_online
 from vaults.selectors import retired_nodes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -262,13 +263,14 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
     )
 
 
-def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
-    """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
+def list_nodes(viewer: Viewer) -> list[NodeListItem]:
+    """Return the nodes of the viewer's organisations and the service signers, those online first."""
     rows = select_nodes(None if viewer.is_superuser else viewer.organisations)
     if viewer.limited and not viewer.is_superuser:
         others = ~Q(organisation__in=viewer.limited) | Q(owner__user=viewer.user)
         rows = rows.filter(Q(others, *map(match_involved, viewer.limited.values()), _connector=Q.OR))
-    nodes = list(rows.order_by(F("last_seen_at").desc(nulls_last=True), "name")[:limit])
+    # An order by the last contact would move the nodes between the pages.
+    nodes = sorted(rows, key=lambda node: (not is_online(node), node.name, node.pk))
     return describe_nodes(nodes, viewer.filter_visible(Vault.objects.all(), "organisation"))
 
 

@@ -6,6 +6,7 @@ from typing import Any
 
 from django.contrib.admin import AdminSite
 from django.core.exceptions import PermissionDenied
+from django.core.paginator import Paginator
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.template.loader import render_to_string
 from django.template.response import TemplateResponse
@@ -29,6 +30,7 @@ from vaults.models import Vault
 from vaults.untrusted_text import reveal
 
 _MAX_PAGE = 1000
+NODES_PER_PAGE = 100
 
 
 def console_view(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpResponse]:
@@ -56,6 +58,8 @@ def console_view(site: AdminSite, view: Callable[..., Any]) -> Callable[..., Htt
 
     return show
 
+
+NODES_PER_PAGE = 100
 
 TemplateAndContext = tuple[str, dict[str, Any]]
 
@@ -165,7 +169,7 @@ def nodes(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     max_groups = max((item.groups for item in node_items), default=0)
     return "console/nodes.html", {
         "title": "Nodes",
-        "lines": node_items,
+        "lines": Paginator(node_items, NODES_PER_PAGE).get_page(request.GET.get("page")),
         "most": max_groups,
         "replaced": set[str]().union(
             *map(list_replaced_nodes, {x.node.organisation_id for x in node_items} - {None})

@@ -2,26 +2,22 @@
 
 import logging
 
-from django.db import transaction
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from tss.errors import StaleRowError
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, transition
-from tss.requests.locking import retry_on_conflict
+from tss.requests.locking import retry_on_conflict, retry_transaction
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.replaced_nodes import recount_votes, update_exclusions
-from tss.requests.writes import batched_request_writes
 from tss.signals import waits_for_restore
 from tss.sync import notify_nodes
+from tss.vault_snapshot import load_vault_snapshots
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Vault
 
 logger = logging.getLogger(__name__)
 
-_MAX_TRIES = 64
 _RECHECK = Actor.system("recheck")
 
 
@@ -81,21 +77,14 @@ def recheck_requests(*vaults: Vault) -> None:
     changed = update_exclusions([each.pk for each in vaults])
     stoppable = TssRequest.objects.filter(vault__in=vaults, state__in=CANCELLABLE_STATES)
     stoppable = stoppable.select_related("target_group", "vault").prefetch_related("approvals", "voters")
-    for _ in range(_MAX_TRIES):
-        if not (waiting := list(stoppable.order_by("pk"))):
-            return
-        try:
-            with transaction.atomic(), batched_request_writes():
-                for request in waiting:
-                    if reason := find_unsatisfiable_reason(request):
-                        notify_nodes.wake_holders(request)
-                        transition(request=request, to=State.UNSATISFIABLE, actor=_RECHECK, reason=reason)
-                    elif request.pk in changed and not is_past_commit_point(request):
-                        recount_votes(request, _RECHECK)
-        except StaleRowError:
-            continue
-        return
-    raise ServiceError(
-        ErrorCode.INTERNAL,
-        "The vault's requests are being changed by too many operations at once. Try again.",
-    )
+
+    def recheck() -> None:
+        snapshots = load_vault_snapshots(waiting := list(stoppable.order_by("pk")))
+        for request in waiting:
+            if reason := find_unsatisfiable_reason(request, snapshots[request.vault_id]):
+                notify_nodes.wake_holders(request)
+                transition(request=request, to=State.UNSATISFIABLE, actor=_RECHECK, reason=reason)
+            elif request.pk in changed and not is_past_commit_point(request):
+                recount_votes(request, _RECHECK)
+
+    retry_transaction(recheck)

@@ -56,7 +56,7 @@ def retry_on_conflict[T](
         _, fresh = run_batched(gather(_take_locks(locks), _read_fresh([request_id])))
         return step(fresh[request_id])
 
-    return _retry_transaction(read_and_step)
+    return retry_transaction(read_and_step)
 
 
 def lock_and_retry[T](
@@ -86,10 +86,10 @@ def lock_and_retry[T](
         for each in requests:
             approval_cache.cache_approvals(each, None)
 
-    return _retry_transaction(lock_and_step, locked_ids=ids, on_rollback=clear_cached_approvals)
+    return retry_transaction(lock_and_step, locked_ids=ids, on_rollback=clear_cached_approvals)
 
 
-def _retry_transaction[T](
+def retry_transaction[T](
     step: Callable[[], T], *, locked_ids: Collection[str] = (), on_rollback: Callable[[], None] = lambda: None
 ) -> T:
     """Run `step` in a transaction, and retry it whenever it raises `StaleRowError`.

@@ -37,7 +37,7 @@ def download(request: HttpRequest, organisation_id: str) -> HttpResponse:
 
 
 def _render(ctx: MemberContext, form: ExportForm) -> HttpResponse:
-    sections = KeyReport(ctx.organisation, form.cleaned_data).sections if form.is_valid() else {}
+    sections = KeyReport(ctx.organisation, form.cleaned_data, _SHOWN + 1).sections if form.is_valid() else {}
     first_rows = {title: list(islice(list_rows(), _SHOWN + 1)) for title, list_rows in sections.items()}
     shown = [(title, rows[:_SHOWN], len(rows) > _SHOWN) for title, rows in first_rows.items()]
     return ctx.render_form(form, "key_report", title="Key report", sections=shown, signed=SIGNED)

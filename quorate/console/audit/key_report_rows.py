@@ -6,6 +6,7 @@ Each row says whether nodes have signed its fact. Times and people's names are a
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
+from functools import partial
 from itertools import batched
 from typing import Any, NamedTuple
 
@@ -35,7 +36,6 @@ from tss.restore.records import RESTORED_REASON
 from vaults.models import Group, Organisation, Vault
 
 SIGNED, RECORDED = "signed by nodes", "recorded by the coordinator"
-_CHUNK = 200
 _KEY_TYPES = [each for each in RequestType if each != RequestType.SIGN]
 # A restore loses when a request ended. What nodes have handed back counts from its request's signed date.
 _CHANGED_AT = Case(When(state_reason=RESTORED_REASON, then="created_at"), default=F("updated_at"))
@@ -73,9 +73,13 @@ class Row(NamedTuple):
 
 
 class KeyReport:
-    """The report on an organisation's vaults, for the cleaned values of an `ExportForm`."""
+    """The report on an organisation's vaults, for the cleaned values of an `ExportForm`.
 
-    def __init__(self, organisation: Organisation, filters: Mapping[str, Any]) -> None:
+    Each section reads `size` rows of the database at a time.
+    """
+
+    def __init__(self, organisation: Organisation, filters: Mapping[str, Any], size: int = 200) -> None:
+        self._size, self._read = size, partial(read_by_id, size=size)
         self._organisation, self._filters = organisation, filters
         self._in_vaults: Q = filters["in_vaults"]
         self._groups = Group.objects.filter(self._in_vaults, vault__organisation=organisation)
@@ -109,7 +113,7 @@ class KeyReport:
         )
         sets = self._select_sets().annotate(held_since=_HELD_SINCE)
         sets = sets.filter(in_period("held_since", self._before_end), Exists(keeping))
-        for chunk in batched(read_by_id(sets.prefetch_related("backups")), _CHUNK, strict=False):
+        for chunk in self._read_chunks(sets.prefetch_related("backups")):
             ceremonies = [each.ceremony_id for each in chunk]
             gone = set(early.filter(ceremony__in=ceremonies).values_list("ceremony", "node"))
             statements = SetStatement.objects.filter(state="erased", ceremony__in=ceremonies)
@@ -146,7 +150,7 @@ class KeyReport:
             in_period("changed_at", self._before_end),
             type__in=(RequestType.EXPORT, RequestType.IMPORT),
         )
-        for request in read_by_id(rows.select_related("vault")):
+        for request in self._read(rows.select_related("vault")):
             intent = parse_intent(request.intent)
             party: Any = intent.export or intent.importer
             verb = "Received" if request.state == State.SUCCEEDED else "May have received"
@@ -161,7 +165,7 @@ class KeyReport:
         rows = self._requests.filter(
             in_period("created_at", self._before_end), in_period("changed_at", self._from_start)
         )
-        for request in read_by_id(
+        for request in self._read(
             rows.annotate(has_proof=has_proof).select_related("vault", "requester_member")
         ):
             who = request.requester_name or str(request.requester_member or "")
@@ -173,14 +177,15 @@ class KeyReport:
         rows = Approval.objects.filter(
             in_period("received_at", self._filters), request__in=requests.values("pk")
         )
-        for row in read_by_id(rows.defer("signed").select_related("request__vault")):
+        for row in self._read(rows.defer("signed").select_related("request__vault")):
             means = " with a passkey" if row.kind == SignedBy.PASSKEY else ""
             what = f"{_DECISIONS[row.decision]} “{request_title(row.request)}”{means}."
             who = self._name(row.node_id, row.received_at) if row.node_id else self._name_approver(row)
             yield Row(row.received_at, None, row.request.vault.name, who, what, SIGNED, row.request_id)
 
     def _list_backups(self) -> Iterator[Row]:
-        for chunk in batched(read_by_id(self._select_events(_BACKUP_ACTS)), _CHUNK, strict=False):
+        events = self._select_events(_BACKUP_ACTS).filter(subject__in=self._owners.subjects)
+        for chunk in self._read_chunks(events):
             hashes = {row: json.loads(row.detail)["sets"] for row in chunk}
             wanted = {each for listed in hashes.values() for each in listed}
             sets = self._select_sets().in_bulk(wanted, field_name="certificate_hash")
@@ -200,7 +205,7 @@ class KeyReport:
         loaded = rows.select_related("ceremony__share_set__group__vault").defer(
             "ceremony__share_set__certificate"
         )
-        for row in read_by_id(loaded):
+        for row in self._read(loaded):
             share_set = row.ceremony.share_set
             who = self._name(row.node_id, row.received_at)
             what = f"Stated that it erased its share of {_name_set(share_set)}."
@@ -221,12 +226,15 @@ class KeyReport:
         names |= {f"group:{key}": name for key, name in self._groups.values_list("pk", "vault__name")}
         acts = _VAULT_ACTS.split() + ([] if self._in_vaults else _ACCESS_ACTS.split())
         rows = self._select_events(acts).filter(Q(subject__in=names) if self._in_vaults else Q())
-        for chunk in batched(read_by_id(rows), _CHUNK, strict=False):
+        for chunk in self._read_chunks(rows):
             for row, event in zip(chunk, describe_events(chunk), strict=True):
                 vault, reference = names.get(row.subject, ""), f"audit event {row.sequence}"
                 yield Row(
                     event.time, None, vault, event.phrases[0].text, f"{event.sentence}.", RECORDED, reference
                 )
+
+    def _read_chunks(self, rows: QuerySet[Any]) -> Iterator[tuple[Any, ...]]:
+        return batched(self._read(rows), self._size, strict=False)
 
     def _select_sets(self) -> QuerySet[ShareSet]:
         return (

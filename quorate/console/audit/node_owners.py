@@ -19,7 +19,10 @@ class NodeOwners:
         members = {str(key): name for key, name in organisation.members.values_list("pk", "name")}
         nodes = Node.objects.filter(Q(organisation=organisation) | Q(organisation=None))
         self._names, self._owners = dict[str, str](), defaultdict[str, list[tuple[datetime, str]]](list)
-        events = current_rows().filter(organisation_id=str(organisation.pk), act="node.owner_assigned")
+        # The audit log has an index for the subject, but none for the act.
+        self.subjects = [f"node:{each}" for each in nodes.values_list("pk", flat=True)]
+        events = current_rows().filter(organisation_id=str(organisation.pk), subject__in=self.subjects)
+        events = events.filter(act="node.owner_assigned")
         for subject, time, detail in events.order_by("sequence").values_list("subject", "time", "detail"):
             owner = members.get(json.loads(detail)["owner"], "nobody")
             since = datetime.fromtimestamp(time / 1000, UTC)

@@ -2,10 +2,11 @@
 
 import re
 from datetime import datetime
+from html import escape
 
 from django import template
 from django.utils import timezone
-from django.utils.html import format_html, format_html_join
+from django.utils.html import format_html
 from django.utils.safestring import SafeString, mark_safe
 
 from foundation.audit.display_names import name_actors
@@ -41,15 +42,8 @@ def neutral(text: str) -> SafeString:
 @register.filter
 def pieces(text: SanitizedText) -> SafeString:
     """Render text that has already been sanitised, in the same way as the `neutral` filter."""
-    runs = format_html_join(
-        "",
-        "{}",
-        (
-            (format_html("<mark>{}</mark>", piece.text) if piece.suspicious else piece.text,)
-            for piece in text.pieces
-        ),
-    )
-    return format_html("<bdi>{}</bdi>", runs)
+    runs = (f"<mark>{escape(x.text)}</mark>" if x.suspicious else escape(x.text) for x in text.pieces)
+    return SafeString(f"<bdi>{''.join(runs)}</bdi>")
 
 
 @register.filter

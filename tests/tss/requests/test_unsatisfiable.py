@@ -183,8 +183,8 @@ def test_recheck_retries_after_a_concurrent_decision(
     request = keyed.request(type="Refresh")
     faster = [keyed.signers[2]]
 
-    def look(fresh: TssRequest) -> str:
-        words = find_unsatisfiable_reason(fresh)
+    def look(fresh, snapshot):
+        words = find_unsatisfiable_reason(fresh, snapshot)
         while faster:
             faster.pop().decide(request)
         return words

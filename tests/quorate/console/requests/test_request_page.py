@@ -1,5 +1,6 @@
 """The page of a request: votes, digest, risk warnings, requester, failures and live updates."""
 
+import re
 import uuid
 from datetime import timedelta
 from urllib.parse import urlencode
@@ -302,6 +303,15 @@ def test_a_request_is_found_by_its_digest_as_pages_show_it(keyed: SimulatedCoord
     for text in (request.digest, code, code.upper(), code[:9], code.replace(" ", "\u00a0"), "Dec 2026"):
         page = read_page(ann, "requests", query=f"?{urlencode({'text': text})}")
         assert (request.id in page, other.id in page) == (True, False), text
+
+
+def test_the_nodes_page_has_pages_with_the_online_nodes_first(keyed, ann, monkeypatch):
+    monkeypatch.setattr("quorate.console.views.NODES_PER_PAGE", 2)
+    Node.objects.update(last_seen_at=timezone.now())
+    Node.objects.filter(name="Holder A").update(last_seen_at=None)
+    pages = [read_page(ann, "nodes", query=query) for query in ("", "?page=2")]
+    assert [re.findall(r"</span><bdi>Holder (.)", each) for each in pages] == [["B", "C"], ["A"]]
+    assert '<a href="?page=2" rel="next">' in pages[0]
 
 
 def test_the_nodes_page_shows_missing_backups_and_nodes_that_are_ahead_or_outdated(
