@@ -8,7 +8,7 @@ from fido2.cose import ES256 as Es256Key
 from fido2.cose import RS256 as Rs256Key
 from fido2.cose import CoseKey
 from fido2.cose import EdDSA as EdDsaKey
-from fido2.server import Fido2Server
+from fido2.server import Fido2Server, reject_cross_origin
 from fido2.webauthn import PublicKeyCredentialRpEntity, RegistrationResponse
 
 from quorate.accounts.errors import field_error
@@ -95,7 +95,9 @@ def verify_registration(credential_json: Json, challenge: bytes, label: str) -> 
     rp_id, origins = relying_party()
     parse_credential(credential_json, "clientDataJSON", "attestationObject")
     server = Fido2Server(
-        PublicKeyCredentialRpEntity(id=rp_id, name="Quorate"), verify_origin=lambda origin: origin in origins
+        PublicKeyCredentialRpEntity(id=rp_id, name="Quorate"),
+        verify_origin=lambda origin: origin in origins,
+        verify_top_origin=reject_cross_origin,
     )
     state = {"challenge": encode_base64url(challenge), "user_verification": "required"}
     try:
@@ -106,10 +108,6 @@ def verify_registration(credential_json: Json, challenge: bytes, label: str) -> 
         raise field_error("credential", f"The passkey registration could not be verified: {error}") from None
     if data is None or parsed.raw_id != data.credential_id:
         raise field_error("credential", "The passkey registration contains no matching public key.")
-    if parsed.response.client_data.cross_origin:
-        raise field_error(
-            "credential", "The passkey was created in a frame on another website, which is not allowed."
-        )
     if len(data.credential_id) > MAX_ID_SIZE:
         raise field_error(
             "credential", f"This passkey's id has more than {MAX_ID_SIZE:,} bytes. Use another authenticator."
