@@ -2,13 +2,19 @@
 
 import json
 from base64 import b64encode
-from collections.abc import Iterable
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
 from chains.wallet_chains import TAPROOT
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
-from quorate.waas.selectors import active_backups, find_wallets_with_same_key, get_live_set, signed_state
+from quorate.waas.selectors import (
+    active_backups,
+    find_wallets_with_same_key,
+    get_live_set,
+    load_live_sets,
+    signed_state,
+)
 from quorate.waas.share_layouts import layout_name, layout_of
 from wire.wallets.wallet_order import WalletOperation
 from wire.wallets.wallet_state import BACKUP, DEVICE, Operation, WalletState, share_set_id
@@ -91,22 +97,26 @@ def serialize_settings(wallet: Wallet) -> Json:
     }
 
 
-def serialize_user(user_id: str, environment_id: str, wallets: Iterable[Wallet]) -> Json:
+def serialize_user(user_id: str, environment_id: str, wallets: Sequence[Wallet]) -> Json:
     """Serialize a user, with the given wallets as verified credentials."""
+    sets = load_live_sets(wallets)
     return {
         "id": user_id,
         "projectEnvironmentId": environment_id,
-        "verifiedCredentials": [_serialize_credential(wallet) for wallet in wallets],
+        "verifiedCredentials": [
+            _serialize_credential(wallet, [each for each in sets if each.wallet_id == wallet.pk])
+            for wallet in wallets
+        ],
     }
 
 
-def _serialize_credential(wallet: Wallet) -> Json:
+def _serialize_credential(wallet: Wallet, live_sets: Sequence[ShareSet]) -> Json:
     # Dynamic's generated API client reads the snake_case names, and its wallet SDK reads the camelCase names.
     aliased = {
         # Dynamic's clients recognize embedded wallets by this name.
         ("wallet_name", "walletName"): "dynamicwaas",
         ("wallet_provider", "walletProvider"): "embeddedWallet",
-        ("wallet_properties", "walletProperties"): _serialize_properties(wallet),
+        ("wallet_properties", "walletProperties"): _serialize_properties(wallet, live_sets),
     }
     return {
         "id": str(wallet.pk),
@@ -118,8 +128,8 @@ def _serialize_credential(wallet: Wallet) -> Json:
     }
 
 
-def _serialize_properties(wallet: Wallet) -> Json:
-    active = list(wallet.share_sets.filter(state=ShareSetState.ACTIVE).exclude(type=ShareSetType.SERVER))
+def _serialize_properties(wallet: Wallet, live_sets: Sequence[ShareSet]) -> Json:
+    active = [x for x in live_sets if x.state == ShareSetState.ACTIVE and x.type != ShareSetType.SERVER]
     primary = next((share_set for share_set in active if share_set.type == ShareSetType.ROOT_USER), None)
     path, state = wallet.on_chain().path, signed_state(wallet)
     primary_id = get_live_set(state).id if state else primary and str(primary.pk)
@@ -133,7 +143,7 @@ def _serialize_properties(wallet: Wallet) -> Json:
         **(_serialize_share_set(primary) if primary else {}),
         "keyShares": [
             serialize_key_share(each)
-            for each in active_backups(wallet)
+            for each in active_backups(wallet, live_sets)
             if str(each.share_set_id) == primary_id
         ],
         "otherShareSets": [

@@ -1,6 +1,7 @@
 """Queries for wallets, share sets and ceremonies, always restricted to the user who owns them."""
 
 import re
+from collections.abc import Sequence
 from uuid import UUID
 
 from django.db.models import CharField, Exists, Min, Model, OuterRef, Q, QuerySet, Value
@@ -69,17 +70,23 @@ def _first_or_404[M: Model](rows: QuerySet[M], what: str) -> M:
     return row
 
 
-def active_backups(wallet: Wallet) -> list[Backup]:
-    """Return the backups of the wallet's active share sets, oldest first.
+def load_live_sets(wallets: Sequence[Wallet]) -> list[ShareSet]:
+    """Return the wallets' share sets that are active or that their signed states name, with their backups."""
+    named = [each.id for state in filter(None, map(signed_state, wallets)) for each in state.sets]
+    rows = ShareSet.objects.filter(Q(state=ShareSetState.ACTIVE) | Q(pk__in=named), wallet__in=wallets)
+    return list(rows.prefetch_related("backups"))
+
+
+def active_backups(wallet: Wallet, live_sets: Sequence[ShareSet] | None = None) -> list[Backup]:
+    """Return the backups of the wallet's active share sets, oldest first. `live_sets` are its loaded sets.
 
     A set that the wallet signer has refilled has lost its rows, so every stored file is offered for it.
     """
-    state = signed_state(wallet)
-    is_live = Q(pk__in=[each.id for each in state.sets]) if state else Q(state=ShareSetState.ACTIVE)
-    active = ShareSet.objects.filter(is_live, wallet=wallet)
-    backups = Backup.objects.filter(share_set__in=active).select_related("share_set")
-    if found := list(backups.order_by("created_at", "pk")):
-        return found
+    active = load_live_sets([wallet]) if live_sets is None else live_sets
+    if state := signed_state(wallet):
+        active = [each for each in active if str(each.pk) in {x.id for x in state.sets}]
+    if found := [backup for each in active for backup in each.backups.all()]:
+        return sorted(found, key=lambda each: (each.created_at, each.pk))
     return [
         Backup(
             share_set=refilled,
@@ -88,7 +95,8 @@ def active_backups(wallet: Wallet) -> list[Backup]:
             external_id=str(file.pk),
             password_encrypted=file.password_encrypted,
         )
-        for refilled in active.filter(is_refilled=True)
+        for refilled in active
+        if refilled.is_refilled
         for file in wallet.stored_shares.order_by("created_at", "pk")
     ]
 

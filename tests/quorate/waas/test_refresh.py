@@ -11,6 +11,7 @@ from django.core.management import call_command
 
 from quorate.waas.models import Ceremony, ShareSet, StoredShare, Wallet
 from quorate.waas.services import backups, start_ceremony
+from tests.quorate.test_growth import count_queries
 from tests.quorate.waas.signed_states import LAPTOP, PHONE, ROOM, open_room, push, state_report
 from tests.quorate.waas.wallet_environment import (
     NOBODY,
@@ -19,6 +20,7 @@ from tests.quorate.waas.wallet_environment import (
     share_set_states,
     status_and_code,
 )
+from tests.vaults.client import SignedApiRequest, send
 from wire.wallets.wallet_report import Listing
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
@@ -150,6 +152,26 @@ def test_the_name_of_a_backup_is_stored_whole_or_refused(wallet_env):
     for field, limit in (("externalKeyShareId", 200), ("keygenId", 100)):
         assert register(wallet_env, wallet_id, DRAWER | {field: "x" * (limit + 1)}).status == 400
         assert register(wallet_env, wallet_id, DRAWER | {field: "x" * limit}).status == 200
+
+
+def test_a_users_wallets_are_listed_with_their_own_backups_and_no_query_for_each(wallet_env):
+    def list_wallets():
+        path = f"/api/v0/sdk/{wallet_env.environment.pk}/users"
+        reply = send(
+            SignedApiRequest("GET", path, "", b"", {"Authorization": f"Bearer {wallet_env.token()}"})
+        )
+        found = reply.json["verifiedCredentials"]
+        assert {
+            x["id"]: [y["externalKeyShareId"] for y in x["walletProperties"]["keyShares"]] for x in found
+        } == files
+
+    files, counts = {}, []
+    for _ in range(2):
+        wallet_id = wallet_env.wallet(chain="SVM")
+        register(wallet_env, wallet_id, location := stored_file(wallet_env, wallet_id))
+        files[wallet_id] = [location["externalKeyShareId"]]
+        counts.append(count_queries(list_wallets))
+    assert counts[0] == counts[1]
 
 
 def test_the_command_lists_the_wallets_without_any_backup(wallet_env):
