@@ -21,7 +21,6 @@ from tss.requests.writes import batched_request_writes
 from vaults.errors import duplicate
 
 _BATCH = 200
-_COLUMNS = [each.name for each in Entry._meta.fields if not each.primary_key]
 
 
 def publish(entry: Entry, status: statuses.Status) -> None:
@@ -30,7 +29,7 @@ def publish(entry: Entry, status: statuses.Status) -> None:
 
 
 def _publish_all(changes: Mapping[Entry, statuses.Status], *, may_reopen: bool) -> None:
-    """Do what `publish` does for several entries, with no query for each one."""
+    """Do what `publish` does for several entries. New entries, as of a batch, are inserted together."""
     events, is_opted_in = {}, cache(opt_in.is_enabled)
     for entry, status in changes.items():
         ending = statuses.FINAL_EVENTS.get(status.name)
@@ -47,9 +46,10 @@ def _publish_all(changes: Mapping[Entry, statuses.Status], *, may_reopen: bool) 
         entry.status, entry.sub_status, entry.reason = opt_in.translate_status(entry, status)
         entry.version, entry.updated_at = entry.version + 1, timezone.now()
     entries = list(events)
-    stored = [each for each in entries if not each._state.adding]
+    for entry in entries:
+        if not entry._state.adding:
+            entry.save()
     Entry.objects.bulk_create([each for each in entries if each._state.adding])
-    Entry.objects.bulk_create(stored, update_conflicts=True, unique_fields=["id"], update_fields=_COLUMNS)
     prefetch_related_objects(entries, "wallet")
     # A signature can authorise a payment, so events do not carry it to webhook receivers.
     for entry, data in zip(entries, serialize_entries(entries, with_signature=False), strict=True):

@@ -270,7 +270,7 @@ def list_nodes(viewer: Viewer) -> list[NodeListItem]:
         others = ~Q(organisation__in=viewer.limited) | Q(owner__user=viewer.user)
         rows = rows.filter(Q(others, *map(match_involved, viewer.limited.values()), _connector=Q.OR))
     # An order by the last contact would move the nodes between the pages.
-    nodes = sorted(rows, key=lambda node: (not is_online(node), node.name, node.pk))
+    nodes = sorted(rows, key=lambda node: (not is_online(node), node.name.casefold(), node.pk))
     return describe_nodes(nodes, viewer.filter_visible(Vault.objects.all(), "organisation"))
 
 

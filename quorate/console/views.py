@@ -59,8 +59,6 @@ def console_view(site: AdminSite, view: Callable[..., Any]) -> Callable[..., Htt
     return show
 
 
-NODES_PER_PAGE = 100
-
 TemplateAndContext = tuple[str, dict[str, Any]]
 
 

@@ -194,7 +194,7 @@ def assess(survey: Survey) -> dict[uuid.UUID, Health]:
         blocks, limits = _list_blocks(team), _list_limits(team, signers)
         if risk and not (is_stopped and vault.pk in empty):
             # The risk is more urgent, but must not hide what stops payments.
-            hidden = [health] if is_stopped else [health, *blocks, *limits]
+            hidden = [health] if is_stopped else [health, restored.get(vault.pk), *([*blocks] or limits)]
             sentences = (each.sentence for each in hidden if each)
             return _add_sentences(NO_ADDRESSES if vault.pk in empty else AT_RISK, risk.sentence, *sentences)
         if health and is_stopped:

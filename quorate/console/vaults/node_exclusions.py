@@ -11,7 +11,7 @@ from tss.documents import parse_intent, parse_policy
 from tss.models import State, TssRequest
 from tss.reports.labels import label_for
 from tss.requests.replaced_nodes import REPLACING_TYPES, load_revoked
-from vaults.models import Holder, Vault
+from vaults.models import Group, Holder, Vault
 from vaults.selectors import groups_in_use
 
 
@@ -27,20 +27,25 @@ def load_replaced(vaults: Collection[Vault]) -> dict[uuid.UUID, set[str]]:
     return replaced | load_revoked({x.pk: replaced[x.pk] for x in vaults if replaced[x.pk] and x.history_tip})
 
 
-def list_exclusions(vaults: Collection[Vault], group_ids: Collection[uuid.UUID] = ()) -> dict[str, str]:
+def list_exclusions(vaults: Collection[Vault], groups: Collection[Group] = ()) -> dict[str, str]:
     """Return why the vaults' past and present nodes cannot join these groups or a new one, by node id."""
     by_id, reasons = {each.pk: each for each in vaults}, dict[str, str]()
+    joined = defaultdict(set)
+    for group in groups:
+        joined[group.vault_id].add(group.pk)
     for key, replaced in load_replaced(vaults).items():
         reason = f"was replaced in the vault {by_id[key].name}, and can never receive a share of it again"
         reasons |= dict.fromkeys(replaced, reason)
-    rows = Holder.objects.filter(group__in=groups_in_use().filter(vault__in=by_id)).order_by("pk")
+    rows = Holder.objects.filter(group__in=groups_in_use().filter(vault__in=by_id)).order_by(
+        "group__vault__name", "pk"
+    )
     for key, group_id, type, *nodes in rows.values_list(
         "group__vault", "group", "group__type", "node", "replacement"
     ):
         vault = by_id[key]
         if nodes[1]:
             reasons.setdefault(nodes[0], f"is being replaced in the vault {vault.name}")
-        if group_id not in group_ids and not parse_policy(vault.policy).shared_nodes:
+        if joined[key] != {group_id} and not parse_policy(vault.policy).shared_nodes:
             for node_id in (each for each in nodes if each and each not in reasons):
                 reasons[node_id] = (
                     f"is in the {label_for(type)}, and the policy of the vault {vault.name} allows a node in "

@@ -195,7 +195,7 @@ def list_places(node: Node) -> list[Holder]:
 def offer_replacements(ctx: MemberContext, places: Collection[Holder]) -> NodeOffer:
     """Offer the nodes that can take all these places of one node."""
     where = {x.group_id: f"the {label_for(x.group.type)} of {x.group.vault.name}" for x in places}
-    reasons = list_exclusions({each.group.vault for each in places}, where)
+    reasons = list_exclusions({each.group.vault for each in places}, [each.group for each in places])
     others = Holder.objects.filter(group__in=where).exclude(pk__in=[each.pk for each in places])
     columns = ("group", "node", "replacement", "node__kind", "replacement__kind")
     for group_id, node_id, new_id, *kinds in others.order_by("-pk").values_list(*columns):

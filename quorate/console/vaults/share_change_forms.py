@@ -205,7 +205,7 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         )
 
     holders = [holder.node_id for holder in group.holders.all()]
-    offer = offer_nodes(ctx, list_exclusions([state.vault], [group.pk]), holders)
+    offer = offer_nodes(ctx, list_exclusions([state.vault], [group]), holders)
     changes = "".join(
         f" {holder.replacement.name} replaces {holder.node.name}."
         for holder in group.holders.all()

@@ -11,6 +11,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from quorate.console.forms.base import add_service_error
+from quorate.console.vaults.node_exclusions import list_exclusions
 from tests.quorate.console.browsing import preview_and_submit, response_text, submit_form
 from tests.tss.conftest import signing_group
 from tests.tss.request_helpers import assign_nodes, node_ids_of, overwrite_policy, replace_holder
@@ -131,6 +132,16 @@ def test_a_policy_without_shared_nodes_limits_the_choices(keyed, recovery_group,
     page = read(olga, "new_group", keyed.vault.id)
     assert not has_form(page)
     assert "A group needs at least 2 nodes. Available now: 1." in page
+
+
+def test_without_shared_nodes_no_node_is_offered_for_two_groups_of_a_vault(keyed, recovery_group, olga):
+    (dora,), lost = keyed.join("Dora"), keyed.signers[2]
+    assert list_exclusions([keyed.vault], [keyed.group, recovery_group]) == {}
+    replace_holder(keyed, lost, dora)
+    overwrite_policy(keyed, shared_nodes=False)
+    keyed.vault.refresh_from_db()
+    assert dora.node_id not in list_exclusions([keyed.vault], [keyed.group])
+    assert "one group only" in list_exclusions([keyed.vault], [keyed.group, recovery_group])[dora.node_id]
 
 
 def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_group, olga):

@@ -171,16 +171,18 @@ def test_a_change_that_locks_the_members_out_is_flagged_before_the_vote(three):
     assert ["no member could get" in each for each in created.json["warnings"]] == [True]
 
 
-def test_a_key_at_risk_hides_no_other_problem(three, monkeypatch):
+def test_a_key_at_risk_does_not_hide_what_the_vault_cannot_do(three, monkeypatch):
     three.change(creators={"Sign": ["admin"], "PolicyChange": ["operator"]}, spending=TIER)
     Node.objects.filter(name="Carol").update(last_seen_at=None)
-    monkeypatch.setattr("tss.reports.lockouts.MAX_PAIRED", 2)
+    Node.objects.filter(name="Alice").update(owner=None)
     monkeypatch.setattr(key_risk, "judge", lambda _: key_risk.KeyRisk(["Bob"]))
     health = three.open("vault").context["health"]
     assert health.label in (vault_health.AT_RISK.label, vault_health.NO_ADDRESSES.label)
-    for hidden in (vault_health.NO_ECDSA, vault_health.NO_UNFREEZE):
-        assert hidden.sentence in health.sentence
+    assert vault_health.NO_UNFREEZE.sentence in health.sentence
     assert "The highest spending tier needs 3 approvals, but only 2 holders" in health.sentence
+    monkeypatch.setattr("tss.reports.lockouts.MAX_PAIRED", 2)
+    sentence = three.open("vault").context["health"].sentence
+    assert (vault_health.NO_ECDSA.sentence in sentence, "can be signed" in sentence) == (True, False)
 
 
 def test_a_vault_whose_freeze_no_member_could_lift_is_not_ready(three):
