@@ -59,6 +59,8 @@ class Chain:
     def exchange(self, url: str, request: dict[str, object], scale: int) -> tuple[int, bytes]:
         result: object = len(self.hashes) - 1
         match request["params"]:
+            case _ if request["method"] == "estimatesmartfee":
+                result = {"feerate": 0.00005}
             case (int(number),):
                 result = self.hashes[number]
             case (str(block_hash), False):
