@@ -21,9 +21,9 @@ from django.db.models.signals import post_migrate
 from django.urls import reverse
 from hypothesis import HealthCheck
 from hypothesis import settings as hypothesis_settings
+from servestatic.middleware import ServeStaticMiddleware
 
 from config.middleware import access_gate
-from config.middleware.static_files import AsyncStaticFilesMiddleware, StaticFile, WhiteNoiseMiddleware
 from foundation.events import renumbering
 from foundation.runtime import rate_limiter
 from mpc.session import PairSetup, pair_setup_for
@@ -67,7 +67,7 @@ def pytest_configure() -> None:
     encryption.DEFAULT_KDF_COST = encryption.KdfCost(operations=1, memory=8192)
     file_format.SCRYPT_COST = 10
     # Every test client instantiates the middleware again, which would search for static files each time.
-    AsyncStaticFilesMiddleware.add_files_from_finders = _add_cached_static_files
+    ServeStaticMiddleware.add_files_from_finders = _add_cached_static_files
 
     ceremony_context.pair_setup_for = _pair_setup
     source_and_target.has_derived_id = has_derived_or_test_id
@@ -89,15 +89,15 @@ def _pair_setup(curves: Collection[str], holders: int) -> PairSetup:
     return pair_setup_for(curves, holders) if fixture_cache.PAIRED else PairSetup.NONE
 
 
-_files: dict[str, StaticFile] = {}
+_files, _find_static_files = {}, ServeStaticMiddleware.add_files_from_finders
 
 
-def _add_cached_static_files(static_files: AsyncStaticFilesMiddleware) -> None:
+def _add_cached_static_files(static_files: ServeStaticMiddleware) -> None:
     if not _files:
         # Otherwise each URL resolver leaves a context variable in the tests' context, which every request
         # copies.
         copy_context().run(reverse, "admin:index")
-        WhiteNoiseMiddleware.add_files_from_finders(static_files)
+        _find_static_files(static_files)
         _files.update(static_files.files)
     static_files.files.update(_files)
 

@@ -14,7 +14,6 @@ PRIVATE_API = {
     "psycopg": "its generators, lock and cursor internals, in foundation.db.connection",
     "celery": "the heap of beat's scheduler",
     "kombu": "the Redis channel's do_restore, basic_ack and basic_reject",
-    "whitenoise": "the middleware's files and serve",
     "coincurve": "its bindings of libsecp256k1",
 }
 

@@ -43,11 +43,11 @@ INSTALLED_APPS = [
 # WARNING: `api_fast_path` calls the views of the API, the nodes, the relay and the health checks itself.
 # The entries below it never see these requests: put middleware that must see them above it.
 MIDDLEWARE = [
-    "config.middleware.csp.content_security_policy",
+    "config.middleware.csp.ContentSecurityPolicyMiddleware",
     "config.middleware.access_gate.access_gate",
     "config.middleware.api_fast_path.api_fast_path",
     "django.middleware.security.SecurityMiddleware",
-    "config.middleware.static_files.AsyncStaticFilesMiddleware",
+    "servestatic.middleware.ServeStaticMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
@@ -97,7 +97,7 @@ USE_TZ = True
 TIME_ZONE = "UTC"
 STATIC_URL = "static/"
 # Static files are served from the apps' own folders, so that a first run needs no collectstatic.
-WHITENOISE_USE_FINDERS = True
+SERVESTATIC_USE_FINDERS = True
 
 # A request with a larger body gets a 400 response before the body is read completely. The limit must fit
 # evidence, which contains two envelopes of up to 2.5 MiB each, and Base64 adds a third to that.

@@ -226,4 +226,4 @@ def test_every_response_has_the_content_security_policy_header(coordinator: Simu
     assert "unsafe" not in POLICY
     for address in ("/admin/login/", "/livez", "/nowhere", "/static/console/live.js"):
         assert Browser().get(address).headers[HEADER] == POLICY
-    assert "config.middleware.csp.content_security_policy" in settings.MIDDLEWARE
+    assert "config.middleware.csp.ContentSecurityPolicyMiddleware" in settings.MIDDLEWARE
