@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import urlencode
 
 from django.contrib import messages
 from django.core.paginator import Paginator
@@ -129,7 +128,6 @@ def show_table(request: HttpRequest, vault_id: str) -> HttpResponse:
         tabs=[(each, len(draft[each].rows)) for each in TABLES],
         query=query,
         page=page,
-        page_query=urlencode({"table": table.name, "q": query}),
         lines=[build_line(table, edit, notes) for edit in page],
         can_edit=ctx.has_scope(CREATE_REQUEST_SCOPE),
         **pending_change_context(vault),

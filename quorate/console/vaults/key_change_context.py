@@ -197,9 +197,8 @@ def load_key_change_contexts(ctx: MemberContext, vaults: Iterable[Vault]) -> lis
     # The states share this query, which runs once and only if an obstacle names members.
     members = Member.objects.filter(organisation=ctx.organisation, user__is_active=True).order_by("name")
     states = {vault.pk: KeyChangeContext(ctx, vault, members) for vault in vaults}
-    holders = Prefetch("holders", Holder.objects.select_related("replacement").order_by("index"))
-    # A node holds shares in many groups, so it is loaded once instead of with each holder.
-    groups = groups_in_use().filter(vault__in=states).prefetch_related(holders, "holders__node")
+    holders = Prefetch("holders", Holder.objects.select_related("node", "replacement").order_by("index"))
+    groups = groups_in_use().filter(vault__in=states).prefetch_related(holders)
     for group in groups.order_by("created_at"):
         group.vault = states[group.vault_id].vault
         states[group.vault_id].groups.append(group)

@@ -108,7 +108,7 @@ def test_the_lost_holder_form_shows_its_groups_in_pages_and_acts_on_all(
     (dora,), lost = keyed.join("Dora"), keyed.signers[2].node_id
     page = read(olga, "replace", lost)
     assert re.findall(r"<h2>(\w+) group of ", page) == ["Main"]
-    assert "These are groups 1 to 1 of 2." in page
+    assert ">1 to 1 of 2<" in page
     assert offered(page, "new_tss_node_id") == {dora.node_id}
     assert submit_form(olga, "replace", lost, new_tss_node_id=dora.node_id).status_code == 302
     page = response_text(olga.get(url("replace", lost), {"page": 2}))
