@@ -81,9 +81,4 @@ def _may_read_metrics(request: HttpRequest) -> bool:
 def api_docs_page(request: HttpRequest) -> HttpResponse:
     """Serve the page with a first example and the OpenAPI document. It loads no third-party files."""
     example = {"url": f"{request.scheme}://{request.get_host()}", "response_key": public_key()}
-    response = render(request, "api_docs/page.html", example)
-    response["Content-Security-Policy"] = (
-        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; "
-        "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-    )
-    return response
+    return render(request, "api_docs/page.html", example)

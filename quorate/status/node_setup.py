@@ -151,15 +151,13 @@ class _PeerDirectory:
         that have left all their groups are ignored.
         """
         own_groups, is_new = self._current_groups[node.pk], node.pk not in self._had_share
-        peers = {}
+        peers, meets_others = {}, not (is_new and own_groups)
         for other, (name, organisation_id) in self._nodes.items():
             groups = self._current_groups[other]
-            may_join = other not in self._had_share or (is_new and bool(groups))
-            may_join &= not (is_new and own_groups)
-            if other != node.pk and (
-                self.share_group(node.pk, other) or (may_join and organisation_id == node.organisation_id)
-            ):
+            may_join = meets_others and (other not in self._had_share or (is_new and groups))
+            if not own_groups.isdisjoint(groups) or (may_join and organisation_id == node.organisation_id):
                 peers[other] = name
+        peers.pop(node.pk, None)
         return peers
 
 

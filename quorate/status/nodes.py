@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from django.db.models import OuterRef, Q, QuerySet, Subquery
+from django.db.models import OuterRef, Q, QuerySet
 
 from tss.models import OPEN_STATES, ReportedSet, Voter
 from tss.nodes import backup_status
@@ -73,10 +73,8 @@ def _holdings_by_node(vaults: QuerySet[Vault], node_ids: Sequence[str]) -> dict[
     rows = backup_status.select_holders_with_backups().filter(group__vault__in=vaults, node__in=node_ids)
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")
     held: dict[str, list[dict[str, Any]]] = {node_id: [] for node_id in node_ids}
-    for row in rows.annotate(reported=Subquery(reported)).values(
-        "node", "group__epoch", "reported", "status", "backed_up_at", "tested_at"
-    ):
-        held[row["node"]].append({**row})
+    for row in rows.values("node", "group__epoch", "status", "backed_up_at", "tested_at", reported=reported):
+        held[row["node"]].append(row)
     return held
 
 
