@@ -16,7 +16,6 @@ from django.utils import timezone
 from benchmarks.interfaces import _one_connection
 from foundation.audit import services as audit
 from foundation.audit.sequencer import append_pending
-from foundation.db.raw_sql import SEPARATOR
 from foundation.events.models import Delivery, OutboxEvent
 from foundation.runtime import task_queue
 from product import ROOT
@@ -28,6 +27,7 @@ from quorate.status.readiness import Survey
 from quorate.webhooks import services as webhooks
 from tests.quorate.console.browsing import submit_form
 from tests.quorate.console.conftest import recently_logged_in
+from tests.quorate.growth import count_queries, subscribe
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
@@ -109,14 +109,6 @@ def test_the_list_of_vaults_makes_no_query_for_each_vault(pipeline):
     assert counts[0] == counts[1]
 
 
-def count_queries(act):
-    # An API view may run in another thread, whose connection would not be counted.
-    with _one_connection(), CaptureQueriesContext(connection) as queries:
-        act()
-    assert len(queries) > 0
-    return sum(1 + each["sql"].count(SEPARATOR) for each in queries)
-
-
 def add_vaults(coordinator, count):
     """Add vaults whose Main and Signing groups have the first vault's holders."""
     for _ in range(count):
@@ -126,13 +118,6 @@ def add_vaults(coordinator, count):
         coordinator.succeeded(main := coordinator.new_group(vault=vault))
         signing = coordinator.new_group(type="SigningGroup", vault=vault)
         coordinator.succeeded(signing, type="KeyGenFromKeyGroup", source_group_id=str(main.pk))
-
-
-def subscribe(pipeline, *events):
-    owner = pipeline.coordinator.organisation
-    webhooks.create_endpoint(
-        actor=SYSTEM, organisation=owner, url="https://hooks.example/", subscribed_events=[*events]
-    )
 
 
 @pytest.mark.embedded

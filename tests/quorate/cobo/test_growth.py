@@ -5,8 +5,8 @@ import pytest
 from quorate.cobo.models import Order
 from tests.quorate.cobo.backend import succeeded
 from tests.quorate.deposits.recorded import deposit
+from tests.quorate.growth import count_queries, subscribe
 from tests.quorate.payments.conftest import RECIPIENT
-from tests.quorate.test_growth import count_queries, subscribe
 from tss.models import Refusal, TssRequest
 
 pytestmark = pytest.mark.paired

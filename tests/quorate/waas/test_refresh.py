@@ -11,7 +11,7 @@ from django.core.management import call_command
 
 from quorate.waas.models import Ceremony, ShareSet, StoredShare, Wallet
 from quorate.waas.services import backups, start_ceremony
-from tests.quorate.test_growth import count_queries
+from tests.quorate.growth import count_queries
 from tests.quorate.waas.signed_states import LAPTOP, PHONE, ROOM, open_room, push, state_report
 from tests.quorate.waas.wallet_environment import (
     NOBODY,
