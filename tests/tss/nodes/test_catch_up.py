@@ -155,7 +155,7 @@ def test_no_ceremony_starts_while_the_database_is_behind_the_nodes(keyed: Simula
     """It is restored from a dump made before the last Refresh: epoch 2 is not made a second time."""
     alice, group_id = keyed.signers[0], str(keyed.group.id)
     other = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     keyed.succeeded(type="Refresh")
     second = active_set_hash(keyed.group)
     reported_epochs.compare_epochs(alice.row, {group_id: 2})

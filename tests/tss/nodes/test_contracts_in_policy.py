@@ -148,7 +148,7 @@ def test_r12_a_node_refuses_a_descriptor_that_a_compromised_coordinator_lets_thr
 
 @pytest.mark.story
 def test_a_node_restores_descriptors_in_several_uploads(coordinator, monkeypatch):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     coordinator.succeed("PolicyChange", policy=change(*many_contracts(3)))
     stored = set(PolicyAttachment.objects.values_list("content", flat=True))
     transaction.savepoint_rollback(dump)

@@ -200,7 +200,7 @@ def test_r6_a_new_holder_fetches_only_the_current_address_book(coordinator):
 
 
 def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     first = adopt(coordinator, OTHER)
     adopt(coordinator)
     transaction.savepoint_rollback(dump)
@@ -223,7 +223,7 @@ def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
 
 @pytest.mark.usefixtures("unproved")
 def test_a_switch_is_uploaded_with_the_address_book_of_its_policy(coordinator):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     lost = adopt(coordinator)
     switch = coordinator.succeed("PolicyChange", prove_history=True)
     transaction.savepoint_rollback(dump)

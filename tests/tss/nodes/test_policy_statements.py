@@ -76,7 +76,7 @@ def test_nodes_restore_a_policy_change_that_no_request_has_used_yet(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
     request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     coordinator.run(request)
     synchronise(coordinator, *coordinator.nodes)
     transaction.savepoint_rollback(dump)

@@ -136,7 +136,7 @@ def test_a_statement_about_an_ended_group_is_relayed_although_its_node_no_longer
 
 
 def test_statements_that_a_restore_has_lost_are_sent_again(waiting):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     save(waiting, "Bob")
     save(waiting, "Carol")
     transaction.savepoint_rollback(dump)
@@ -153,7 +153,7 @@ def test_a_former_holder_erases_after_a_recovery(coordinator, is_restored):
     add_nodes(site, *new)
     spare = deal_group(site, *new, type="RecoveryGroup").target_group
     sync(site)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with only(site, *new):
         succeed_with_consent(site, "Recovery", site.group(*new), source_group_id=str(spare.pk))
         sync(site)

@@ -254,7 +254,7 @@ def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinat
 
 @pytest.mark.story
 def test_r16_a_group_whose_proved_erase_the_database_has_lost_cannot_become_main(coordinator):
-    signing, dump = group(), transaction.savepoint()
+    signing, dump = group(), transaction.savepoint_create()
     complete_undelivered(coordinator, signing)
     transaction.savepoint_rollback(dump)
     promotion = coordinator.ask("RoleChange", signing, original_main="retired")
@@ -303,7 +303,7 @@ def test_r16_a_policy_can_forbid_erase(coordinator):
 
 @pytest.mark.story
 def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     request = coordinator.succeed("Erase", group())
     transaction.savepoint_rollback(dump)
     assert group().retired_at is None

@@ -106,7 +106,7 @@ def invent_dealing(site, type, source, target, like, holders=()):
 
 def withhold_switch(site):
     """Return a switch that the Main group has approved, and that neither a node nor the database has."""
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with patch.object(ProvedHistory, "add_verified", return_value={}):
         switch(site)
     entry = HistoryDocuments.from_json(json.loads(HistoryEntry.objects.get().content), "entry")

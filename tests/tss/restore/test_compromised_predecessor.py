@@ -65,7 +65,7 @@ def withhold_last_round(coordinator, patch):
 def abandon_later_refreshes(coordinator, patch):
     refresh(coordinator)
     for _ in range(3):
-        before = transaction.savepoint()
+        before = transaction.savepoint_create()
         request = coordinator.ask("Refresh", current_main_group(coordinator))
         while not all(node.store.sessions.active() for node in coordinator.nodes.values()):
             coordinator.step(request)
@@ -78,7 +78,7 @@ def abandon_later_refreshes(coordinator, patch):
 
 @pytest.mark.parametrize("trick", [omit_own_approvals, withhold_last_round, abandon_later_refreshes])
 def test_nodes_can_prove_every_refresh_that_they_have_adopted(proved_vault, monkeypatch, trick):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with monkeypatch.context() as patch:
         trick(proved_vault, patch)
     transaction.savepoint_rollback(dump)
@@ -91,7 +91,7 @@ def test_nodes_can_prove_every_refresh_that_they_have_adopted(proved_vault, monk
 def test_odd_ids_dates_descriptions_and_requesters_are_restored(proved_vault, monkeypatch):
     member = create_member(proved_vault, "owner")
     Node.objects.update(owner=member)
-    dump, real = transaction.savepoint(), intents.Intent
+    dump, real = transaction.savepoint_create(), intents.Intent
 
     def falsify(**fields):
         changes = {
@@ -122,7 +122,7 @@ def test_odd_ids_dates_descriptions_and_requesters_are_restored(proved_vault, mo
 
 
 def test_requests_are_restored_after_their_policy_and_source_set_have_changed(proved_vault):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     dealt = deal_group(proved_vault, "Alice", "Bob")
     refreshed = refresh(proved_vault)
     changed = change_policy(proved_vault, 1000)
@@ -138,7 +138,7 @@ def test_requests_are_restored_after_their_policy_and_source_set_have_changed(pr
 
 def test_a_recovery_into_a_new_group_is_restored(proved_vault):
     add_nodes(proved_vault, "Dave", "Erin")
-    old_main, dump = current_main_group(proved_vault), transaction.savepoint()
+    old_main, dump = current_main_group(proved_vault), transaction.savepoint_create()
     recovery = deal_group(proved_vault, "Dave", "Erin", type="RecoveryGroup")
     new_main = proved_vault.group("Bob", "Carol")
     succeed_with_consent(proved_vault, "Recovery", new_main, source_group_id=str(recovery.target_group_id))
@@ -163,7 +163,7 @@ def test_a_service_signer_that_the_dump_lacks_is_offered_to_others_only_once_it_
 
 @pytest.mark.story
 def test_an_unproved_request_needs_the_operator_however_many_holders_upload_it(unproved_vault):
-    coordinator, dump = unproved_vault, transaction.savepoint()
+    coordinator, dump = unproved_vault, transaction.savepoint_create()
     dealt = deal_group(coordinator, "Alice", "Bob")
     transaction.savepoint_rollback(dump)
     for name in ("Alice", "Bob", "Carol"):

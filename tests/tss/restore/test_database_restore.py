@@ -55,7 +55,7 @@ def test_one_node_restores_the_holder_policy_and_group_changes_that_a_dump_lacks
 ) -> None:
     """Another holder, a policy, a group, another Main group: one node has it all, and the vault goes on."""
     old_main = current_main_group(coordinator)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     coordinator.join("Dave")
     dave, alice = coordinator.nodes["Dave"], coordinator.nodes["Alice"]
     dave.pin_anchor(alice.anchor(str(coordinator.vault.id)), checked_how="test", pinned_by="Dave")
@@ -85,7 +85,7 @@ def test_one_node_restores_the_holder_policy_and_group_changes_that_a_dump_lacks
 
 @pytest.mark.story
 def test_nodes_restore_a_policy_change_that_the_dump_lacks(coordinator: CoordinatorWithRealNodes) -> None:
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     coordinator.succeed("PolicyChange", policy={"required_approvals": 3})
     sync_with_sign(coordinator)
     transaction.savepoint_rollback(dump)
@@ -108,7 +108,7 @@ def test_policy_change_that_no_node_has_verified_is_lost(
     # The database goes back before the nodes have fetched the change.
     monkeypatch.setattr(PolicySync, "exchange", lambda *arguments: False)
     request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     assert coordinator.run(request).state == "Succeeded"
     alice = coordinator.nodes["Alice"]
     for node in coordinator.nodes.values():
@@ -138,9 +138,9 @@ def test_nodes_restore_a_first_key_only_if_its_group_is_in_the_dump(
     coordinator.vault = vaults.create_vault(
         actor=SYSTEM, organisation=coordinator.organisation, name="Second", type="Org-Controlled"
     )
-    before = transaction.savepoint()
+    before = transaction.savepoint_create()
     group = coordinator.group("Alice", "Bob")
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     coordinator.succeed("KeyGen", group)
     transaction.savepoint_rollback(dump)
     assert coordinator.vault.root_keys.count() == 0
@@ -158,7 +158,7 @@ def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     request = coordinator.ask("Refresh", current_main_group(coordinator))
     while not Ceremony.objects.filter(state="open").exists():
         coordinator.step(request)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     alice = coordinator.nodes["Alice"]
     while alice.store.shares.epochs() != {str(current_main_group(coordinator).id): 2}:
         for node in coordinator.nodes.values():
@@ -269,7 +269,7 @@ def test_uploaded_history_is_accepted_only_with_valid_proof_and_only_once(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
     current_main_group(coordinator).holders.filter(index=1).update(name="Treasurer", signer=True)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     request = coordinator.succeed("Refresh", current_main_group(coordinator))
     transaction.savepoint_rollback(dump)
     again = coordinator.ask("Refresh", current_main_group(coordinator))
@@ -303,7 +303,7 @@ def test_uploaded_history_is_accepted_only_with_valid_proof_and_only_once(
 
 def test_decision_that_the_dump_lacks_is_submitted_again(coordinator: CoordinatorWithRealNodes) -> None:
     request = coordinator.ask("Refresh", current_main_group(coordinator))
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     alice = coordinator.nodes["Alice"]
     alice.sync_once(0)
     alice.reject(alice.store.requests.get(request.digest), "not now")

@@ -46,7 +46,7 @@ def stall(site, monkeypatch, stopped, type="Refresh", **fields):
     Return the entry that the attacker can put together. It has Carol's share, as if hers were the service
     signer. Every other share proof is one that a node has sent.
     """
-    dealt, held, dump = {}, {}, transaction.savepoint()
+    dealt, held, dump = {}, {}, transaction.savepoint_create()
 
     def deal(share, statement):
         dealt[share.index] = statement, prove_dealing(share, statement)
@@ -97,7 +97,7 @@ def deliver(site, name, entry):
 
 def test_new_holders_alone_can_restore_the_line_of_their_share_set(coordinator):
     add_nodes(coordinator, *NEW, "Fred")
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     coordinator.succeed("Refresh", current_main_group(coordinator))
     reshare(coordinator, *NEW)
     transaction.savepoint_rollback(dump)
@@ -109,7 +109,7 @@ def test_new_holders_alone_can_restore_the_line_of_their_share_set(coordinator):
 
 def test_a_new_holder_joins_although_an_earlier_share_set_of_another_group_is_lost(coordinator, monkeypatch):
     add_nodes(coordinator, *NEW, "Fred")
-    dump, load = transaction.savepoint(), entries._load_entry
+    dump, load = transaction.savepoint_create(), entries._load_entry
     coordinator.succeed("Refresh", current_main_group(coordinator))
     withheld = current_main_group(coordinator).share_sets.get(active=True).certificate_hash
     with monkeypatch.context() as patch:

@@ -33,7 +33,7 @@ def restored(coordinator, monkeypatch):
     add_nodes(coordinator, "Dave")
     reshare(coordinator, "Alice", "Bob", *SURVIVORS)
     sync(coordinator)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with monkeypatch.context() as patch:
         for name in SURVIVORS:
             patch.setattr(coordinator.nodes[name].transport, "fetch_attachment", withhold)

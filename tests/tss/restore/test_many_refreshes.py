@@ -103,7 +103,7 @@ def test_the_rows_are_those_of_the_whole_state_also_with_gaps_and_rivals(coordin
     line += continue_line(coordinator, line[0], 1)
 
     def trace(order):
-        dump, rows = transaction.savepoint(), []
+        dump, rows = transaction.savepoint_create(), []
         for position in order:
             restore(coordinator, [line[int(position)]])
             rows += [

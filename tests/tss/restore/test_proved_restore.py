@@ -51,7 +51,7 @@ def make_two_quorums(coordinator):
 
 def test_a_later_holder_uploads_the_entries_newest_first(coordinator):
     add_nodes(coordinator, "Dave")
-    old_main, dump = current_main_group(coordinator), transaction.savepoint()
+    old_main, dump = current_main_group(coordinator), transaction.savepoint_create()
     requests = [change_policy(coordinator, 1000), coordinator.succeed("Refresh", old_main)]
     requests.append(deal_group(coordinator, "Dave", "Bob"))
     desk = Group.objects.get(pk=requests[-1].target_group_id)
@@ -71,7 +71,7 @@ def test_a_later_holder_uploads_the_entries_newest_first(coordinator):
 
 
 def test_an_entry_without_its_share_proofs_is_refused(coordinator):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     request = coordinator.succeed("Refresh", current_main_group(coordinator))
     transaction.savepoint_rollback(dump)
     alice = coordinator.nodes["Alice"]
@@ -81,7 +81,7 @@ def test_an_entry_without_its_share_proofs_is_refused(coordinator):
 
 
 def test_a_node_that_was_restored_from_its_backup_restores_the_coordinator(coordinator):
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     change_policy(coordinator, 1000)
     coordinator.succeed("Refresh", current_main_group(coordinator))
     path, folder = coordinator.folder / "backup", coordinator.folder / "Bob"
@@ -100,7 +100,7 @@ def test_a_node_that_was_restored_from_its_backup_restores_the_coordinator(coord
 
 def test_a_dump_from_before_the_switch_is_restored_with_or_without_the_unproved_requests(unproved_vault):
     coordinator, main = unproved_vault, current_main_group(unproved_vault)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     earlier = [change_policy(coordinator, 1000), *(coordinator.succeed("Refresh", main) for _ in range(2))]
     switch = succeed_with_consent(
         coordinator, "PolicyChange", policy={"erase_grace": 2000}, prove_history=True
@@ -126,7 +126,7 @@ def test_a_dump_from_before_the_switch_is_restored_with_or_without_the_unproved_
 def test_an_unproved_change_beside_the_switch_does_not_outlast_it(unproved_vault):
     coordinator = unproved_vault
     make_two_quorums(coordinator)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with only(coordinator, *FIRST_PAIR):
         unproved = change_policy(coordinator, 1000)
         sync(coordinator)
@@ -147,7 +147,7 @@ def test_the_database_keeps_its_side_until_the_operator_or_a_settlement_chooses_
     make_two_quorums(coordinator)
     with pytest.raises(CommandError, match="has no conflict"):
         vault_history(coordinator, "--follow", "ab" * 32)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with only(coordinator, *FIRST_PAIR):
         first = change_policy(coordinator, 1000)
         sync(coordinator)
@@ -155,7 +155,7 @@ def test_the_database_keeps_its_side_until_the_operator_or_a_settlement_chooses_
     with only(coordinator, *SECOND_PAIR):
         second = change_policy(coordinator, 2000)
         sync(coordinator)
-    losing_dump = transaction.savepoint()
+    losing_dump = transaction.savepoint_create()
     assert upload_history(coordinator, "Alice") == []
     assert (tip_and_conflict(coordinator), erase_grace(coordinator)) == ((second.digest, True), 2000)
     with pytest.raises(CommandError, match="neither a side nor a share set"):
@@ -174,14 +174,14 @@ def test_the_database_keeps_its_side_until_the_operator_or_a_settlement_chooses_
 
 def test_a_losing_share_set_in_the_dump_is_replaced_by_its_rival(coordinator):
     make_two_quorums(coordinator)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with only(coordinator, *FIRST_PAIR):
         winner = reshare(coordinator, *FIRST_PAIR)
     transaction.savepoint_rollback(dump)
     with only(coordinator, *SECOND_PAIR):
         reshare(coordinator, *SECOND_PAIR)
         coordinator.succeed("Refresh", current_main_group(coordinator))
-    losing_dump = transaction.savepoint()
+    losing_dump = transaction.savepoint_create()
     with only(coordinator, *FIRST_PAIR):
         assert upload_history(coordinator) == []
         assert (current_main_group(coordinator).epoch, tip_and_conflict(coordinator)[1]) == (4, True)
@@ -203,7 +203,7 @@ def test_a_losing_share_set_in_the_dump_is_replaced_by_its_rival(coordinator):
 @pytest.mark.parametrize("is_known_before", [False, True])
 def test_a_losing_set_whose_predecessor_is_lost_does_not_undo_the_settlement(coordinator, is_known_before):
     make_two_quorums(coordinator)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with only(coordinator, *SECOND_PAIR):
         rival = reshare(coordinator, *SECOND_PAIR)
         _, newest = (coordinator.succeed("Refresh", current_main_group(coordinator)) for _ in range(2))

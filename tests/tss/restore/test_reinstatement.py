@@ -42,7 +42,7 @@ def test_a_reinstated_recovery_group_recovers_the_vault_after_main_is_lost(site,
     add_nodes(site, *NEWCOMERS)
     site.succeed("PolicyChange", policy=allow("Erase", "KeyGenFromKeyGroup", "Recovery", "Sign"))
     sync(site)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     dealt = deal_group(site, *SPARE_HOLDERS, type="RecoveryGroup")
     group_id = str(dealt.target_group_id)
     sync(site)
@@ -87,7 +87,7 @@ def test_a_recovery_set_that_a_settlement_has_dropped_can_be_reinstated(site):
     switch(site)
     group_id = str(deal_group(site, *SPARE_HOLDERS, *NEWCOMERS, type="RecoveryGroup").target_group_id)
     sync(site)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     keep_only(*SPARE_HOLDERS)
     transaction.savepoint_rollback(dump)
     keep_only(*NEWCOMERS)
@@ -143,7 +143,7 @@ def test_r36_another_vault_cannot_take_a_group_id_by_uploading_first(site):
     site.vault = second
     with earlier_release():
         site.succeed("KeyGen", main := site.group(*holders))
-    dump, site.vault = transaction.savepoint(), first
+    dump, site.vault = transaction.savepoint_create(), first
     with only(site, *MAIN):
         dealt = deal_group(site, "Alice", "Bob")
     transaction.savepoint_rollback(dump)

@@ -38,7 +38,7 @@ def rolled_back(coordinator, *names):
             shutil.copytree(coordinator.folder / f"{name}{source_suffix}", target)
             coordinator.open(name)
 
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     copy_folders("", ".snapshot")
     yield
     copy_folders(".snapshot", "")

@@ -54,7 +54,7 @@ pytestmark = pytest.mark.story
 def test_a_switch_that_names_an_outdated_set_does_not_hide_the_true_one(site, switch_comes_first):
     spare = deal_group(site, *SPARE_HOLDERS, type="RecoveryGroup").target_group_id
     sync(site)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     with only(site, *SPARE_HOLDERS):
         for _ in range(2):
             site.succeed("Refresh", Group.objects.get(pk=spare))
@@ -75,7 +75,7 @@ def test_the_operator_chooses_between_a_true_set_and_the_invented_one_that_the_s
     dealt = deal_group(site, *SPARE_HOLDERS, type="RecoveryGroup")
     spare, first = dealt.target_group_id, active_set(dealt.target_group_id)
     sync(site)
-    invented, dump = invent_dealing(site, "Refresh", first, first, dealt), transaction.savepoint()
+    invented, dump = invent_dealing(site, "Refresh", first, first, dealt), transaction.savepoint_create()
     with only(site, *SPARE_HOLDERS):
         refresh = site.succeed("Refresh", Group.objects.get(pk=spare))
         sync(site)
@@ -138,7 +138,11 @@ def test_a_switch_cannot_carry_an_invented_main_set_under_the_id_of_another_grou
     source, roster = (spare, Certificate.parse(dealing.certificate)), replace(old, epoch=3, holders=former)
     recovery = invent(site, like, "Recovery", source, roster, bytes.fromhex(true.certificate_hash))
 
-    dump, vault, alice = transaction.savepoint(), Vault.objects.get(), Node.objects.get(pk=former[0].node_id)
+    dump, vault, alice = (
+        transaction.savepoint_create(),
+        Vault.objects.get(),
+        Node.objects.get(pk=former[0].node_id),
+    )
     decoy = replace(spare, group_id=str(uuid.uuid4()), role="signing")
     services.restore_group(vault=vault, type="SigningGroup", manifest=decoy)
     for documents, group in ((dealing, spare), (recovery, decoy)):

@@ -37,7 +37,7 @@ def test_former_holders_cannot_lead_the_coordinator_back_to_a_retired_main_group
 
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_an_accepted_switch_does_not_hide_the_later_sets_of_the_main_group(site, is_restored):
-    entry, dump = withhold_switch(site), transaction.savepoint()
+    entry, dump = withhold_switch(site), transaction.savepoint_create()
     for _ in range(2):
         site.succeed("Refresh", current_main_group(site))
     sync(site)
@@ -68,7 +68,7 @@ def test_the_operator_confirms_a_later_recovery_that_an_accepted_switch_puts_in_
 
 def test_the_operator_replaces_a_later_set_that_former_holders_have_uploaded_first(site):
     first = active_set(current_main_group(site))
-    entry, dump = withhold_switch(site), transaction.savepoint()
+    entry, dump = withhold_switch(site), transaction.savepoint_create()
     reshared = reshare(site, *SPARE_HOLDERS)
     true_hash = active_set(current_main_group(site)).certificate_hash
     transaction.savepoint_rollback(dump)

@@ -200,7 +200,7 @@ def test_the_coordinators_copy_of_node_epochs_is_repaired_after_a_failed_sync(
 def test_a_restored_database_requests_node_epochs_and_detects_that_it_is_behind(real_coordinator):
     alice = real_coordinator.nodes["Alice"]
     settle(alice)
-    dump = transaction.savepoint()
+    dump = transaction.savepoint_create()
     real_coordinator.succeed("Refresh", main_group(real_coordinator))
     settle(alice)
     transaction.savepoint_rollback(dump)
@@ -260,7 +260,7 @@ def test_a_backup_is_reported_once_in_pages_and_again_to_a_restored_database(rea
     add_vaults(real_coordinator, 4)
     settle(alice)
     record_backup(alice)
-    bodies, dump = record_syncs(alice), transaction.savepoint()
+    bodies, dump = record_syncs(alice), transaction.savepoint_create()
     alice.deliver()
     transaction.savepoint_rollback(dump)
     settle(alice)
