@@ -231,8 +231,8 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
     sets = viewer.filter_visible(ShareSet.objects.filter(active=True), "group__vault__organisation")
     recoverable = viewer.filter_visible(backup_status.select_recoverable_groups(), "vault__organisation")
     shares = [holder for vault in survey.vaults for holder in survey.list_holders(vault)]
-    holders, cutoff = {each.node_id for each in shares}, backup_status.get_restore_test_cutoff()
-    untested = {each.node_id for each in shares if not each.tested_at or each.tested_at < cutoff}
+    holders = {each.node_id for each in shares}
+    untested = {each.node_id for each in shares if backup_status.is_restore_test_overdue(each.tested_at)}
     wallet_signers = viewer.filter_visible(Environment.objects.all(), "organisation").values("signer")
     needed = Q(pk__in=holders) | Q(pk__in=wallet_signers)
     # The service signer belongs to no organisation, so it is visible only as a holder.

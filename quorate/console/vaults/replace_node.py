@@ -208,7 +208,7 @@ def offer_replacements(ctx: MemberContext, places: Collection[Holder]) -> NodeOf
 def _load_positions(
     ctx: MemberContext, places: Sequence[Holder], requests: Mapping[UUID, str]
 ) -> list[Position]:
-    states = load_key_change_contexts(ctx, {each.group.vault: None for each in places})
+    states = load_key_change_contexts(ctx, dict.fromkeys(each.group.vault for each in places))
     ids = {each.pk for each in places}
     return [
         Position(state, group, holder, requests.get(group.pk, ""))
