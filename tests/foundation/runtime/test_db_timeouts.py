@@ -23,6 +23,7 @@ WANTED = {
     "idle_in_transaction_session_timeout": "30s",
     "tcp_user_timeout": "30000",
     "jit": "off",
+    "max_parallel_workers_per_gather": "0",
 }
 
 
@@ -71,7 +72,7 @@ def test_migrate_sets_missing_timeouts_for_an_unprivileged_owner_and_keeps_custo
         command = python_command("manage.py", "migrate", "--verbosity", "0")
         subprocess.run(command, env={**os.environ, **settings, "DATABASE_URL": owner_url}, check=True)
 
-    assert set(session_timeouts(owner_url).values()) == {"0", "on"}
+    assert set(session_timeouts(owner_url).values()) == {"0", "2", "on"}
     change("SET lock_timeout = '5s'")
     migrate()
     assert session_timeouts(owner_url) == WANTED | {"lock_timeout": "5s"}
