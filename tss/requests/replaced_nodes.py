@@ -31,20 +31,18 @@ REFRESH_NEEDED = "refresh_needed"
 
 def update_exclusions(vault_ids: Sequence[uuid.UUID]) -> set[str]:
     """Store whose approvals count in the locked vaults, and return the ids of the changed requests."""
-    rows = Holder.objects.filter(group__in=groups_in_use().filter(vault__in=vault_ids))
-    rows = rows.annotate(vault=F("group__vault"))
-    _update_holders(rows)
+    rows = Holder.objects.filter(group__in=groups_in_use()).annotate(vault=F("group__vault"))
+    _update_holders(rows.filter(vault__in=vault_ids))
+    may_run = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True, expires_at__gt=timezone.now())
+    requests = TssRequest.objects.filter(may_run, vault__in=vault_ids).order_by("pk")
+    requests = requests.only(
+        "vault", "type", "source_group", "target_group", "source_node_ids", "excluded_nodes"
+    )
+    rows = rows.filter(vault__in={each.vault_id for each in requests})
     # A node that can approve in all its groups is never excluded.
     holders = defaultdict[uuid.UUID, list[Holder]](list)
     for holder in rows.filter(node__in=rows.exclude(Holder.CAN_APPROVE).values("node")):
         holders[holder.vault].append(holder)
-    with_replaced = [key for key, own in holders.items() if not all(each.can_approve for each in own)]
-    may_run = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True, expires_at__gt=timezone.now())
-    may_change = Q(vault__in=with_replaced) | ~Q(excluded_nodes="")
-    requests = TssRequest.objects.filter(may_run, may_change, vault__in=vault_ids).order_by("pk")
-    requests = requests.only(
-        "vault", "type", "source_group", "target_group", "source_node_ids", "excluded_nodes"
-    )
     refusals = Refusal.objects.filter(request__in=[x for x in requests if x.excluded_nodes])
     unable = set(refusals.filter(code=REFRESH_NEEDED).values_list("request", "node"))
     changed = defaultdict[str, list[str]](list)

@@ -148,7 +148,7 @@ def schedule_refresh(*, actor: Actor, group: Group, every_days: int | None) -> G
 def _validate_replacement(holders: Sequence[Holder], tss_node_id: str) -> Node:
     """Return the node `tss_node_id` if it may replace all `holders`. Raises ServiceError 2006 otherwise."""
     groups = [each.group for each in holders]
-    others = Holder.objects.filter(group__in=groups).exclude(pk__in=[each.pk for each in holders])
+    others = Holder.objects.filter(group__in=groups).exclude(node=holders[0].node_id)
     node = Node.objects.filter(pk=tss_node_id).first()
     if node is None or not all(is_usable(node, each.vault) for each in groups):
         raise invalid("new_tss_node_id", "the node does not exist or is not available to this organisation")

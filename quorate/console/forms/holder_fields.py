@@ -70,8 +70,8 @@ def offer_nodes(
     Each exclusion is the rest of a sentence that starts with the node's name. A node is also left out if its
     software is too old, or if any vault has replaced it and it is not among the group's current `holders`.
     """
-    rows = usable_nodes(organisation=ctx.organisation)
-    nodes = sorted(rows.select_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
+    rows = usable_nodes(organisation=ctx.organisation).defer("holder_card")
+    nodes = sorted(rows.prefetch_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
     replaced = dict.fromkeys(list_replaced_nodes(ctx.organisation.pk).difference(holders), _REPLACED)
     minimum = find_min_software()
     old = {

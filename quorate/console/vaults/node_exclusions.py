@@ -7,6 +7,8 @@ import uuid
 from collections import defaultdict
 from collections.abc import Collection
 
+from django.db.models import Q
+
 from tss.documents import parse_intent, parse_policy
 from tss.models import State, TssRequest
 from tss.reports.labels import label_for
@@ -36,16 +38,16 @@ def list_exclusions(vaults: Collection[Vault], groups: Collection[Group] = ()) -
     for key, replaced in load_replaced(vaults).items():
         reason = f"was replaced in the vault {by_id[key].name}, and can never receive a share of it again"
         reasons |= dict.fromkeys(replaced, reason)
-    rows = Holder.objects.filter(group__in=groups_in_use().filter(vault__in=by_id)).order_by(
-        "group__vault__name", "pk"
-    )
-    for key, group_id, type, *nodes in rows.values_list(
+    exclusive = {each.pk for each in vaults if not parse_policy(each.policy).shared_nodes}
+    rows = Holder.objects.filter(group__in=groups_in_use().filter(vault__in=by_id))
+    rows = rows.filter(Q(group__vault__in=exclusive) | ~Q(replacement=None))
+    for key, group_id, type, *nodes in rows.order_by("group__vault__name", "pk").values_list(
         "group__vault", "group", "group__type", "node", "replacement"
     ):
         vault = by_id[key]
         if nodes[1]:
             reasons.setdefault(nodes[0], f"is being replaced in the vault {vault.name}")
-        if joined[key] != {group_id} and not parse_policy(vault.policy).shared_nodes:
+        if joined[key] != {group_id} and key in exclusive:
             for node_id in (each for each in nodes if each and each not in reasons):
                 reasons[node_id] = (
                     f"is in the {label_for(type)}, and the policy of the vault {vault.name} allows a node in "

@@ -196,7 +196,7 @@ def offer_replacements(ctx: MemberContext, places: Collection[Holder]) -> NodeOf
     """Offer the nodes that can take all these places of one node."""
     where = {x.group_id: f"the {label_for(x.group.type)} of {x.group.vault.name}" for x in places}
     reasons = list_exclusions({each.group.vault for each in places}, [each.group for each in places])
-    others = Holder.objects.filter(group__in=where).exclude(pk__in=[each.pk for each in places])
+    others = Holder.objects.filter(group__in=where).exclude(node__in={each.node_id for each in places})
     columns = ("group", "node", "replacement", "node__kind", "replacement__kind")
     for group_id, node_id, new_id, *kinds in others.order_by("-pk").values_list(*columns):
         reasons |= dict.fromkeys(filter(None, (node_id, new_id)), f"is already in {where[group_id]}")
