@@ -28,6 +28,7 @@ from tss.models import (
 )
 from tss.nodes import backup_status
 from tss.reports.pending_erasures import OVERDUE, list_pending_erasures
+from tss.selectors import select_open
 from vaults.models import Vault
 from vaults.selectors import groups_in_use
 from wire.ceremonies.envelope import ROUND_MESSAGE
@@ -81,9 +82,8 @@ def _collect_jobs() -> Iterator[Metric]:
 
 
 def _collect_requests() -> Iterator[Metric]:
-    still_open = TssRequest.objects.filter(state__in=OPEN_STATES)
     yield _count_by_state(
-        "quorate_requests_open", "Number of open requests, by state.", still_open, OPEN_STATES
+        "quorate_requests_open", "Number of open requests, by state.", select_open(), OPEN_STATES
     )
     recent = TssRequest.objects.filter(pk__gte=_lowest_request_id(_DAY))
     yield _count_by_state(
@@ -99,23 +99,24 @@ def _collect_signing() -> Iterator[Metric]:
     now = timezone.now()
     # The first ceremony opens with the last approval. A request without a ceremony is waiting to start.
     first_start = Ceremony.objects.filter(request=OuterRef("pk")).order_by("attempt").values("started_at")[:1]
-    signs = TssRequest.objects.filter(type=RequestType.SIGN).annotate(
-        since=Coalesce(Subquery(first_start), "updated_at")
-    )
+    since = Coalesce(Subquery(first_start), "updated_at")
     # A request may wait for a sleeping laptop for days, which must not raise a critical alert.
     asleep = Approval.objects.filter(request=OuterRef("pk"), node__last_seen_at__lte=now - online_window())
-    unfinished = signs.filter(state__in=(State.APPROVED, State.RUNNING))
-    oldest = unfinished.exclude(Exists(asleep), state=State.APPROVED).aggregate(oldest=Min("since"))["oldest"]
+    unfinished = select_open().filter(type=RequestType.SIGN).exclude(state=State.AWAITING_APPROVAL)
+    oldest = unfinished.exclude(Exists(asleep), state=State.APPROVED).aggregate(oldest=Min(since))["oldest"]
     yield GaugeMetricFamily(
         "quorate_signing_oldest_seconds",
         "Time in seconds since the oldest unfinished Sign request was approved, or 0 if there is none. A "
         "request that waits while an approver's node is offline does not count.",
         max(0.0, (now - oldest).total_seconds()) if oldest else 0,
     )
-    signed = signs.filter(
-        pk__gte=_lowest_request_id(_HOUR), state=State.SUCCEEDED, updated_at__gte=now - _SIGNING_WINDOW
+    signed = TssRequest.objects.filter(
+        type=RequestType.SIGN,
+        pk__gte=_lowest_request_id(_HOUR),
+        state=State.SUCCEEDED,
+        updated_at__gte=now - _SIGNING_WINDOW,
     )
-    times = signed.order_by("-pk").values_list("since", "updated_at")[:_MAX_CEREMONIES]
+    times = signed.order_by("-pk").values_list(since, "updated_at")[:_MAX_CEREMONIES]
     durations = sorted(max(0.0, (end - start).total_seconds()) for start, end in times)
     yield GaugeMetricFamily(
         "quorate_signing_p90_seconds",

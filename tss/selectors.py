@@ -157,6 +157,12 @@ def _extract_digit_runs(text: str) -> list[int]:
     return [int(run) for run in runs if run.isascii() and run.isdecimal()]
 
 
+def select_open() -> QuerySet[TssRequest]:
+    """Select the open requests of all organisations, without reading those that have ended."""
+    # The index of the states starts with the organisation.
+    return TssRequest.objects.filter(organisation__in=Organisation.objects.all(), state__in=OPEN_STATES)
+
+
 def select_awaiting() -> QuerySet[TssRequest]:
     """Select the requests of all organisations that can still be approved."""
     return TssRequest.objects.filter(state=State.AWAITING_APPROVAL, expires_at__gt=timezone.now())

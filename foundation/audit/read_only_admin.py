@@ -20,7 +20,7 @@ else:
 # This is the `organisation_path` of a table whose rows belong to no organisation.
 SUPERUSERS_ONLY = ""
 _RECENT_ROWS = 5000
-_PAGES_AHEAD = 50
+_PAGES_AHEAD = 10
 
 
 class _BoundedPaginator(_Paginator):

@@ -233,16 +233,11 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
     shares = [holder for vault in survey.vaults for holder in survey.list_holders(vault)]
     holders = {each.node_id for each in shares}
     untested = {each.node_id for each in shares if backup_status.is_restore_test_overdue(each.tested_at)}
-    wallet_signers = viewer.filter_visible(Environment.objects.all(), "organisation").values("signer")
-    needed = Q(pk__in=holders) | Q(pk__in=wallet_signers)
+    environments = viewer.filter_visible(Environment.objects.all(), "organisation")
+    needed = holders.union(environments.values_list("signer", flat=True))
     # The service signer belongs to no organisation, so it is visible only as a holder.
-    own = viewer.filter_visible(Node.objects.exclude(pk__in=retired_nodes()), "organisation").values("pk")
-    online = Q(last_seen_at__gte=since)
-    nodes = Node.objects.filter(needed | Q(pk__in=own)).aggregate(
-        needed=Count("pk", filter=needed),
-        online=Count("pk", filter=needed & online),
-        spare_offline=Count("pk", filter=~needed & ~online),
-    )
+    own = viewer.filter_visible(Node.objects.exclude(pk__in=retired_nodes()), "organisation")
+    online = set(Node.objects.filter(last_seen_at__gte=since).values_list("pk", flat=True))
     endpoints = viewer.filter_visible(WebhookEndpoint.objects.all(), "organisation_id").aggregate(
         all=Count("pk"), failing=Count("pk", filter=Q(failing_since__isnull=False) | ~Q(disabled_reason=""))
     )
@@ -254,9 +249,9 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
         holders_tested=len(holders - untested),
         oldest_shares=sets.aggregate(oldest=Min("created_at"))["oldest"],
         waiting=count_waiting(viewer),
-        nodes=nodes["needed"],
-        nodes_online=nodes["online"],
-        spare_offline=nodes["spare_offline"],
+        nodes=len(needed),
+        nodes_online=len(needed & online),
+        spare_offline=len(set(own.values_list("pk", flat=True)) - needed - online),
         checkpoint=AuditCheckpoint.objects.order_by("-sequence").first(),
         endpoints=endpoints["all"],
         endpoints_working=endpoints["all"] - endpoints["failing"],

@@ -77,11 +77,14 @@ def cancel_again(vault_id: str, _: str) -> Vault | None:
     return vault
 
 
-def find_holder_nodes(plan: KeyPlan) -> dict[Member, Node | None]:
+def find_holder_nodes(*plans: KeyPlan) -> dict[Member, Node | None]:
     """Return each holder's newest node. A replaced node does not count, because a thief may have it."""
-    holders = plan.holders.select_related("user", "invitation__code").prefetch_related("user__memberships")
+    holders = Member.objects.filter(
+        pk__in=KeyPlan.objects.filter(pk__in=[x.pk for x in plans]).values("holders")
+    )
+    holders = holders.select_related("user", "invitation__code").prefetch_related("user__memberships")
     members = list(holders.order_by("name", "pk"))
-    replaced = list_replaced_nodes(plan.vault.organisation_id)
+    replaced = set[str]().union(*map(list_replaced_nodes, {each.vault.organisation_id for each in plans}))
     nodes = (
         Node.objects.exclude(pk__in=retired_nodes())
         .filter(owner__in=members)

@@ -4,11 +4,13 @@ import json
 import re
 from datetime import timedelta
 from io import StringIO
+from itertools import islice
 from secrets import token_hex
 
 import pytest
 from django.core.management import call_command
 from django.db import connection, transaction
+from django.db.models import Q
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
@@ -19,18 +21,24 @@ from foundation.audit.sequencer import append_pending
 from foundation.events.models import Delivery, OutboxEvent
 from foundation.runtime import task_queue
 from product import ROOT
+from quorate.console.audit.key_report_rows import KeyReport
+from quorate.emails import approver_emails
 from quorate.payments.models import RestoreCause, VaultRestore
 from quorate.restore import state
 from quorate.status import vault_health
 from quorate.status.api import views
 from quorate.status.readiness import Survey
+from quorate.vault_setup.key_plans import plan_key
 from quorate.webhooks import services as webhooks
-from tests.quorate.console.browsing import submit_form
+from tests.foundation.db.query_plans import MANY, analyse, copy_row, count_rows_read
+from tests.quorate.console.browsing import read_page, submit_form
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.growth import count_queries, subscribe
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
+from tss import metrics
+from tss.models import TssRequest
 from vaults.models import AccessChange, Holder, Vault
 from vaults.services import create_vault
 
@@ -176,7 +184,7 @@ def test_the_health_of_vaults_reads_few_columns_and_tables_for_each_holder(pipel
     with CaptureQueriesContext(connection) as queries:
         vault_health.assess(Survey(list(Vault.objects.prefetch_related("root_keys"))))
     [sql] = [each["sql"] for each in queries if "tss_sharebackup" in each["sql"]]
-    assert (sql.count('FROM "tss_sharebackup"'), sql.count('JOIN "auth_user"')) == (2, 1)
+    assert (sql.count('"tss_sharebackup"'), sql.count('JOIN "auth_user"')) == (1, 1)
     assert "signing_key" not in sql
     assert not [each for each in queries if each["sql"].endswith("LIMIT 21")]  # This loads a deferred column.
 
@@ -187,6 +195,42 @@ def test_the_overview_reads_the_holders_of_all_vaults_once(pipeline):
     with _one_connection(), CaptureQueriesContext(connection) as queries:
         assert ada.get(reverse("admin:index")).context["health"].holders == 3
     assert sum('AS "tested_at"' in each["sql"] for each in queries) == 1
+
+
+@pytest.mark.paired
+def test_open_requests_and_key_changes_are_found_without_reading_the_payments(pipeline):
+    site, signed = pipeline.coordinator, pipeline.broadcast().attempts.get().request
+    numbered = {"id": "lpad(n::text, 32, '0')", "digest": "lpad(n::text, 64, '0')"}
+    copy_row("tss_tssrequest", signed.pk, **numbered)
+    # Postgres prefers the index of the ids only if it expects to fill a page soon.
+    key_gen = TssRequest.objects.get(type="KeyGen")
+    copy_row("tss_tssrequest", key_gen.pk, range(MANY + 1, MANY + 400), **numbered)
+    analyse()
+    report = KeyReport(site.organisation, {"in_vaults": Q(), "since": None, "until": None}, 5)
+
+    def read():
+        assert not approver_emails.select_subjects()[0].exists()
+        assert next(report.sections["Changes of keys and policies"]()).reference == f"{MANY + 1:032}"
+        list(islice(metrics.collect(), 7))
+
+    assert max(count_rows_read(read).values()) < MANY
+
+
+def test_the_checklist_makes_no_query_for_each_planned_vault_or_holder(pipeline):
+    site, counts = pipeline.coordinator, []
+    requester, ada = create_member(site, "ada", "admin"), recently_logged_in("ada")
+    read_page(ada, "setup")  # The first request of a session makes more queries.
+    for names in ("a", "bcd"):
+        for name in names:
+            vault = create_vault(
+                actor=SYSTEM, organisation=site.organisation, name=name, type="Org-Controlled"
+            )
+            holders = [requester, create_member(site, f"holder-{name}")]
+            plan_key(requester=requester, vault=vault, holders=holders, threshold=2, network="")
+        counts.append(count_queries(lambda: read_page(ada, "setup")))
+    shown = ada.get(reverse("admin:setup")).context["checklists"][:4]
+    titles = [[step.title.split()[-1] for step in each.steps[:-2]] for each in shown]
+    assert (counts[0], titles) == (counts[1], [["ada", f"holder-{name}"] for name in "abcd"])
 
 
 def test_too_many_query_values_are_refused_with_the_limit(pipeline):

@@ -12,7 +12,19 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 
 from django.db import transaction
-from django.db.models import Case, Count, Exists, F, Max, OuterRef, Q, QuerySet, Subquery, When
+from django.db.models import (
+    Case,
+    Count,
+    Exists,
+    F,
+    FilteredRelation,
+    Max,
+    OuterRef,
+    Q,
+    QuerySet,
+    Subquery,
+    When,
+)
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -155,14 +167,15 @@ def select_holders_with_backups() -> QuerySet[Any]:
     These are the times of the active share's backup and of its restore test, or None if there was none.
     `is_counted` is false if the node's owner is disabled, and the share then has no backup.
     """
-    backups = ShareBackup.objects.filter(
-        node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
+    # Unique constraints allow one active set for a group, and one backup of it for a node.
+    holders = Holder.objects.filter(group__in=groups_in_use()).alias(
+        shares=FilteredRelation("group__share_sets", condition=Q(group__share_sets__active=True)),
+        backup=FilteredRelation("shares__backups", condition=Q(shares__backups__node=F("node"))),
     )
-    # Inside the subqueries, the condition would join three more tables for each holder.
-    return Holder.objects.filter(group__in=groups_in_use()).annotate(
+    return holders.annotate(
         is_counted=Case(When(Holder.IS_COUNTED, then=True), default=False),
-        backed_up_at=Case(When(Holder.IS_COUNTED, then=Subquery(backups.values("made_at")[:1]))),
-        tested_at=Case(When(Holder.IS_COUNTED, then=Subquery(backups.values("drilled_at")[:1]))),
+        backed_up_at=Case(When(Holder.IS_COUNTED, then="backup__made_at")),
+        tested_at=Case(When(Holder.IS_COUNTED, then="backup__drilled_at")),
     )
 
 

@@ -10,6 +10,7 @@ from datetime import timedelta
 
 from django.contrib.auth.models import User
 from django.db import transaction
+from django.db.models import Exists, OuterRef, QuerySet
 from django.utils import timezone
 from nacl.secret import SecretBox
 
@@ -108,11 +109,12 @@ def may_add_own_node(member: Member) -> bool:
 
 def lacks_first_node(member: Member) -> bool:
     """Return whether the member may approve, and no node has ever joined for them."""
-    return (
-        member.role in VOTING_ROLES
-        and not member.nodes.exists()
-        and not EnrolmentCode.objects.filter(owner=member, used_at__isnull=False).exists()
-    )
+    return select_without_first_node().contains(member)
+
+
+def select_without_first_node() -> QuerySet[Member]:
+    used_codes = EnrolmentCode.objects.filter(owner=OuterRef("pk"), used_at__isnull=False)
+    return Member.objects.filter(~Exists(used_codes), role__in=VOTING_ROLES, nodes=None)
 
 
 def create_own_enrolment_code(member: Member) -> str:

@@ -11,6 +11,7 @@ from itertools import batched
 from typing import Any, NamedTuple
 
 from django.db.models import Case, Exists, F, OuterRef, Q, QuerySet, When
+from django.db.models.functions import Lower
 
 from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import current_rows
@@ -165,9 +166,9 @@ class KeyReport:
         rows = self._requests.filter(
             in_period("created_at", self._before_end), in_period("changed_at", self._from_start)
         )
-        for request in self._read(
-            rows.annotate(has_proof=has_proof).select_related("vault", "requester_member")
-        ):
+        rows = rows.annotate(has_proof=has_proof).select_related("vault", "requester_member")
+        # With the index of the ids, Postgres would read all payments between these few requests.
+        for request in self._read(rows, order=Lower("pk")):
             who = request.requester_name or str(request.requester_member or "")
             what = f"Requested “{request_title(request)}”. Its state is: {label_for(request.state)}."
             evidence = SIGNED if request.has_proof else RECORDED

@@ -70,9 +70,9 @@ def read_newest_first(rows: QuerySet[Any]) -> Iterator[Any]:
         )
 
 
-def read_by_id(rows: QuerySet[Any], size: int = _ROWS_PER_CHUNK) -> Iterator[Any]:
-    """Yield the rows by their ids. Each chunk is a short query of its own."""
-    rest = rows = rows.order_by("pk")
+def read_by_id(rows: QuerySet[Any], size: int = _ROWS_PER_CHUNK, order: Any = "pk") -> Iterator[Any]:
+    """Yield the rows by their ids, which `order` must sort. Each chunk is a short query of its own."""
+    rest = rows = rows.order_by(order)
     while page := list(rest[:size]):
         yield from page
         rest = rows.filter(pk__gt=page[-1].pk)

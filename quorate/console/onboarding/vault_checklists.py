@@ -1,13 +1,13 @@
 """The checklists that lead to a vault's first key, and show which invited holders are still missing."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from django.db.models import Q
 from django.urls import reverse
 
 from chains.evm_networks import evm_chain_id, labelled_name
-from quorate.accounts.services.invitations import lacks_first_node
+from quorate.accounts.services.invitations import select_without_first_node
 from quorate.console.actions import ActionLink, new_vault_actions
 from quorate.console.onboarding.checklists import Checklist, OnboardingStep, StepState
 from quorate.console.organisation.invitation_status import describe_invitation
@@ -27,12 +27,14 @@ def list_vault_checklists(viewer: Viewer, *, has_key: bool) -> list[Checklist]:
     if not viewer.organisations:
         return []
     plans = KeyPlan.objects.filter(Q(vault__organisation__in=viewer.works_in) | Q(holders__user=viewer.user))
-    checklists = [
-        _plan_checklist(viewer, plan)
-        for plan in plans.select_related("vault", "group").distinct().order_by("vault__name")
-    ]
-    if checklists or has_key or not viewer.works_in:
-        return checklists
+    plans = plans.select_related("vault").prefetch_related("holders").distinct().order_by("vault__name")
+    if plans:
+        nodes = key_plans.find_holder_nodes(*plans)
+        new = set(select_without_first_node().filter(pk__in=[each.pk for each in nodes]))
+        joined = {each: _joined_step(each, node, is_new=each in new) for each, node in nodes.items()}
+        return [_plan_checklist(viewer, plan, nodes, joined) for plan in plans]
+    if has_key or not viewer.works_in:
+        return []
     return [Checklist("Your organisation", (_first_vault_step(viewer), _network_step()))]
 
 
@@ -66,11 +68,16 @@ def _network_step(network: str = "") -> OnboardingStep:
     return OnboardingStep(_NETWORK, StepState.OPEN, detail)
 
 
-def _plan_checklist(viewer: Viewer, plan: KeyPlan) -> Checklist:
+def _plan_checklist(
+    viewer: Viewer,
+    plan: KeyPlan,
+    all_nodes: Mapping[Member, Node | None],
+    joined: Mapping[Member, OnboardingStep],
+) -> Checklist:
     is_administrator = viewer.may_administer(plan.vault)
-    holders = key_plans.find_holder_nodes(plan)
-    nodes = [node for node in holders.values() if node]
-    steps = [_joined_step(member, node) for member, node in holders.items()]
+    holders = [each for each in joined if each in plan.holders.all()]
+    nodes = [node for each in holders if (node := all_nodes[each])]
+    steps = [joined[each] for each in holders]
     steps += _paired_step(nodes, is_complete=len(nodes) == len(holders)), _request_step(plan)
     if not is_administrator:
         steps = [replace(step, acts=()) for step in steps]
@@ -79,7 +86,7 @@ def _plan_checklist(viewer: Viewer, plan: KeyPlan) -> Checklist:
     return Checklist(f"Vault {plan.vault.name} (threshold {plan.threshold})", tuple(steps))
 
 
-def _joined_step(member: Member, node: Node | None) -> OnboardingStep:
+def _joined_step(member: Member, node: Node | None, *, is_new: bool) -> OnboardingStep:
     title = f"Node of {member.name} joined"
     url = f"{reverse('desk:new_node', args=[member.organisation_id])}?owner={member.pk}"
     if node is not None:
@@ -87,7 +94,7 @@ def _joined_step(member: Member, node: Node | None) -> OnboardingStep:
         link = ActionLink("Use another computer", url, quiet=True)
         return OnboardingStep(title, StepState.DONE, detail, (link,))
     title = f"Waiting for the node of {member.name}"
-    if (invitation := describe_invitation(member)) and lacks_first_node(member):
+    if (invitation := describe_invitation(member)) and is_new:
         link = ActionLink("Manage invitation", reverse("desk:invitation", args=[member.pk]), quiet=True)
         detail = f"{invitation.label}. {invitation.meaning} Tell them yourself where your team gets the app."
         return OnboardingStep(title, StepState.OPEN, detail, (link,))

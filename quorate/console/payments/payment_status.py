@@ -3,8 +3,9 @@
 from collections import Counter
 from dataclasses import dataclass, replace
 from functools import lru_cache
+from typing import Any
 
-from django.db.models import Exists, F, OuterRef, Prefetch, Q
+from django.db.models import Case, Exists, F, OuterRef, Prefetch, Q, Subquery, When
 
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect
@@ -97,10 +98,15 @@ def deposit_status(deposit: BaseDeposit) -> Status:
 
 def prefetch_transfers() -> list[Prefetch[str]]:
     """Return the prefetches that let `request_status` work on a list of requests without more queries."""
-    return [
-        Prefetch(
-            x.attempts_name, x.driver.attempts.select_related("transfer__account").defer("unsigned", "signed")
+
+    def select(attempts: Any) -> Any:
+        rows = attempts.select_related("transfer__account").defer("unsigned", "signed")
+        return rows.annotate(
+            winner_id=Subquery(_rank_winners(attempts.filter(transfer=OuterRef("transfer")))[:1])
         )
+
+    return [
+        Prefetch(x.attempts_name, select(x.driver.attempts))
         for x in list_readers()
         # EVM transfers can be signed without an RPC provider.
         if x.list_connected() or not x.driver.networks
@@ -188,10 +194,10 @@ def _transaction_status(attempt: BaseAttempt) -> Status:
     """Return the fate of a signed attempt. Only one attempt of a transfer is ever shown as paid."""
     transfer = attempt.transfer
     if transfer.outcome in _EXECUTED:
-        winner = attempt if _is_mined(attempt) else _find_winner(transfer)
-        if attempt.cancels or (winner and winner.pk < attempt.pk):
+        winner = attempt.pk if _is_mined(attempt) else _find_winner(attempt)
+        if attempt.cancels or (winner and winner < attempt.pk):
             return _too_late(attempt)
-        if winner and winner.pk > attempt.pk:
+        if winner and winner > attempt.pk:
             return Status(
                 "Replaced by speed-up", "cancelled", f"The speed-up was mined. {_tell_result(transfer)}"
             )
@@ -213,10 +219,20 @@ def _is_mined(attempt: BaseAttempt) -> bool:
     return attempt.state == AttemptState.SIGNED and attempt.transaction_hash == attempt.transfer.included_hash
 
 
-def _find_winner(transfer: BaseTransfer) -> BaseAttempt | None:
-    """Return the mined attempt. If the coordinator lacks its hash, the newest signed one stands for it."""
-    rows = transfer.attempts.filter(cancels=False, request__state=State.SUCCEEDED).defer("unsigned", "signed")
-    return max(rows, key=lambda each: (_is_mined(each), each.pk), default=None)
+def _find_winner(attempt: Any) -> Any:
+    """Return the id of the transfer's mined attempt, which `prefetch_transfers` loads for a list."""
+    return (
+        attempt.winner_id
+        if hasattr(attempt, "winner_id")
+        else _rank_winners(attempt.transfer.attempts).first()
+    )
+
+
+def _rank_winners(attempts: Any) -> Any:
+    """Select the mined attempt's id first. If its hash is unknown, the newest signed one stands for it."""
+    is_mined = Q(state=AttemptState.SIGNED, transaction_hash=F("transfer__included_hash"))
+    rows = attempts.filter(cancels=False, request__state=State.SUCCEEDED)
+    return rows.order_by(Case(When(is_mined, then=0), default=1), "-pk").values_list("pk", flat=True)
 
 
 def _too_late(attempt: BaseAttempt) -> Status:

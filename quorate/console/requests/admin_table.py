@@ -37,6 +37,7 @@ _SEARCH_TERMS: dict[str, dict[str, Any]] = {
     **{name.lower(): {"type": name} for name in RequestType.values},
     **{name.lower(): {"state__in": list_states([name])} for name in STATUSES},
 }
+_DESCRIBED_COLUMNS = ("type", "state", "intent", "policy", "note_details", "replaces", "updated_at")
 
 
 def _viewer_of(request: HttpRequest) -> Viewer:
@@ -148,8 +149,8 @@ class TssRequestAdmin(ReadOnlyAdmin):
         viewer, typed = _viewer_of(request), normalize_query(search_term).split()
         if not typed:
             return queryset, False
-        without_votes = queryset.select_related(None).prefetch_related(None)
-        newest = shown_words.read_newest(without_votes.prefetch_related(*prefetch_transfers()), _describe_row)
+        slim = queryset.select_related(None).prefetch_related(None).only(*_DESCRIBED_COLUMNS)
+        newest = shown_words.read_newest(slim.prefetch_related(*prefetch_transfers()), _describe_row)
         words = []
         for word in typed:
             if lookup := _SEARCH_TERMS.get(bare := "".join(shown_words.split_words(word))):

@@ -6,13 +6,14 @@ from datetime import timedelta
 import pytest
 from django.urls import reverse
 
-from quorate.console.payments.payment_status import request_status
+from quorate.console.payments.payment_status import prefetch_transfers, request_status
 from quorate.payments.models import Transfer
 from tests.quorate.bitcoin.conftest import NETWORK, PAYEE, bitcoin, pipeline
 from tests.quorate.console.browsing import hidden_fields, page, preview_and_submit, words
 from tests.quorate.console.payments.paying import exported, olga
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.tss.simulation import SYSTEM
+from tss.models import TssRequest
 from tss.reports.labels import request_title
 from tss.services import cancel_request
 
@@ -123,7 +124,7 @@ def test_a_cancellation_that_loses_to_an_unknown_transaction_is_replaced(pipelin
 
 
 @pytest.mark.parametrize("is_hash_known", [True, False])
-def test_a_sped_up_payment_is_listed_as_paid_once(pipeline, olga, is_hash_known):
+def test_a_sped_up_payment_is_listed_as_paid_once(pipeline, olga, is_hash_known, django_assert_num_queries):
     transfer = pipeline.broadcast()
     preview_and_submit(olga, "replace_transfer", transfer.pk, instead="same", rise=25)
     pipeline.sign(transfer)
@@ -134,6 +135,11 @@ def test_a_sped_up_payment_is_listed_as_paid_once(pipeline, olga, is_hash_known)
     mine(pipeline, pipeline.chain.mempool)
     finalize(pipeline)
     assert listed(olga) == [(PAY, "Replaced by speed-up"), (f"Speed-up: {PAY}", "Confirmed")]
+    rows = list(
+        TssRequest.objects.filter(type="Sign").order_by("created_at").prefetch_related(*prefetch_transfers())
+    )
+    with django_assert_num_queries(0):
+        assert [request_status(each).label for each in rows] == ["Replaced by speed-up", "Confirmed"]
 
 
 @pytest.mark.parametrize(("hours", "status"), [(-1, "Too late"), (1, "Cancelled")])
