@@ -17,7 +17,7 @@ TIMEOUTS = {
     "tcp_user_timeout": "30s",
     # Compiling a page's query takes several times as long as running it.
     "jit": "off",
-    # So does starting parallel workers, which also take the cores that signing needs.
+    # Starting parallel workers costs more than most queries, and takes the cores that signing needs.
     "max_parallel_workers_per_gather": "0",
 }
 

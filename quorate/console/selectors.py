@@ -232,12 +232,13 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
     recoverable = viewer.filter_visible(backup_status.select_recoverable_groups(), "vault__organisation")
     shares = [holder for vault in survey.vaults for holder in survey.list_holders(vault)]
     holders = {each.node_id for each in shares}
-    untested = {each.node_id for each in shares if backup_status.is_restore_test_overdue(each.tested_at)}
+    untested = {each.node_id for each in shares if not each.is_tested}
     environments = viewer.filter_visible(Environment.objects.all(), "organisation")
     needed = holders.union(environments.values_list("signer", flat=True))
     # The service signer belongs to no organisation, so it is visible only as a holder.
     own = viewer.filter_visible(Node.objects.exclude(pk__in=retired_nodes()), "organisation")
-    online = set(Node.objects.filter(last_seen_at__gte=since).values_list("pk", flat=True))
+    shown = needed.union(own.values_list("pk", flat=True))
+    online = set(Node.objects.filter(pk__in=shown, last_seen_at__gte=since).values_list("pk", flat=True))
     endpoints = viewer.filter_visible(WebhookEndpoint.objects.all(), "organisation_id").aggregate(
         all=Count("pk"), failing=Count("pk", filter=Q(failing_since__isnull=False) | ~Q(disabled_reason=""))
     )
@@ -251,7 +252,7 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
         waiting=count_waiting(viewer),
         nodes=len(needed),
         nodes_online=len(needed & online),
-        spare_offline=len(set(own.values_list("pk", flat=True)) - needed - online),
+        spare_offline=len(shown - needed - online),
         checkpoint=AuditCheckpoint.objects.order_by("-sequence").first(),
         endpoints=endpoints["all"],
         endpoints_working=endpoints["all"] - endpoints["failing"],

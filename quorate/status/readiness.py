@@ -13,7 +13,7 @@ from django.utils import timezone
 from tss.ceremonies.presence import online_window
 from tss.documents import parse_policy
 from tss.models import Ban, ReportedSet
-from tss.nodes.backup_status import select_holders_with_backups
+from tss.nodes.backup_status import get_restore_test_cutoff, select_holders_with_backups
 from tss.vault_snapshot import select_active_freezes, select_epochs_ahead
 from vaults.models import Holder, Node, Vault
 from vaults.policies import find_vaults_without_book
@@ -76,7 +76,7 @@ class Survey:
         stopped = Vault.objects.filter(is_frozen | is_behind, pk__in=self.groups)
         rows = stopped.values_list("pk", is_frozen, is_behind)
         self.frozen, self._behind = ({row[0] for row in rows if row[column]} for column in (1, 2))
-        bans = Ban.objects.filter(holder__group__vault__in=self.groups)
+        bans = Ban.objects.filter(holder__group__vault__organisation__in={x.organisation_id for x in vaults})
         self._bans = list(bans.values_list("holder", "peer"))
 
     def list_holders(self, vault: Vault) -> list[Any]:
@@ -114,6 +114,7 @@ def _load_holders(vaults: Sequence[Vault]) -> dict[uuid.UUID, list[list[Any]]]:
     rows = rows.annotate(
         can_approve=Q(Holder.CAN_APPROVE),
         is_online=Q(node__last_seen_at__gte=timezone.now() - online_window()),
+        is_tested=Q(tested_at__gte=get_restore_test_cutoff()),
         has_older_share=Exists(older.filter(epoch__lt=F("group__epoch"))),
         outdated_rules=F("node__setup__outdated_rules"),
     )

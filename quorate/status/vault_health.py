@@ -279,7 +279,10 @@ def count_keys_at_risk() -> int:
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     """Return what a restore or a restart of the database has left open."""
-    own = Q(vault=OuterRef("vault"))
+    # Few vaults have such rows, and a list of all vaults would cost more than the rest of the queries.
+    is_near = Q(vault__organisation__in={each.organisation_id for each in vaults})
+    restored = set(VaultRestore.objects.filter(is_near).values_list("vault", flat=True).distinct())
+    vaults, own = [each for each in vaults if each.pk in restored], Q(vault=OuterRef("vault"))
     is_held = own & Q(state__in=OPEN_STATES, outcome="", held=True)
     held = Q(*(Exists(each.transfers.filter(is_held)) for each in list_drivers()), _connector=Q.OR)
     counters = (rows for each in list_readers() for rows in each.select_counters(vaults))
@@ -287,7 +290,7 @@ def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=held).order_by("pk")
     is_open = Q(ended_at=None) | Q(has_held=True)
     found = list(rows.filter(Q(is_open, *stopped, _connector=Q.OR)))
-    waiting = RestartWait.objects.filter(vault__in=vaults).values_list("vault", flat=True)
+    waiting = RestartWait.objects.filter(is_near).values_list("vault", flat=True)
     # Each line overrides the lines before it.
     return (
         {each.vault_id: NO_ALLOCATION for each in found}
@@ -334,7 +337,7 @@ def _assess_protection(groups: Sequence[Sequence[Any]]) -> Health | None:
     health = NO_BACKUPS
     for holders in groups:
         saved, threshold = [each for each in holders if each.backed_up_at], holders[0].group.threshold
-        if sum(not backup_status.is_restore_test_overdue(each.tested_at) for each in saved) >= threshold:
+        if sum(1 for each in saved if each.is_tested) >= threshold:
             can_act = all(sum(each.is_counted for each in x) >= x[0].group.threshold for x in groups)
             return None if can_act else LEAVERS
         if len(saved) >= threshold:

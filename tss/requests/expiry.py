@@ -87,5 +87,5 @@ def recheck_requests(*vaults: Vault) -> None:
             elif request.pk in changed and not is_past_commit_point(request):
                 recount_votes(request, _RECHECK)
 
-    # Their update has locked the changed requests, so their transitions can share one round trip.
+    # `update_exclusions` has locked the changed requests, so their transitions can share one round trip.
     retry_transaction(recheck, locked_ids=changed)

@@ -167,7 +167,7 @@ class KeyReport:
             in_period("created_at", self._before_end), in_period("changed_at", self._from_start)
         )
         rows = rows.annotate(has_proof=has_proof).select_related("vault", "requester_member")
-        # With the index of the ids, Postgres would read all payments between these few requests.
+        # `Lower` changes no id, but keeps Postgres from reading all payments through the index of the ids.
         for request in self._read(rows, order=Lower("pk")):
             who = request.requester_name or str(request.requester_member or "")
             what = f"Requested “{request_title(request)}”. Its state is: {label_for(request.state)}."

@@ -71,7 +71,7 @@ def read_newest_first(rows: QuerySet[Any]) -> Iterator[Any]:
 
 
 def read_by_id(rows: QuerySet[Any], size: int = _ROWS_PER_CHUNK, order: Any = "pk") -> Iterator[Any]:
-    """Yield the rows by their ids, which `order` must sort. Each chunk is a short query of its own."""
+    """Yield the rows by their ids, with one short query for each chunk. `order` must sort like the ids."""
     rest = rows = rows.order_by(order)
     while page := list(rest[:size]):
         yield from page

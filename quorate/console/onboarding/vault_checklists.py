@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from django.db.models import Q
+from django.db.models import Prefetch, Q
 from django.urls import reverse
 
 from chains.evm_networks import evm_chain_id, labelled_name
@@ -27,7 +27,8 @@ def list_vault_checklists(viewer: Viewer, *, has_key: bool) -> list[Checklist]:
     if not viewer.organisations:
         return []
     plans = KeyPlan.objects.filter(Q(vault__organisation__in=viewer.works_in) | Q(holders__user=viewer.user))
-    plans = plans.select_related("vault").prefetch_related("holders").distinct().order_by("vault__name")
+    holders = Prefetch("holders", Member.objects.order_by("name", "pk"))
+    plans = plans.select_related("vault").prefetch_related(holders).distinct().order_by("vault__name")
     if plans:
         nodes = key_plans.find_holder_nodes(*plans)
         new = set(select_without_first_node().filter(pk__in=[each.pk for each in nodes]))
@@ -75,7 +76,8 @@ def _plan_checklist(
     joined: Mapping[Member, OnboardingStep],
 ) -> Checklist:
     is_administrator = viewer.may_administer(plan.vault)
-    holders = [each for each in joined if each in plan.holders.all()]
+    # The holders may have changed between the queries.
+    holders = [each for each in plan.holders.all() if each in joined]
     nodes = [node for each in holders if (node := all_nodes[each])]
     steps = [joined[each] for each in holders]
     steps += _paired_step(nodes, is_complete=len(nodes) == len(holders)), _request_step(plan)
