@@ -1,4 +1,4 @@
-"""The Python examples that open the manual's pages on transfers and webhooks run as they are printed."""
+"""The Python examples of the manual's pages on transfers, approvers and webhooks run as printed."""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -25,7 +25,8 @@ def _installed_client(monkeypatch):
 
 
 @pytest.mark.paired
-def test_the_first_transfer(pipeline, monkeypatch, capsys):
+@pytest.mark.parametrize("page", ["api/transfers.md", "operators/approvers.md"])
+def test_the_first_transfer(pipeline, monkeypatch, capsys, page):
     def pay(respond):
         if pipeline.chain.mined() == [] and world.seen[-2].method == "POST":
             pipeline.sign()
@@ -37,8 +38,17 @@ def test_the_first_transfer(pipeline, monkeypatch, capsys):
     secret = generate_api_key(actor=SYSTEM, organisation=organisation, name="pay", scopes=scopes).secret
     world = ClientWorld(pipeline.coordinator, secret, [lambda respond: respond(), *[pay] * 10])
     monkeypatch.setattr(client, "Quorate", lambda url, key, response_key: world.client(key=key))
-    example = docs_code_blocks("api/transfers.md", "python", {"Treasury": pipeline.coordinator.vault.name})[0]
-    exec(example, {"API_SECRET": secret, "RESPONSE_KEY": "", "RECIPIENT": RECIPIENT})  # noqa: S102
+    name = pipeline.coordinator.vault.name
+    names = {"API_SECRET": secret, "RESPONSE_KEY": "", "RECIPIENT": RECIPIENT}
+    example = docs_code_blocks(page, "python", {})[0].replace("Treasury", name)
+    if page == "operators/approvers.md":
+        names = {
+            "vault": world.client(key=secret).vault(name),
+            "SECOND_ADDRESS": pipeline.sender,
+            "EXCHANGE_ADDRESS": RECIPIENT,
+        }
+        example = example.replace('"50"', '"0.5"')
+    exec(example, names)  # noqa: S102
     assert capsys.readouterr().out == "Confirmed\n"
 
 
