@@ -28,7 +28,7 @@ from tss.models import (
 )
 from tss.nodes import backup_status
 from tss.reports.pending_erasures import OVERDUE, list_pending_erasures
-from tss.selectors import select_open
+from tss.selectors import select_open_requests
 from vaults.models import Vault
 from vaults.selectors import groups_in_use
 from wire.ceremonies.envelope import ROUND_MESSAGE
@@ -83,7 +83,7 @@ def _collect_jobs() -> Iterator[Metric]:
 
 def _collect_requests() -> Iterator[Metric]:
     yield _count_by_state(
-        "quorate_requests_open", "Number of open requests, by state.", select_open(), OPEN_STATES
+        "quorate_requests_open", "Number of open requests, by state.", select_open_requests(), OPEN_STATES
     )
     recent = TssRequest.objects.filter(pk__gte=_lowest_request_id(_DAY))
     yield _count_by_state(
@@ -102,7 +102,7 @@ def _collect_signing() -> Iterator[Metric]:
     since = Coalesce(Subquery(first_start), "updated_at")
     # A request may wait for a sleeping laptop for days, which must not raise a critical alert.
     asleep = Approval.objects.filter(request=OuterRef("pk"), node__last_seen_at__lte=now - online_window())
-    unfinished = select_open().filter(type=RequestType.SIGN).exclude(state=State.AWAITING_APPROVAL)
+    unfinished = select_open_requests().filter(type=RequestType.SIGN).exclude(state=State.AWAITING_APPROVAL)
     oldest = unfinished.exclude(Exists(asleep), state=State.APPROVED).aggregate(oldest=Min(since))["oldest"]
     yield GaugeMetricFamily(
         "quorate_signing_oldest_seconds",

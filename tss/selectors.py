@@ -157,7 +157,7 @@ def _extract_digit_runs(text: str) -> list[int]:
     return [int(run) for run in runs if run.isascii() and run.isdecimal()]
 
 
-def select_open() -> QuerySet[TssRequest]:
+def select_open_requests() -> QuerySet[TssRequest]:
     """Select the open requests of all organisations, without reading those that have ended."""
     # The index of the states starts with the organisation.
     return TssRequest.objects.filter(organisation__in=Organisation.objects.all(), state__in=OPEN_STATES)

@@ -20,7 +20,6 @@ from quorate.status.readiness import Survey
 from quorate.vault_setup.archiving import HAS_KEY, in_archive
 from quorate.waas.models import Environment
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, ShareSet, State, TssRequest, Voter
-from tss.nodes import backup_status
 from tss.reports.summaries import summary_sentence
 from tss.representation import get_voter_names, tallies_or_empty
 from tss.selectors import open_votes
@@ -229,7 +228,6 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
     """Return the health summary of the surveyed vaults, and of the viewer's nodes and webhook endpoints."""
     since = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
     sets = viewer.filter_visible(ShareSet.objects.filter(active=True), "group__vault__organisation")
-    recoverable = viewer.filter_visible(backup_status.select_recoverable_groups(), "vault__organisation")
     shares = [holder for vault in survey.vaults for holder in survey.list_holders(vault)]
     holders = {each.node_id for each in shares}
     untested = {each.node_id for each in shares if not each.is_tested}
@@ -245,7 +243,7 @@ def health(viewer: Viewer, survey: Survey) -> HealthSummary:
     return HealthSummary(
         vaults=len(survey.groups),
         can_sign=sum(map(survey.can_sign, survey.vaults)),
-        recoverable=recoverable.values("vault").distinct().count(),
+        recoverable=sum(map(survey.is_recoverable, survey.vaults)),
         holders=len(holders),
         holders_tested=len(holders - untested),
         oldest_shares=sets.aggregate(oldest=Min("created_at"))["oldest"],

@@ -41,7 +41,7 @@ from tss.reports.labels import request_title
 from tss.reports.summaries import summary_sentence
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
-from tss.selectors import list_open_approvers, open_votes, select_awaiting, select_open
+from tss.selectors import list_open_approvers, open_votes, select_awaiting, select_open_requests
 from vaults import upgrades
 from vaults.approvers import select_voting_members
 from vaults.models import Node
@@ -56,7 +56,7 @@ _BATCH = 200
 def select_subjects() -> list[QuerySet[Any]]:
     """Select everything that an e-mail can be about. Without such a row, no e-mail is due."""
     return [
-        select_open(),
+        select_open_requests(),
         Ceremony.objects.filter(state=CeremonyState.STALLED),
         Freeze.objects.filter(lifted_at=None),
         alert_emails.select_due_for_deletions(),

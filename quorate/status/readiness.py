@@ -15,9 +15,9 @@ from tss.documents import parse_policy
 from tss.models import Ban, ReportedSet
 from tss.nodes.backup_status import get_restore_test_cutoff, select_holders_with_backups
 from tss.vault_snapshot import select_active_freezes, select_epochs_ahead
-from vaults.models import Holder, Node, Vault
+from vaults.models import Holder, Vault
 from vaults.policies import find_vaults_without_book
-from vaults.selectors import groups_in_use, signing_type
+from vaults.selectors import signing_type
 from wire.intents.intent import SIGN
 from wire.policy.required_approvals import source_approvals_needed
 from wire.policy.vault_policy import VaultPolicy
@@ -73,8 +73,7 @@ class Survey:
         is_frozen, is_behind = (
             Exists(x(OuterRef("pk"))) for x in (select_active_freezes, select_epochs_ahead)
         )
-        stopped = Vault.objects.filter(is_frozen | is_behind, pk__in=self.groups)
-        rows = stopped.values_list("pk", is_frozen, is_behind)
+        rows = Vault.objects.filter(pk__in=self.groups).values_list("pk", is_frozen, is_behind)
         self.frozen, self._behind = ({row[0] for row in rows if row[column]} for column in (1, 2))
         bans = Ban.objects.filter(holder__group__vault__organisation__in={x.organisation_id for x in vaults})
         self._bans = list(bans.values_list("holder", "peer"))
@@ -86,6 +85,11 @@ class Survey:
         """Return whether the vault's nodes could sign now, including those whose owner is disabled."""
         is_stopped = vault.history_conflict or vault.pk in self.frozen or vault.pk in self.without_book
         return not is_stopped and any(each.can_sign for each in self.judge_signers(vault, counts_all=True))
+
+    def is_recoverable(self, vault: Vault) -> bool:
+        """Return whether the backups of one group's holders are enough to restore the key."""
+        groups = self.groups.get(vault.pk, ())
+        return any(sum(1 for x in own if x.backed_up_at) >= own[0].group.threshold for own in groups)
 
     def judge_signers(self, vault: Vault, *, counts_all: bool = False) -> Iterator[GroupReadiness]:
         """Yield the groups that sign. Holders whose owner is disabled count only with `counts_all`."""
@@ -118,18 +122,19 @@ def _load_holders(vaults: Sequence[Vault]) -> dict[uuid.UUID, list[list[Any]]]:
         has_older_share=Exists(older.filter(epoch__lt=F("group__epoch"))),
         outdated_rules=F("node__setup__outdated_rules"),
     )
-    rows = rows.values(
-        "id", "group_id", "node_id", "name", "status", "needs_refresh", *rows.query.annotations
+    columns = ("id", "group_id", "node_id", "name", "status", "needs_refresh", *rows.query.annotations)
+    related = (
+        "group__vault",
+        "group__type",
+        "group__threshold",
+        "group__participants",
+        "node__kind",
+        "node__owner",
     )
-    by_group = defaultdict(list)
-    for row in rows:
-        by_group[row["group_id"]].append(row)
-    nodes = Node.objects.only("kind", "owner").in_bulk({row["node_id"] for row in rows})
-    groups = defaultdict(list)
-    for group in groups_in_use().filter(vault__in=vaults).only("vault", "type", "threshold", "participants"):
-        # A group may have come into use, or gone out of use, between the queries.
-        if own := by_group.get(group.pk):
-            groups[group.vault_id].append(
-                [SimpleNamespace(**x, group=group, node=nodes[x["node_id"]]) for x in own]
-            )
-    return dict(groups)
+    groups = defaultdict[uuid.UUID, dict[uuid.UUID, list[Any]]](dict)
+    for *own, vault_id, type, threshold, participants, kind, owner_id in rows.values_list(*columns, *related):
+        holder = SimpleNamespace(zip(columns, own, strict=True))
+        holder.group = SimpleNamespace(type=type, threshold=threshold, participants=participants)
+        holder.node = SimpleNamespace(pk=holder.node_id, kind=kind, owner_id=owner_id)
+        groups[vault_id].setdefault(holder.group_id, []).append(holder)
+    return {vault_id: list(own.values()) for vault_id, own in groups.items()}

@@ -204,7 +204,9 @@ def assess(survey: Survey) -> dict[uuid.UUID, Health]:
         return health or next(limits, READY)
 
     deleted = defaultdict(list)
-    for vault_id, type in deleted_groups().filter(vault__in=vaults).values_list("vault", "type").distinct():
+    for vault_id, type in (
+        deleted_groups().filter(_match_organisations(vaults)).values_list("vault", "type").distinct()
+    ):
         deleted[vault_id].append(label_for(type))
     healths = {}
     for vault in vaults:
@@ -277,10 +279,14 @@ def count_keys_at_risk() -> int:
     return len(at_risk - set(_select_empty(at_risk).values_list("pk", flat=True)))
 
 
+def _match_organisations(vaults: Sequence[Vault]) -> Q:
+    """Match the rows of the vaults' organisations. For rare rows, that costs less than a list of vaults."""
+    return Q(vault__organisation__in={each.organisation_id for each in vaults})
+
+
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     """Return what a restore or a restart of the database has left open."""
-    # Few vaults have such rows, and a list of all vaults would cost more than the rest of the queries.
-    is_near = Q(vault__organisation__in={each.organisation_id for each in vaults})
+    is_near = _match_organisations(vaults)
     restored = set(VaultRestore.objects.filter(is_near).values_list("vault", flat=True).distinct())
     vaults, own = [each for each in vaults if each.pk in restored], Q(vault=OuterRef("vault"))
     is_held = own & Q(state__in=OPEN_STATES, outcome="", held=True)
