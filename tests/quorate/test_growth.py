@@ -30,7 +30,7 @@ from quorate.status.api import views
 from quorate.status.readiness import Survey
 from quorate.vault_setup.key_plans import plan_key
 from quorate.webhooks import services as webhooks
-from tests.foundation.db.query_plans import MANY, analyse, copy_row, count_rows_read
+from tests.foundation.db.query_plans import MANY, analyse, copy_row, count_pages_read, count_rows_read
 from tests.quorate.console.browsing import read_page, submit_form
 from tests.quorate.console.conftest import recently_logged_in
 from tests.quorate.growth import count_queries, subscribe
@@ -208,12 +208,17 @@ def test_open_requests_and_key_changes_are_found_without_reading_the_payments(pi
     analyse()
     report = KeyReport(site.organisation, {"in_vaults": Q(), "since": None, "until": None}, 5)
 
-    def read():
+    def find_open():
         assert not approver_emails.select_subjects()[0].exists()
-        assert next(report.sections["Changes of keys and policies"]()).reference == f"{MANY + 1:032}"
         list(islice(metrics.collect(), 7))
 
-    assert max(count_rows_read(read).values()) < MANY
+    def find_key_change():
+        assert next(report.sections["Changes of keys and policies"]()).reference == f"{MANY + 1:032}"
+
+    pages = [count for sql, count in count_pages_read(find_open).items() if '"state" IN' in sql]
+    assert len(pages) >= 3
+    assert max(pages) < 30
+    assert max(count_rows_read(find_key_change).values()) < MANY
 
 
 def test_the_checklist_makes_no_query_for_each_planned_vault_or_holder(pipeline):

@@ -49,16 +49,25 @@ def count_queries_and_scans(act: Callable[[], object], large: set[str] = LARGE) 
 
 def count_rows_read(act: Callable[[], object]) -> Counter[str]:
     """Return how many table rows each SELECT of `act` visits, including the rows that it discards."""
+    return _measure(act, _visited)
+
+
+def count_pages_read(act: Callable[[], object]) -> Counter[str]:
+    """Return how many pages each SELECT of `act` reads, which also shows a scan of a whole index."""
+    return _measure(act, lambda plan: plan["Shared Hit Blocks"] + plan["Shared Read Blocks"])
+
+
+def _measure(act: Callable[[], object], cost: Callable[[Any], int]) -> Counter[str]:
     with CaptureQueriesContext(connection) as captured:
         act()
-    rows = Counter[str]()
+    costs = Counter[str]()
     for statement in SEPARATOR.join(query["sql"] for query in captured.captured_queries).split(SEPARATOR):
         if statement.startswith("SELECT"):
             with connection.cursor() as cursor:
-                cursor.execute(f"EXPLAIN (ANALYZE, FORMAT JSON) {statement}")
-                rows[statement] += _visited(cursor.fetchone()[0][0]["Plan"])
-    assert rows, "no query ran on this connection"
-    return rows
+                cursor.execute(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {statement}")
+                costs[statement] += cost(cursor.fetchone()[0][0]["Plan"])
+    assert costs, "no query ran on this connection"
+    return costs
 
 
 def _visited(plan: Any) -> int:
