@@ -8,13 +8,10 @@ other. pip reads its usual configuration (pip.conf, PIP_*).
 import hashlib
 import importlib.util
 import json
-import os
-import re
 import shutil
 import subprocess
 import sys
 import sysconfig
-import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -57,8 +54,6 @@ _INSTALL_GROUPS = (
     ("cobo-waas2", "cobo-waas2-140", "package", "bundle", "moto"),
     ("node", "chains", "differential"),
 )
-# The demo and the tests wait for the locks `run` and `dev`, so this many processes share their installation.
-_PIP_PROCESSES = 2
 # Only one thread at a time may install what the machine lacks.
 _system_install_lock = Lock()
 
@@ -77,11 +72,7 @@ def main(names: list[str]) -> int:
         if all(_is_ready(name) for name in names):
             return 0
         with file_lock("bootstrap.lock"), ThreadPoolExecutor() as pool:
-            list(
-                pool.map(
-                    _make_missing, ([lock for lock in group if lock in names] for group in _INSTALL_GROUPS)
-                )
-            )
+            list(pool.map(_make_missing, ([x for x in group if x in names] for group in _INSTALL_GROUPS)))
     except (BootstrapError, _debian.DebianError, _node.NpmError) as error:
         print(f"Installation failed: {error}", file=sys.stderr)
         return 1
@@ -157,63 +148,29 @@ def _make_environment(name: str) -> None:
     _debian.print_progress(f"Creating {folder} with {_output([interpreter, '--version'])} ...")
     _make_venv(venv, interpreter)
     _debian.print_progress(f"Installing {lock.relative_to(REQUIREMENTS.parent)} into {folder} ...")
+    # Make the checkout importable from any working directory. pip then also skips the packages in .venv.
+    (_site_packages(venv) / "quorate.pth").write_text("\n".join(_list_linked_folders(name)) + "\n")
     python = venv / "bin" / "python"
-    if name == "run":
-        coincurve = provide_coincurve(python, CACHE / "coincurve")
-        _install_in_parts(venv, split_lock(lock.read_text(), _PIP_PROCESSES), coincurve)
-    elif name == "dev":
-        linked = find_lock("run").read_text()
-        _install_in_parts(venv, split_lock(lock.read_text(), _PIP_PROCESSES, without=linked))
-    else:
-        run_pip([str(python), "-m", "pip"], "install", "--requirement", str(lock))
+    pip = [str(python), "-m", "pip"]
+    coincurve = [provide_coincurve(python, CACHE / "coincurve")] if name == "run" else []
+    run_pip(pip, "install", *coincurve, f"--requirement={lock}")
     if name == "dev":
         # Build isolation is off, because it would download build tools that are not locked.
         source = ["--no-binary=embit", "--no-build-isolation"]
         locks = [f"--requirement={find_lock(each)}" for each in ("embit", "cosmic-ray")]
-        run_pip([str(python), "-m", "pip"], "install", *source, *locks)
+        run_pip(pip, "install", *source, *locks)
     if name == "node":
         _node.install(venv)
     elif name in JAVASCRIPT:
         # requirements/tests/bitcoin.in gives the reason for these options.
         older = ["--python-version=3.13", f"--target={_site_packages(venv)}"]
-        run_pip([str(python), "-m", "pip"], "install", *older, f"--requirement={find_lock('bitcoin')}")
+        run_pip(pip, "install", *older, f"--requirement={find_lock('bitcoin')}")
         _make_missing(["node"])
         # The tests use only the contracts in these packages, and not their peer dependencies.
         _node.install_packages(ROOT / ENVIRONMENTS["node"], JAVASCRIPT[name], venv, "--omit=peer")
-    # Make the checkout importable from any working directory.
-    (_site_packages(venv) / "quorate.pth").write_text("\n".join(_list_linked_folders(name)) + "\n")
     partial = venv / "quorate.json.new"
     partial.write_text(json.dumps(_stamp(name, venv), indent=1))
     partial.replace(venv / "quorate.json")
-
-
-def _install_in_parts(venv: Path, parts: list[str], *pip_options: str) -> None:
-    """Install each part of a lock file with its own pip process, which does one thing at a time."""
-
-    def install(part: str) -> None:
-        # Each process writes to its own folder, so that it never reads another's half-installed package.
-        with tempfile.TemporaryDirectory(dir=venv) as folder:
-            file = Path(folder, "requirements.txt")
-            file.write_text(part)
-            options = ("--root", folder, "--ignore-installed", "--no-warn-script-location", *pip_options)
-            run_pip(
-                [str(venv / "bin" / "python"), "-m", "pip"], "install", *options, "--requirement", str(file)
-            )
-            if (installed := Path(folder, *venv.parts[1:])).exists():
-                shutil.copytree(installed, venv, copy_function=os.replace, dirs_exist_ok=True)
-
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(install, parts))
-
-
-def split_lock(text: str, parts: int, without: str = "") -> list[str]:
-    """Return the texts of lock files that together have each requirement of `text`, with its hashes.
-
-    The requirements of the lock file `without` are left out.
-    """
-    _header, *requirements = re.split(r"^(?=\w)", text, flags=re.MULTILINE)
-    requirements = [each for each in requirements if each.splitlines()[0] not in without.splitlines()]
-    return ["".join(requirements[first::parts]) for first in range(parts)]
 
 
 def _site_packages(venv: Path) -> Path:
@@ -230,25 +187,8 @@ def _make_venv(venv: Path, interpreter: str = _PYTHON) -> None:
     if result.returncode != 0:
         raise BootstrapError(f"{' '.join(command)}: {result.stdout}{result.stderr}")
     with _system_install_lock:
-        packages = _locked_pip(venv)
-    shutil.copytree(packages, _site_packages(venv), dirs_exist_ok=True)
-    program = venv / "bin" / "pip"
-    program.write_text('#!/bin/sh\nexec "$(dirname -- "$0")/python" -m pip "$@"\n')
-    program.chmod(0o755)
-
-
-def _locked_pip(venv: Path) -> Path:
-    """Return the folder with the packages of pip.txt, which Python's own pip installs once for all."""
-    lock = REQUIREMENTS / "pip.txt"
-    folder = CACHE / "pip" / hashlib.sha256(lock.read_bytes()).hexdigest()[:16]
-    if not folder.exists():
-        partial = folder.with_suffix(".new")
-        shutil.rmtree(partial, ignore_errors=True)
         pip = [str(venv / "bin" / "python"), str(find_pip_wheel() / "pip")]
-        run_pip(pip, "install", "--target", str(partial), "--requirement", str(lock))
-        shutil.rmtree(partial / "bin", ignore_errors=True)
-        partial.replace(folder)
-    return folder
+    run_pip(pip, "install", "--ignore-installed", f"--requirement={find_lock('pip')}")
 
 
 def find_pip_wheel() -> Path:

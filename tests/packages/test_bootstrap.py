@@ -69,23 +69,9 @@ def test_every_environment_is_in_exactly_one_install_group():
     assert sorted(made) == sorted(_bootstrap.ENVIRONMENTS)
 
 
-def test_the_parts_of_a_lock_file_have_each_requirement_once_and_with_its_hashes():
-    def requirements(text):
-        return [line for line in text.replace("\\\n", "").splitlines() if "==" in line.partition("#")[0]]
-
-    text = _bootstrap.find_lock("run").read_text()
-    first, second = map(requirements, _bootstrap.split_lock(text, 2))
-    assert abs(len(first) - len(second)) <= 1
-    assert sorted(first + second) == sorted(requirements(text))
-    assert all("--hash=sha256:" in line for line in first + second)
-
-
 def test_the_tools_are_installed_without_the_packages_of_the_product():
-    def names(text):
-        return {line.partition("==")[0] for line in text.splitlines() if "==" in line.partition("#")[0]}
-
-    run, dev = (_bootstrap.find_lock(name).read_text() for name in ("run", "dev"))
-    assert names("".join(_bootstrap.split_lock(dev, 2, without=run))) == names(dev) - names(run)
+    run, dev = (ROOT / _bootstrap.ENVIRONMENTS[name] for name in ("run", "dev"))
+    assert [bool(list(each.glob("lib/*/site-packages/django"))) for each in (run, dev)] == [True, False]
 
 
 def test_the_environment_of_the_tools_is_not_ready_without_that_of_the_product(venv):
