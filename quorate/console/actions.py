@@ -3,7 +3,6 @@
 import uuid
 from collections.abc import Collection
 from dataclasses import dataclass
-from urllib.parse import urlencode
 
 from django.urls import reverse
 
@@ -53,7 +52,7 @@ def request_actions(
         label = "Retry" if retry_helps else "Retry anyway"
         return (ActionLink(label, reverse("desk:retry", args=[request.id]), quiet=not retry_helps),)
     if unfinished:
-        url = f"{reverse('desk:bitcoins', args=[request.vault_id])}?{urlencode({'of': request.id})}"
+        url = reverse("desk:bitcoins", args=[request.vault_id], query={"of": request.id})
         return (ActionLink("Request the remaining signatures", url),)
     # A transfer is sped up or cancelled on its own page.
     has_transfers = request.type == RequestType.SIGN and list_attempts(request)
@@ -88,8 +87,8 @@ def _link_payout_form(request: TssRequest, transfers: list[BaseTransfer]) -> str
         return ""
     if all(may_pay(each.transfer) for each in trace_ids(request.vault, ids).values()):
         return ""
-    query = urlencode({"network": getattr(unpaid[0].account, "network", "")})
-    return f"{reverse('desk:payout', args=[request.vault_id])}?{query}"
+    query = {"network": getattr(unpaid[0].account, "network", "")}
+    return reverse("desk:payout", args=[request.vault_id], query=query)
 
 
 def _list_row_ids(transfer: BaseTransfer) -> list[str]:

@@ -5,7 +5,6 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any
-from urllib.parse import urlencode
 
 from django import forms
 from django.urls import reverse
@@ -49,10 +48,10 @@ class NodeOffer:
         """Return `reason` with a link that enrols a node and leads back here, or with whom to ask."""
         if self.ctx.organisation.pk not in self.ctx.viewer.administers:
             return Obstacle(f"{reason} Ask an administrator to enrol a new node.")
-        url = reverse("desk:new_node", args=[self.ctx.organisation.id])
-        query = urlencode({"next": self.ctx.request.get_full_path()})
+        query = {"next": self.ctx.request.get_full_path()}
+        url = reverse("desk:new_node", args=[self.ctx.organisation.id], query=query)
         invite = ActionLink("Invite a new holder", reverse("desk:invite", args=[self.ctx.organisation.id]))
-        return Obstacle(reason, (ActionLink("Enrol a new node", f"{url}?{query}"), invite))
+        return Obstacle(reason, (ActionLink("Enrol a new node", url), invite))
 
     def find_obstacle(self, minimum: int) -> Obstacle | None:
         """Return the obstacle if the offer has fewer than `minimum` nodes."""

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from types import MappingProxyType
 from typing import Any
-from urllib.parse import urlencode
 
 from django import forms
 from django.contrib import messages
@@ -109,7 +108,7 @@ def _on_network(scope: str) -> Callable[[Callable[[MemberContext, Vault, str], H
 
 
 def _link_list(vault: Vault, network: str, **query: str) -> str:
-    return f"{reverse('desk:coins', args=[vault.pk])}?{urlencode({'network': network, **query})}"
+    return reverse("desk:coins", args=[vault.pk], query={"network": network, **query})
 
 
 @_on_network("mpc_vault.read")

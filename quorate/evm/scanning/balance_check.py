@@ -6,6 +6,7 @@ The selective reading also reads all balances of the coin, because a payment fro
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from itertools import batched
 from typing import Any
 
 from django.db.models import Exists, OuterRef
@@ -63,10 +64,8 @@ def _read_changed_coins(chain: LeasedChain) -> tuple[datetime, list[tuple[Addres
         pk: None if is_due else n for pk, n, is_due in stored.values_list("address", "balance", "is_due")
     }
     ids, readings = [pk for pk in watched if actual[pk] != expected.get(pk, 0)], []
-    for start in range(0, len(ids), QUERY_SIZE):
-        for address in WatchedAddress.objects.filter(pk__in=ids[start : start + QUERY_SIZE]).prefetch_related(
-            "vault"
-        ):
+    for chunk in batched(ids, QUERY_SIZE, strict=False):
+        for address in WatchedAddress.objects.filter(pk__in=chunk).prefetch_related("vault"):
             coin = list_balance_assets(policies.current_policy(address.vault).book, chain.chain_id)[0]
             row = AddressBalance(address=address, token=COIN, asset=coin.symbol, decimals=coin.decimals)
             readings.append((row, actual[address.pk]))

@@ -1,6 +1,7 @@
 """The chain's state that confirms deposits: the balances around their blocks, and their tokens' decimals."""
 
 from collections.abc import Sequence
+from itertools import batched
 
 from django.db.models import Max, Min, Q
 
@@ -24,8 +25,8 @@ def read_balances_around(
     hashes = map_block_hashes(headers)
     wanted = {(Holding.of(each), each.block_number - n): each.address for each in deposits for n in (1, 0)}
     ids, stored = list({each.address_id for each in deposits}), list[BalanceReading]()
-    for start in range(0, len(ids), QUERY_SIZE):
-        own = Q(chain_id=chain.chain_id, address__in=ids[start : start + QUERY_SIZE])
+    for chunk in batched(ids, QUERY_SIZE, strict=False):
+        own = Q(chain_id=chain.chain_id, address__in=chunk)
         stored += BalanceReading.objects.filter(own, block_number__gte=min(hashes))
     valid = [each for each in stored if hashes.get(each.block_number, each.block_hash) == each.block_hash]
     known = {(Holding.of(each), each.block_number) for each in valid}

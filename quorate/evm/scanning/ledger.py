@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from datetime import datetime
+from itertools import batched
 from uuid import UUID
 
 from foundation.events import outbox
@@ -55,10 +56,8 @@ class Ledger:
         for vault_id, times in self._block_times.items():
             drop_day_totals(vault_id, self._chain_id, min(times))
         ids = list({address_id for address_id, _ in self._changes})
-        for start in range(0, len(ids), QUERY_SIZE):
-            stored = AddressBalance.objects.filter(
-                chain_id=self._chain_id, address__in=ids[start : start + QUERY_SIZE]
-            )
+        for chunk in batched(ids, QUERY_SIZE, strict=False):
+            stored = AddressBalance.objects.filter(chain_id=self._chain_id, address__in=chunk)
             for old in stored:
                 if row := self._changes.get((old.address_id, old.token)):
                     row.balance += old.balance

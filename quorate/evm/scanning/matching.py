@@ -7,6 +7,7 @@ import uuid
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
+from itertools import batched
 from typing import Any
 
 from django.db.models import Q
@@ -37,9 +38,8 @@ def deposit_id(vault_id: uuid.UUID, chain_id: int, movement: Movement, position:
 
 def find_watched(addresses: Iterable[str]) -> Iterator[WatchedAddress]:
     """Yield the rows of all vaults that have one of these addresses."""
-    listed = list(addresses)
-    for start in range(0, len(listed), QUERY_SIZE):
-        yield from WatchedAddress.objects.filter(address__in=listed[start : start + QUERY_SIZE])
+    for chunk in batched(addresses, QUERY_SIZE, strict=False):
+        yield from WatchedAddress.objects.filter(address__in=chunk)
 
 
 class Matcher:

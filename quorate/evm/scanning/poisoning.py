@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import batched
 
 from quorate.deposits.models import Deposit
 from quorate.evm.accounts import address_ends
@@ -32,7 +33,7 @@ def _load_known(vault: Vault, ends: list[str]) -> dict[str, str]:
     """Map ends to addresses. Of two recipients the earlier counts, because the later may be the imitation."""
     recipients = vault.transfers.order_by("-created_at").values_list("recipient", flat=True)
     known = {address_ends(each): each for each in recipients[:RECENT_TRANSFERS]}
-    for start in range(0, len(ends), QUERY_SIZE):
-        rows = WatchedAddress.objects.filter(ends__in=ends[start : start + QUERY_SIZE])
+    for chunk in batched(ends, QUERY_SIZE, strict=False):
+        rows = WatchedAddress.objects.filter(ends__in=chunk)
         known |= {row.ends: row.checksummed for row in rows if row.vault_id == vault.pk}
     return known

@@ -5,6 +5,7 @@ reading of its block lacks is held, because either reading may be the wrong one.
 """
 
 from collections.abc import Sequence
+from itertools import batched
 from operator import attrgetter
 from uuid import UUID
 
@@ -75,8 +76,8 @@ class Recorder:
         rows, ids = Deposit.objects.prefetch_related("address"), [each.pk for each in found]
         unseen = {each.pk: each for each in rows.filter(self._in_blocks, state=DepositState.MINED)}
         stored: dict[UUID, Deposit] = {}
-        for start in range(0, len(ids), QUERY_SIZE):
-            stored |= rows.in_bulk(ids[start : start + QUERY_SIZE])
+        for chunk in batched(ids, QUERY_SIZE, strict=False):
+            stored |= rows.in_bulk(chunk)
         stored |= unseen
         for deposit in unseen.values():
             if deposit.block_hash != self._hashes[deposit.block_number]:
