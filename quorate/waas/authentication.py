@@ -45,7 +45,7 @@ class WalletCaller:
             "iss": _BACKUP_ISSUER,
         }
         expires = min(int(time.time()) + _BACKUP_TOKEN_LIFETIME_S, self.token.expires)
-        return jwt.encode({**claims, "jti": uuid4().hex, "exp": expires}, _backup_key(), algorithm="HS256")
+        return jwt.encode({**claims, "jti": uuid4().hex, "exp": expires}, _backup_key())
 
 
 def authenticate(text: str) -> WalletCaller:
@@ -69,7 +69,7 @@ def authenticate(text: str) -> WalletCaller:
 def authenticate_backup(text: str) -> WalletCaller:
     """Authenticate a token from `WalletCaller.backup_token` or a user token. Raises `WalletError` 401."""
     try:
-        claims = jwt.decode(text, _backup_key(), algorithms=["HS256"], issuer=_BACKUP_ISSUER)
+        claims = jwt.decode(text, _backup_key(), issuer=_BACKUP_ISSUER)
     except jwt.InvalidTokenError:
         return authenticate(text)
     environments = Environment.objects.select_related("organisation", "signer")
@@ -79,6 +79,6 @@ def authenticate_backup(text: str) -> WalletCaller:
     return WalletCaller(environments.get(pk=token.environment_id), token, text)
 
 
-def _backup_key() -> bytes:
+def _backup_key() -> jwt.Key:
     """Return the key that signs backup tokens. Only this coordinator verifies them."""
-    return salted_hmac("quorate.waas.backup", "", algorithm="sha256").digest()
+    return jwt.Key.from_secret(salted_hmac("quorate.waas.backup", "", algorithm="sha256").digest(), "HS256")

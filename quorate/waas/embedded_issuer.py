@@ -25,7 +25,9 @@ def issue_token(*, environment: Environment, subject: str, lifetime_s: int) -> s
     """Sign a token for the user `subject`. Raises `ServiceError` if the settings have no test issuer key."""
     now = int(time.time())
     claims = {"iss": ISSUER_NAME, "sub": subject, "jti": uuid4().hex, "iat": now, "exp": now + lifetime_s}
-    return jwt.encode({**claims, "environment_id": str(environment.pk)}, _signing_key(), algorithm="EdDSA")
+    return jwt.encode(
+        {**claims, "environment_id": str(environment.pk)}, jwt.Key.load(_signing_key(), "EdDSA")
+    )
 
 
 def _signing_key() -> Ed25519PrivateKey:

@@ -54,12 +54,11 @@ class RuleServerClient:
     def require_approval(self, rule: Mapping[str, Any], use: KeyUse) -> None:
         """Ask the rule's server. Raises VertexError policy_validation_failed unless the server approves."""
         request_id = str(uuid.uuid4())
-        token = jwt.encode(_request_claims(use, request_id), self._key, algorithm="ES256")
+        token = jwt.encode(_request_claims(use, request_id), jwt.Key.load(self._key, "ES256"))
         try:
             claims = jwt.decode(
                 start_thread(lambda: self._post(rule["url"], token.encode())).result(_TOTAL_TIMEOUT_S),
-                rule["pubkey"],
-                algorithms=[rule["jwt_alg"]],
+                jwt.Key.load(rule["pubkey"], rule["jwt_alg"]),
                 options={"verify_aud": False},
             )
         except urllib3.exceptions.HTTPError as error:

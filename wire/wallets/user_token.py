@@ -54,8 +54,8 @@ class Issuer(Record):
                 "bad_issuer", f"an issuer needs a name and one of the algorithms {', '.join(ALGORITHMS)}"
             )
         try:
-            key = jwt.get_algorithm_by_name(self.algorithm).prepare_key(self.public_key)
-        except jwt.InvalidKeyError, ValueError, TypeError:
+            key = jwt.Key.load(self.public_key, self.algorithm).prepared
+        except jwt.InvalidKeyError:
             key = None
         if key is None or hasattr(key, "private_bytes"):
             raise TokenError(
@@ -99,10 +99,9 @@ def verify(text: str, issuers: Collection[Issuer], *, now: int) -> UserToken:
         try:
             claims = jwt.decode(
                 text,
-                issuer.public_key,
                 # Only the issuer's configured algorithm is allowed, whatever the token's header says (RFC
                 # 8725, 3.1).
-                algorithms=[issuer.algorithm],
+                jwt.Key.load(issuer.public_key, issuer.algorithm),
                 audience=issuer.audience or None,
                 # Times are checked below, with the caller's clock.
                 options={

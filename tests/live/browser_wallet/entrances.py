@@ -35,7 +35,7 @@ class Wallet:
     def token(self):
         claims = {"iss": self.application["issuer"], "sub": self.user, "jti": uuid4().hex}
         claims |= {"exp": int(time.time()) + 3600, "environment_id": self.stack.environment_id}
-        return jwt.encode(claims, self.application["issuerKey"], algorithm="EdDSA")
+        return jwt.encode(claims, jwt.Key.load(self.application["issuerKey"], "EdDSA"))
 
     def request(self, path, body=None, method="POST"):
         user = DemoWalletUser(

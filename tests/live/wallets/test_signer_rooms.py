@@ -27,7 +27,7 @@ def test_a_room_stays_joinable_after_the_signer_has_left_and_the_token_has_expir
     )
     claims = jwt.decode(coordinator.token, options={"verify_signature": False})
     claims |= {"jti": "short", "exp": int(time.time()) + 10}
-    user = replace(phone.user, token=jwt.encode(claims, key, algorithm="EdDSA"))
+    user = replace(phone.user, token=jwt.encode(claims, jwt.Key.load(key, "EdDSA")))
     room = user.request(f"{wallet_id}/signMessage", {"message": "late"})["roomId"]
     coordinator.wait_for(lambda: f"room_empty room={room}" in read_logs(coordinator), "the signer to leave")
     coordinator.wait_for(lambda: time.time() > claims["exp"], "the token to expire")

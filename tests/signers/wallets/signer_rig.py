@@ -77,7 +77,7 @@ class MemoryRelay:
 
 def token(**claims):
     usual = {"iss": "shop", "sub": "alice", "jti": uuid4().hex, "environment_id": ENVIRONMENT}
-    return jwt.encode(usual | {"exp": int(time.time()) + 600} | claims, KEY, algorithm="EdDSA")
+    return jwt.encode(usual | {"exp": int(time.time()) + 600} | claims, jwt.Key.load(KEY, "EdDSA"))
 
 
 class SignerRig:

@@ -38,7 +38,7 @@ def token(key: Ed25519PrivateKey = KEY, **changes: Any) -> str:
         "exp": NOW + 600,
         "environment_id": ENVIRONMENT,
     }
-    return jwt.encode(claims | changes, key, algorithm="EdDSA")
+    return jwt.encode(claims | changes, jwt.Key.load(key, "EdDSA"))
 
 
 def order(operation: WalletOperation = WalletOperation.REFRESH, **changes: Any) -> WalletOrder:

@@ -94,9 +94,9 @@ def _decode(provider: Provider, token: str, keys: KeySet) -> Claims:
         is_named = header.get("kid") in (None, fields.get("kid"))
         may_verify = fields.get("use", "sig") == "sig" and "verify" in str(fields.get("key_ops", "verify"))
         if is_named and may_verify and fields.get("alg", algorithm) == algorithm:
-            # A key of another type than the algorithm's raises TypeError.
-            with suppress(jwt.PyJWTError, TypeError, ValueError):
-                if isinstance(claims := json.loads(_JWS.decode(token, key, [algorithm])), dict):
+            with suppress(jwt.PyJWTError, ValueError):
+                claims = json.loads(_JWS.decode(token, jwt.Key.load(key, algorithm, jws=_JWS)))
+                if isinstance(claims, dict):
                     return claims
     raise _UnknownKey(
         "The token is not signed with a key that the identity provider publishes. Try again, or tell the "
