@@ -87,5 +87,4 @@ def recheck_requests(*vaults: Vault) -> None:
             elif request.pk in changed and not is_past_commit_point(request):
                 recount_votes(request, _RECHECK)
 
-    # `update_exclusions` has locked the changed requests, so their transitions can share one round trip.
-    retry_transaction(recheck, locked_ids=changed)
+    retry_transaction(recheck)

@@ -94,8 +94,7 @@ def retry_transaction[T](
 ) -> T:
     """Run `step` in a transaction, and retry it whenever it raises `StaleRowError`.
 
-    `locked_ids` are the requests that are locked before the step reads them. `on_rollback` runs after each
-    failed transaction.
+    `locked_ids` are the requests that the step locks first. `on_rollback` runs after each failed transaction.
     """
     for _ in range(_MAX_TRIES):
         token = locked_request_ids.set(locked_request_ids.get().union(locked_ids))
