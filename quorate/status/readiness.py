@@ -87,7 +87,7 @@ class Survey:
         return not is_stopped and any(each.can_sign for each in self.judge_signers(vault, counts_all=True))
 
     def is_recoverable(self, vault: Vault) -> bool:
-        """Return whether the backups of one group's holders are enough to restore the key."""
+        """Return whether one group has enough backups, by the rule of `select_recoverable_groups`."""
         groups = self.groups.get(vault.pk, ())
         return any(sum(1 for x in own if x.backed_up_at) >= own[0].group.threshold for own in groups)
 

@@ -286,8 +286,8 @@ def _match_organisations(vaults: Sequence[Vault]) -> Q:
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     """Return what a restore or a restart of the database has left open."""
-    is_near = _match_organisations(vaults)
-    restored = set(VaultRestore.objects.filter(is_near).values_list("vault", flat=True).distinct())
+    in_organisations = _match_organisations(vaults)
+    restored = set(VaultRestore.objects.filter(in_organisations).values_list("vault", flat=True).distinct())
     vaults, own = [each for each in vaults if each.pk in restored], Q(vault=OuterRef("vault"))
     is_held = own & Q(state__in=OPEN_STATES, outcome="", held=True)
     held = Q(*(Exists(each.transfers.filter(is_held)) for each in list_drivers()), _connector=Q.OR)
@@ -296,7 +296,7 @@ def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=held).order_by("pk")
     is_open = Q(ended_at=None) | Q(has_held=True)
     found = list(rows.filter(Q(is_open, *stopped, _connector=Q.OR)))
-    waiting = RestartWait.objects.filter(is_near).values_list("vault", flat=True)
+    waiting = RestartWait.objects.filter(in_organisations).values_list("vault", flat=True)
     # Each line overrides the lines before it.
     return (
         {each.vault_id: NO_ALLOCATION for each in found}

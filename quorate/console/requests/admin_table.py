@@ -37,6 +37,7 @@ _SEARCH_TERMS: dict[str, dict[str, Any]] = {
     **{name.lower(): {"type": name} for name in RequestType.values},
     **{name.lower(): {"state__in": list_states([name])} for name in STATUSES},
 }
+# `_describe_row` reads only these columns. Any other would cost a query for each row.
 _DESCRIBED_COLUMNS = ("type", "state", "intent", "policy", "note_details", "replaces", "updated_at")
 
 
