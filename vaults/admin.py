@@ -50,20 +50,15 @@ register_table(
     ("username", "is_active", "is_staff", "is_superuser", "last_login"),
     exclude=("password", "groups", "user_permissions"),
 )
-
-
-@admin.register(Organisation)
-class OrganisationAdmin(ReadOnlyAdmin):
-    organisation_path = "id"
-    list_display = ("name", "id", "service_signer_enabled", "created_at")
-    readonly_fields = ("id", "created_at")
-
-
-@admin.register(Member)
-class MemberAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("name", "role", "organisation", "user")
-    readonly_fields = ("id", "created_at")
+register_table(
+    Organisation,
+    "id",
+    ("name", "id", "service_signer_enabled", "created_at"),
+    readonly_fields=("id", "created_at"),
+)
+register_table(
+    Member, "organisation", ("name", "role", "organisation", "user"), readonly_fields=("id", "created_at")
+)
 
 
 @admin.register(ApiKey)
@@ -96,34 +91,31 @@ register_table(
     exclude=("secret_hash",),
 )
 register_table(AccessChange, SUPERUSERS_ONLY, ("entry", "time"))
-
-
-@admin.register(SignedRequest)
-class SignedRequestAdmin(ReadOnlyAdmin):
-    list_display = ("created_at", "api_key", "status", "once_key", "keep_until")
-    readonly_fields = ("created_at",)
-
-
-@admin.register(Node)
-class NodeAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("name", "tss_node_id", "kind", "organisation", "owner", "last_seen_at")
-    readonly_fields = ("enrolled_at",)
-
-
-@admin.register(EnrolmentCode)
-class EnrolmentCodeAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("name", "kind", "organisation", "expires_at", "used_at", "node")
+register_table(
+    SignedRequest,
+    SUPERUSERS_ONLY,
+    ("created_at", "api_key", "status", "once_key", "keep_until"),
+    readonly_fields=("created_at",),
+)
+register_table(
+    Node,
+    "organisation",
+    ("name", "tss_node_id", "kind", "organisation", "owner", "last_seen_at"),
+    readonly_fields=("enrolled_at",),
+)
+register_table(
+    EnrolmentCode,
+    "organisation",
+    ("name", "kind", "organisation", "expires_at", "used_at", "node"),
     # Even the hash of an enrolment code is not shown.
-    exclude = ("code_hash",)
-
-
-@admin.register(Project)
-class ProjectAdmin(ReadOnlyAdmin):
-    organisation_path = "organisation"
-    list_display = ("name", "id", "threshold", "participants", "organisation")
-    readonly_fields = ("id", "created_at")
+    exclude=("code_hash",),
+)
+register_table(
+    Project,
+    "organisation",
+    ("name", "id", "threshold", "participants", "organisation"),
+    readonly_fields=("id", "created_at"),
+)
 
 
 @admin.register(Vault)
@@ -176,8 +168,5 @@ register_table(
     KeyShareGroup, "group__vault__organisation", ("id", "group", "curve", "root_extended_public_key")
 )
 register_table(RowCount, SUPERUSERS_ONLY, ("scope", "count"))
-
-
-@admin.register(Upgrade, ReleaseUpgrade)
-class UpgradeAdmin(ReadOnlyAdmin):
-    list_display = ("version", "finished_at")
+register_table(Upgrade, SUPERUSERS_ONLY, ("version", "finished_at"))
+register_table(ReleaseUpgrade, SUPERUSERS_ONLY, ("version", "finished_at"))

@@ -1,8 +1,6 @@
 """Read-only admin pages for embedded wallets. Users' tokens are never shown."""
 
-from django.contrib import admin
-
-from foundation.audit.read_only_admin import ReadOnlyAdmin, register_table
+from foundation.audit.read_only_admin import register_table
 from quorate.waas.models import (
     Backup,
     Ceremony,
@@ -16,16 +14,13 @@ from quorate.waas.models import (
 
 register_table(Environment, "organisation", ("name", "id", "signer", "custodial", "created_at"))
 register_table(IssuerKey, "environment__organisation", ("issuer", "environment", "algorithm", "created_at"))
-
-
-@admin.register(Wallet)
-class WalletAdmin(ReadOnlyAdmin):
-    organisation_path = "user__environment__organisation"
-    list_display = ("id", "user", "chain", "address", "exported_at", "created_at")
-    list_filter = ("chain",)
-    search_fields = ("address", "user__subject")
-
-
+register_table(
+    Wallet,
+    "user__environment__organisation",
+    ("id", "user", "chain", "address", "exported_at", "created_at"),
+    list_filter=("chain",),
+    search_fields=("address", "user__subject"),
+)
 register_table(
     ShareSet,
     "wallet__user__environment__organisation",
@@ -33,17 +28,14 @@ register_table(
     list_filter=("state", "type"),
     exclude=("activation_token", "certificate"),
 )
-
-
-@admin.register(Ceremony)
-class WalletCeremonyAdmin(ReadOnlyAdmin):
-    organisation_path = "wallet__user__environment__organisation"
-    list_display = ("created_at", "operation", "wallet", "state", "code", "ended_at")
-    list_filter = ("operation", "state")
+register_table(
+    Ceremony,
+    "wallet__user__environment__organisation",
+    ("created_at", "operation", "wallet", "state", "code", "ended_at"),
+    list_filter=("operation", "state"),
     # The id of a room grants access to the room, and the order and the hello repeat that id.
-    exclude = ("token", "message", "room_id", "order", "hello")
-
-
+    exclude=("token", "message", "room_id", "order", "hello"),
+)
 register_table(WalletUser, "environment__organisation", ("subject", "environment", "created_at"))
 register_table(
     StoredShare,
