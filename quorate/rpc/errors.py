@@ -4,10 +4,14 @@ This was tested with web3.py, ethers, viem and cast. They retry after the codes 
 any HTTP status that suggests a retry. They show the error text only with status 200.
 """
 
+import logging
+import uuid
 from typing import Any
 
 from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable
 from vaults.errors import ErrorCode, ServiceError
+
+logger = logging.getLogger("quorate.rpc")
 
 INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, INTERNAL = -32600, -32601, -32602, -32603
 # "Resource unavailable" in EIP-1474.
@@ -47,3 +51,14 @@ def from_service_error(error: ServiceError) -> RpcError:
             return RpcError(INTERNAL, error.message)
     is_invalid = error.code in (ErrorCode.INVALID, ErrorCode.MISSING)
     return RpcError(INVALID_PARAMS if is_invalid else FORBIDDEN, error.message)
+
+
+def as_rpc_error(error: Exception) -> RpcError:
+    """Return the error that the client may see. An unexpected error is logged, and reveals only its id."""
+    if isinstance(error, RpcError):
+        return error
+    if isinstance(error, ServiceError):
+        return from_service_error(error)
+    error_id = uuid.uuid4().hex
+    logger.error("%s", error_id, exc_info=error)
+    return RpcError(INTERNAL, f"Internal error. The error id is {error_id}.")

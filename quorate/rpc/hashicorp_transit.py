@@ -4,7 +4,6 @@ A key's name is the vault's id. For any address but the first, the address index
 """
 
 import json
-import logging
 import re
 import uuid
 from base64 import b64decode, b64encode
@@ -19,27 +18,17 @@ from mpc.base58 import b58decode
 from mpc.xpub import parse_path
 from quorate.rpc import rpc_keys, waiting
 from quorate.rpc.context import RpcContext
-from quorate.rpc.errors import (
-    INTERNAL,
-    INVALID_PARAMS,
-    INVALID_REQUEST,
-    RATE_LIMITED,
-    RpcError,
-    from_service_error,
-)
+from quorate.rpc.errors import INTERNAL, INVALID_PARAMS, INVALID_REQUEST, RATE_LIMITED, RpcError, as_rpc_error
 from quorate.rpc.models import RpcKey
 from quorate.rpc.signing_requests import PendingSignature, request_signature
 from tss.ceremonies import signatures
 from tss.models import TssRequest
 from tss.nodes import key_risk
-from vaults.errors import ServiceError
 from vaults.representation import addresses
 from vaults.responses import DerivedAddress
 from wire.address_list import AddressQuery
 from wire.codec.fields import WireError
 from wire.intents.sign_batch import RAW, SignBatch, SignPayload
-
-logger = logging.getLogger("quorate.rpc")
 
 _NAME = re.compile(r"([0-9a-fA-F-]{36})(?:\.([0-9]{1,9}))?")
 _VERSION = 1
@@ -73,15 +62,9 @@ async def _handle(request: HttpRequest, methods: tuple[str, ...], name: str, han
         if seconds := await run_in_thread(lambda: rpc_keys.consume_rate_limit(key)):
             raise RpcError(RATE_LIMITED, f"Too many requests. Try again in {seconds} s.")
         return JsonResponse({"data": await handler(request, key, index)})
-    except (RpcError, ServiceError) as cause:
-        error = from_service_error(cause) if isinstance(cause, ServiceError) else cause
+    except Exception as cause:  # noqa: BLE001 - `as_rpc_error` logs it
+        error = as_rpc_error(cause)
         return JsonResponse({"errors": [error.message]}, status=_STATUS.get(error.code, _FORBIDDEN))
-    except Exception:
-        error_id = uuid.uuid4().hex
-        logger.exception("%s", error_id)
-        return JsonResponse(
-            {"errors": [f"Internal error. The error id is {error_id}."]}, status=_STATUS[INTERNAL]
-        )
 
 
 def _authenticate(request: HttpRequest, name: str) -> tuple[RpcKey, int]:

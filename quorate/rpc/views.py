@@ -1,7 +1,6 @@
 """The JSON-RPC 2.0 endpoint, POST /rpc/VAULT/CHAIN."""
 
 import json
-import logging
 import uuid
 from typing import Any
 
@@ -11,11 +10,8 @@ from django.views.decorators.csrf import csrf_exempt
 from foundation.runtime.thread_pool import run_in_thread
 from quorate.rpc import methods, rpc_keys, waiting
 from quorate.rpc.context import RpcContext
-from quorate.rpc.errors import INTERNAL, INVALID_REQUEST, RATE_LIMITED, RpcError, from_service_error
-from vaults.errors import ServiceError
+from quorate.rpc.errors import INVALID_REQUEST, RATE_LIMITED, RpcError, as_rpc_error
 from wire.codec.canonical_json import CanonicalError, reject_duplicate_keys
-
-logger = logging.getLogger("quorate.rpc")
 
 _MAX_BATCH = 100
 _MAX_IDEMPOTENCY_KEY = 255
@@ -89,16 +85,8 @@ async def _handle_request(
         if position and (seconds := await run_in_thread(lambda: rpc_keys.consume_rate_limit(context.key))):
             raise RpcError(RATE_LIMITED, f"Too many requests. Try again in {seconds} s.")
         return _response_object(id, result=await _run_method(context, payload, deadline))
-    except RpcError as error:
-        return _response_object(id, error=error.to_json())
-    except ServiceError as error:
-        return _response_object(id, error=from_service_error(error).to_json())
-    except Exception:
-        error_id = uuid.uuid4().hex
-        logger.exception("%s", error_id)
-        return _response_object(
-            id, error=RpcError(INTERNAL, f"Internal error. The error id is {error_id}.").to_json()
-        )
+    except Exception as error:  # noqa: BLE001 - `as_rpc_error` logs it
+        return _response_object(id, error=as_rpc_error(error).to_json())
 
 
 async def _run_method(context: RpcContext, payload: Any, deadline: float) -> Any:
