@@ -38,11 +38,9 @@ class ErrorCode(IntEnum):
     PROVIDER_UNAVAILABLE = 90001
 
 
-HTTP_STATUS = {
+HTTP_STATUS = dict.fromkeys(ErrorCode, 400) | {
     ErrorCode.INTERNAL: 500,
     ErrorCode.METHOD_UNSUPPORTED: 405,
-    ErrorCode.MISSING: 400,
-    ErrorCode.INVALID: 400,
     ErrorCode.NO_ENDPOINT: 404,
     ErrorCode.HEADERS_MISSING: 401,
     ErrorCode.BAD_SIGNATURE: 401,
@@ -50,17 +48,7 @@ HTTP_STATUS = {
     ErrorCode.FORBIDDEN: 403,
     ErrorCode.TOO_MANY: 429,
     ErrorCode.NOT_FOUND: 404,
-    ErrorCode.WRONG_STATE: 400,
-    ErrorCode.DUPLICATE: 400,
-    ErrorCode.TOKEN_UNSUPPORTED: 400,
-    ErrorCode.INSUFFICIENT_BALANCE: 400,
     ErrorCode.IDEMPOTENCY_MISMATCH: 422,
-    ErrorCode.INVALID_AMOUNT: 400,
-    ErrorCode.INSUFFICIENT_GAS: 400,
-    ErrorCode.INVALID_RECIPIENT: 400,
-    ErrorCode.CANNOT_CANCEL: 400,
-    ErrorCode.CANNOT_DROP: 400,
-    ErrorCode.CANNOT_SPEED_UP: 400,
     ErrorCode.PROVIDER_UNAVAILABLE: 503,
 }
 
