@@ -19,7 +19,6 @@ from vaults.models import (
     Holder,
     HolderStatus,
     Node,
-    NodeKind,
     Project,
     Vault,
 )
@@ -153,7 +152,7 @@ def holder(row: Holder) -> responses.KeyShareHolder:
     return {
         "name": row.name,
         "tss_node_id": row.node_id,
-        "type": holder_type(row.node),
+        "type": row.node.kind,
         "online": is_online(row.node),
         "signer": row.signer,
         "status": row.status,
@@ -198,17 +197,12 @@ def service_holder(node: Node) -> responses.KeyShareHolder:
     return {
         "name": node.name,
         "tss_node_id": node.tss_node_id,
-        "type": holder_type(node),
+        "type": node.kind,
         "online": is_online(node),
         "signer": True,
         "status": HolderStatus.VALID,
         "replacement_tss_node_id": None,
     }
-
-
-def holder_type(node: Node) -> str:
-    """Return "Cobo" for a service signer and "API" for any other node."""
-    return "Cobo" if node.kind == NodeKind.SERVICE else "API"
 
 
 def is_online(node: Node) -> bool:

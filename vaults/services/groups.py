@@ -12,7 +12,6 @@ from vaults import policies, row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Holder, Node, NodeKind, Vault
-from vaults.representation import holder_type
 from vaults.services.holder_names import unique_holder_names
 from vaults.services.vaults import check_threshold, lock_vault
 from wire.codec.canonical_json import Json
@@ -217,8 +216,8 @@ def _resolve_holders(
                 f"{field}.tss_node_id",
                 "the node is in another group of the vault, and the vault policy forbids shared nodes",
             )
-        if choice.type and choice.type != holder_type(node):
-            raise invalid(f"{field}.type", f"the node is of type {holder_type(node)}")
+        if choice.type and choice.type != node.kind:
+            raise invalid(f"{field}.type", f"the node is of type {node.kind}")
         seen[choice.tss_node_id] = position
         members.append((node, choice))
     return members

@@ -25,7 +25,7 @@ from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import not_found
 from vaults.models import Group, GroupType, Holder, Node, Vault
-from vaults.representation import holder_type, vault_with_signing_group
+from vaults.representation import vault_with_signing_group
 from wire.votes.freeze import SignedFreeze
 
 # A vault's status names its holders, so it has the scope of groups, like its backups.
@@ -164,7 +164,7 @@ def _serialize_nodes(request: ApiRequest, nodes: Sequence[Node]) -> list[respons
         {
             "tss_node_id": item.node.pk,
             "name": item.node.name,
-            "type": holder_type(item.node),
+            "type": item.node.kind,
             "owner_id": str(item.node.owner.pk) if item.node.owner else None,
             "owner_name": item.node.owner.name if item.node.owner else None,
             "owner_disabled": bool(item.node.owner and not item.node.owner.user.is_active),
