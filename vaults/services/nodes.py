@@ -63,12 +63,7 @@ def create_enrolment_code(
             code_hash=hash_code(code),
             expires_at=timezone.now() + timedelta(seconds=lifetime_s),
         )
-        actor.record_audit_event(
-            "enrolment_code.created",
-            f"enrolment_code:{row.pk}",
-            {"name": name},
-            organisation.id if organisation else None,
-        )
+        actor.record_change("enrolment_code.created", row, {"name": name})
     return code
 
 
@@ -129,9 +124,7 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
                 data={"data_type": "Node", "tss_node_id": node.tss_node_id, "name": node.name},
             )
         detail = {"name": node.name, "code": row.pk}
-        Actor.of_node(node).record_audit_event(
-            "node.enrolled", f"node:{node.tss_node_id}", detail, row.organisation_id
-        )
+        Actor.of_node(node).record_change("node.enrolled", node, detail)
     return node
 
 

@@ -218,9 +218,7 @@ def add_member(
                 member = Member.objects.create(organisation=organisation, user=user, role=role, name=name)
         except IntegrityError:
             raise duplicate("user", "is already a member of the organisation") from None
-        actor.record_audit_event(
-            "member.added", f"member:{member.id}", {"name": name, "role": role}, organisation.id
-        )
+        actor.record_change("member.added", member, {"name": name, "role": role})
     return member
 
 

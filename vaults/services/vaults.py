@@ -32,7 +32,7 @@ def create_project(
             organisation=organisation, name=name, participants=participants, threshold=threshold
         )
         row_counts.increment(selectors.projects_scope(organisation.id))
-        actor.record_audit_event("project.created", f"project:{project.id}", {"name": name}, organisation.id)
+        actor.record_change("project.created", project, {"name": name})
     return project
 
 
@@ -89,7 +89,7 @@ def create_vault(
             row_counts.increment(selectors.vaults_scope(organisation.id, type, project.id))
         announce_vault(vault, "mpc_vaults.created")
         detail = {"name": name, "type": type, "policy_hash": policy.hash().hex()}
-        actor.record_audit_event("vault.created", f"vault:{vault.id}", detail, organisation.id)
+        actor.record_change("vault.created", vault, detail)
     return vault
 
 
