@@ -113,8 +113,7 @@ def register_api_key(
     limits.set_limit(api_key, actor, organisation.pk, vault_ids, vault_labels)
     with transaction.atomic():
         try:
-            with transaction.atomic():
-                api_key.save(force_insert=True)
+            api_key.save(force_insert=True)
         except IntegrityError:
             raise duplicate("public_key", "is already registered") from None
         detail = {"public_key": key, "scopes": api_key.scopes, **limits.describe(api_key)}

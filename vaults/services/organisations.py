@@ -132,13 +132,12 @@ def create_user(
         if User.objects.filter(username__iexact=User.normalize_username(username)).exists():
             raise taken
         try:
-            with transaction.atomic():
-                user = User.objects.create(
-                    username=User.normalize_username(username),
-                    password=password_hash,
-                    is_staff=staff or site_admin,
-                    is_superuser=site_admin,
-                )
+            user = User.objects.create(
+                username=User.normalize_username(username),
+                password=password_hash,
+                is_staff=staff or site_admin,
+                is_superuser=site_admin,
+            )
         except IntegrityError:
             raise taken from None
         detail = {"username": username, "site_admin": site_admin}
@@ -214,8 +213,7 @@ def add_member(
         raise invalid("user", "must be a user of this coordinator")
     with transaction.atomic():
         try:
-            with transaction.atomic():
-                member = Member.objects.create(organisation=organisation, user=user, role=role, name=name)
+            member = Member.objects.create(organisation=organisation, user=user, role=role, name=name)
         except IntegrityError:
             raise duplicate("user", "is already a member of the organisation") from None
         actor.record_change("member.added", member, {"name": name, "role": role})

@@ -73,15 +73,14 @@ def create_vault(
     policy = policies.initial_policy(str(vault_id))
     with transaction.atomic():
         try:
-            with transaction.atomic():
-                vault = Vault.objects.create(
-                    id=vault_id,
-                    organisation=organisation,
-                    project=project,
-                    name=name,
-                    type=type,
-                    policy=policy.encode().decode(),
-                )
+            vault = Vault.objects.create(
+                id=vault_id,
+                organisation=organisation,
+                project=project,
+                name=name,
+                type=type,
+                policy=policy.encode().decode(),
+            )
         except IntegrityError:
             raise _duplicate_name(name) from None
         row_counts.increment(selectors.vaults_scope(organisation.id, type))
@@ -98,8 +97,7 @@ def update_vault(*, actor: Actor, vault: Vault, name: str) -> Vault:
     name = validate_name(name, field="name", max_length=_MAX_VAULT_NAME)
     with transaction.atomic():
         try:
-            with transaction.atomic():
-                Vault.objects.filter(pk=vault.pk).update(name=name)
+            Vault.objects.filter(pk=vault.pk).update(name=name)
         except IntegrityError:
             raise _duplicate_name(name) from None
         detail = {"from": vault.name, "to": name}

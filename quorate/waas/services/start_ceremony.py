@@ -305,40 +305,39 @@ def _create_ceremony(
     message: str = "",
     **details: Any,
 ) -> Ceremony:
-    """Create a ceremony with its room and its order, and notify the wallet signer.
+    """Create a ceremony with its room and its order in the caller's transaction, and notify the signer.
 
     `layout` describes the share set to create, if any. `details` are additional fields of the order.
     """
     _check_open_ceremony_limits(caller)
-    with transaction.atomic():
-        new_set = None
-        if layout is not None:
-            new_set = ShareSet.objects.create(
-                wallet=wallet,
-                threshold=layout.threshold,
-                client_shares=layout.client,
-                server_shares=layout.server,
-                until=db_clock.now() + timedelta(seconds=app_settings.WALLET_PENDING_S),
-            )
-        size = layout.size if layout else share_set.threshold if share_set else 0
-        room_id = room_id or relay.create_room(size=size).pk
-        order = WalletOrder(
-            operation=operation,
-            environment_id=str(caller.environment.pk),
-            wallet_id=str(wallet.pk),
-            room_id=str(room_id),
-            chain=wallet.chain,
-            imported=wallet.imported,
-            share_set=share_set.certificate_hash if share_set else "",
-            threshold=layout.threshold if layout else 0,
-            old_threshold=share_set.threshold if share_set and operation is WalletOperation.RESHARE else 0,
-            client_ids=tuple(client_ids or ()),
-            server_shares=layout.server if layout else 0,
-            **{"address_type": wallet.address_type, **details},
+    new_set = None
+    if layout is not None:
+        new_set = ShareSet.objects.create(
+            wallet=wallet,
+            threshold=layout.threshold,
+            client_shares=layout.client,
+            server_shares=layout.server,
+            until=db_clock.now() + timedelta(seconds=app_settings.WALLET_PENDING_S),
         )
-        return _offer(
-            caller, wallet, order, idempotency_key, share_set=share_set, new_set=new_set, message=message
-        )
+    size = layout.size if layout else share_set.threshold if share_set else 0
+    room_id = room_id or relay.create_room(size=size).pk
+    order = WalletOrder(
+        operation=operation,
+        environment_id=str(caller.environment.pk),
+        wallet_id=str(wallet.pk),
+        room_id=str(room_id),
+        chain=wallet.chain,
+        imported=wallet.imported,
+        share_set=share_set.certificate_hash if share_set else "",
+        threshold=layout.threshold if layout else 0,
+        old_threshold=share_set.threshold if share_set and operation is WalletOperation.RESHARE else 0,
+        client_ids=tuple(client_ids or ()),
+        server_shares=layout.server if layout else 0,
+        **{"address_type": wallet.address_type, **details},
+    )
+    return _offer(
+        caller, wallet, order, idempotency_key, share_set=share_set, new_set=new_set, message=message
+    )
 
 
 def _offer(
