@@ -66,13 +66,8 @@ async def wait_for_end(ceremony: Ceremony) -> None:
 
 async def wait_for_activation(share_set: ShareSet) -> None:
     """Wait for the wallet signer to confirm an activation, but no longer than a client waits."""
-    deadline = asyncio.get_running_loop().time() + _SIGNER_WAIT_S
     is_seen = ShareSet.objects.filter(pk=share_set.pk, activation_token="").exists
-    async with pubsub.subscribe(activation_key(share_set.certificate_hash)) as subscription:
-        first = await run_in_thread(is_seen)
-        await long_poll.poll_until(
-            bool, first, is_seen, subscription=subscription, deadline=deadline, recheck_s=_RECHECK_S
-        )
+    await _poll(activation_key(share_set.certificate_hash), is_seen, bool, _SIGNER_WAIT_S)
 
 
 async def _stream_events(ceremony: Ceremony, check: Callable[[], object]) -> AsyncIterator[str]:
@@ -108,17 +103,18 @@ def _failure_error(ceremony: Ceremony) -> WalletError:
 
 async def _wait_for_state_change(ceremony: Ceremony, state: str, seconds: float) -> Ceremony:
     """Wait until the ceremony leaves `state` or `seconds` have passed, and return the reloaded ceremony."""
-    deadline = asyncio.get_running_loop().time() + seconds
     read = partial(_reload_ceremony, ceremony.pk)
+    return await _poll(ceremony_key(ceremony), read, lambda found: found.state != state, seconds)
+
+
+async def _poll[T](key: str, read: Callable[[], T], is_done: Callable[[T], bool], seconds: float) -> T:
+    """Call `read` after each notification on `key`, until its result is done or `seconds` have passed."""
+    deadline = asyncio.get_running_loop().time() + seconds
     # Subscribe before reading the row, so that no notification is missed in between.
-    async with pubsub.subscribe(ceremony_key(ceremony)) as subscription:
+    async with pubsub.subscribe(key) as subscription:
+        first = await run_in_thread(read)
         return await long_poll.poll_until(
-            lambda found: found.state != state,
-            await run_in_thread(read),
-            read,
-            subscription=subscription,
-            deadline=deadline,
-            recheck_s=_RECHECK_S,
+            is_done, first, read, subscription=subscription, deadline=deadline, recheck_s=_RECHECK_S
         )
 
 
