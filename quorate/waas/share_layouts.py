@@ -36,8 +36,8 @@ def layout_name(layout: ShareLayout) -> str | None:
     return next((name for name, named_layout in NAMED_LAYOUTS.items() if named_layout == layout), None)
 
 
-def validate_layout(layout: ShareLayout, client_ids: list[str]) -> ShareLayout:
-    """Return the layout if it is valid and has one client share per id. Raises `WalletError` otherwise."""
+def validate_layout(layout: ShareLayout, client_ids: list[str]) -> None:
+    """Raise `WalletError` unless the layout is valid and has one client share per id."""
     if not (1 <= layout.server < layout.threshold <= layout.size <= MAX_PARTICIPANTS):
         message = (
             "The server must hold at least one share, but fewer than the threshold. "
@@ -47,4 +47,3 @@ def validate_layout(layout: ShareLayout, client_ids: list[str]) -> ShareLayout:
     if len(set(client_ids)) != layout.client:
         message = f"clientKeygenIds: must have {layout.client} distinct ids for this scheme"
         raise WalletError(422, "invalid_key_shares_length", message)
-    return layout

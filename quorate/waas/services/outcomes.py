@@ -47,7 +47,7 @@ def record_hello(*, ceremony: Ceremony, text: str, server_ids: list[str]) -> Non
             _finish_ceremony(ceremony, state=CeremonyState.SUCCEEDED, hello=text)
     elif _lacks_acting_set(hello):
         detail = "The share set was revoked or replaced, or the wallet signer has lost its share."
-        record_failure(ceremony=ceremony, code="wallet_not_active", detail=detail, party="")
+        record_failure(ceremony=ceremony, code="wallet_not_active", detail=detail)
     else:
         ids = {"server_ids": server_ids or [hello.party], "new_server_ids": list(hello.new_parties)}
         _open(ceremony, text, hello.party, hello=text, **ids)
@@ -86,7 +86,7 @@ def _open(ceremony: Ceremony, purpose: str, party: str = "", **fields: Any) -> N
             pubsub.notify([ceremony_key(ceremony)])
     except RelayError as error:
         # The client supplied a room that does not fit this ceremony.
-        record_failure(ceremony=ceremony, code=error.code, detail=error.message, party="")
+        record_failure(ceremony=ceremony, code=error.code, detail=error.message)
 
 
 def record_success(*, ceremony: Ceremony, certificate: bytes) -> None:
@@ -102,7 +102,7 @@ def record_success(*, ceremony: Ceremony, certificate: bytes) -> None:
             _store_certificate(ceremony, statement, certificate)
 
 
-def record_failure(*, ceremony: Ceremony, code: str, detail: str, party: str) -> None:
+def record_failure(*, ceremony: Ceremony, code: str, detail: str, party: str = "") -> None:
     """Record that a ceremony has failed or was refused, close its room and abandon its pending share set.
 
     The active share set continues to work.
@@ -121,7 +121,7 @@ def record_failure(*, ceremony: Ceremony, code: str, detail: str, party: str) ->
 
 def cancel(*, ceremony: Ceremony) -> None:
     """Cancel a ceremony for its user, and abandon its pending share set even if the ceremony has ended."""
-    record_failure(ceremony=ceremony, code="cancelled", detail="the user cancelled the ceremony", party="")
+    record_failure(ceremony=ceremony, code="cancelled", detail="the user cancelled the ceremony")
     if ceremony.new_set_id:
         _abandon_pending_sets(pk=ceremony.new_set_id)
 
@@ -133,12 +133,8 @@ def expire(**filters: Any) -> None:
     """
     now = db_clock.now()
     for ceremony in Ceremony.objects.filter(state__in=RUNNING_STATES, expires_at__lte=now, **filters):
-        record_failure(
-            ceremony=ceremony,
-            code="expired",
-            detail="not all parties joined and finished the ceremony in time",
-            party="",
-        )
+        detail = "not all parties joined and finished the ceremony in time"
+        record_failure(ceremony=ceremony, code="expired", detail=detail)
     late = Ceremony.objects.filter(
         new_set__state=ShareSetState.PENDING, new_set__until__lte=now, **filters
     ).values_list("new_set_id", flat=True)

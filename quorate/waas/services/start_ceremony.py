@@ -1,6 +1,5 @@
 """Services that start wallet ceremonies, each in a room for the wallet signer and the user's parties."""
 
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
@@ -357,7 +356,10 @@ def _offer(
     )
     pubsub.notify([signer_key(ceremony.signer_id)])
     if order.operation is not Operation.STATUS:
-        _audit(caller, ceremony, {"operation": order.operation.value, "room_id": order.room_id})
+        detail = {"operation": order.operation.value, "room_id": order.room_id}
+        caller.actor.record_audit_event(
+            "wallet.ceremony_opened", f"wallet:{wallet.pk}", detail, caller.environment.organisation_id
+        )
     return ceremony
 
 
@@ -431,10 +433,4 @@ def _pending_error(ceremony: Ceremony) -> WalletError:
 def _idempotency_mismatch_error() -> WalletError:
     return WalletError(
         422, "idempotency_mismatch", "x-idempotency-key: was already used for a different request"
-    )
-
-
-def _audit(caller: WalletCaller, ceremony: Ceremony, detail: Mapping[str, Any]) -> None:
-    caller.actor.record_audit_event(
-        "wallet.ceremony_opened", f"wallet:{ceremony.wallet_id}", detail, caller.environment.organisation_id
     )
