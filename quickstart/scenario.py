@@ -78,7 +78,7 @@ class DemoScenario(BitcoinSteps):
 
     def _current_holders(self, group: str) -> tuple[str, ...]:
         """Return the demo's nodes that have shares of a group, which the user may have changed or deleted."""
-        path = f"/wallets/mpc/vaults/{self._record.data['vault_id']}/key_share_holder_groups"
+        path = f"/wallets/mpc/vaults/{self.vault_id}/key_share_holder_groups"
         ids = {
             holder["tss_node_id"]
             for listed in self._api.get(path, limit="50")["data"]
@@ -94,7 +94,7 @@ class DemoScenario(BitcoinSteps):
             ExtendedPublicKey.parse(key, curve.lower())
             for curve, key in self._coordinator_root_keys().items()
         ]
-        path = f"/vaults/{self._record.data['vault_id']}/addresses"
+        path = f"/vaults/{self.vault_id}/addresses"
         self._output.detail("The vault's receiving addresses are:")
         for chain in ("btc", "eth", "sol"):
             shown = self._api.get(path, chain=chain, count="1")
@@ -112,24 +112,18 @@ class DemoScenario(BitcoinSteps):
         return self._create_request("KeyGen", "main_group_id", "First key of the demo")
 
     def _refresh(self) -> str:
-        body = {
-            "type": "Refresh",
-            "target_group_id": self._record.data["main_group_id"],
-            "description": "Key share rotation after the loss of a node",
-        }
-        request = self._api.post(f"/vaults/{self._record.data['vault_id']}/requests", body)
-        return str(request["tss_request_id"])
+        description = "Key share rotation after the loss of a node"
+        return self._create_native_request("Refresh", "main_group_id", description)
 
     def _sign(self) -> str:
         item = {"message": MESSAGE.encode().hex(), "path": SIGNING_PATH}
-        body = {
-            "type": "Sign",
-            "target_group_id": self._record.data["signing_group_id"],
-            "description": "A message that anybody can verify",
-            "sign": {"scheme": "ecdsa", "hash": "sha256", "items": [item]},
-        }
-        request = self._api.post(f"/vaults/{self._record.data['vault_id']}/requests", body)
-        return str(request["tss_request_id"])
+        batch = {"scheme": "ecdsa", "hash": "sha256", "items": [item]}
+        description = "A message that anybody can verify"
+        return self._create_native_request("Sign", "signing_group_id", description, sign=batch)
+
+    def _create_native_request(self, type: str, group: str, description: str, **fields: object) -> str:
+        body = {"type": type, "target_group_id": self._record.data[group], "description": description}
+        return str(self._api.post(f"/vaults/{self.vault_id}/requests", body | fields)["tss_request_id"])
 
     def _check_signature(self) -> None:
         """Verify the signature with an independent library, under a key derived from the root key."""

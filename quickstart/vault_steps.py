@@ -105,7 +105,7 @@ class VaultSteps:
         self._record.update(vault_id=vault["vault_id"], vaults=number)
 
     def _address_book(self) -> Any:
-        return self._api.get(f"/vaults/{self._record.data['vault_id']}/policy")["policy"].get("book")
+        return self._api.get(f"/vaults/{self.vault_id}/policy")["policy"].get("book")
 
     def _example_payments(self) -> payments.ExamplePayments:
         """Return transfers if the vault was created with the local chain, and otherwise Sign requests."""
@@ -132,7 +132,7 @@ class VaultSteps:
             "threshold": 2,
             "key_share_holders": holders,
         }
-        path = f"/wallets/mpc/vaults/{self._record.data['vault_id']}/key_share_holder_groups"
+        path = f"/wallets/mpc/vaults/{self.vault_id}/key_share_holder_groups"
         group = self._api.post(path, body)
         self._output.detail(
             f"{kind}, 2 of {len(names)} ({', '.join(names)}): {group['key_share_holder_group_id']}"
@@ -151,7 +151,7 @@ class VaultSteps:
         }
         if source:
             body["source_key_share_holder_group"] = {"key_share_holder_group_id": data[source]}
-        request = self._api.post(f"/wallets/mpc/vaults/{data['vault_id']}/tss_requests", body)
+        request = self._api.post(f"/wallets/mpc/vaults/{self.vault_id}/tss_requests", body)
         return str(request["tss_request_id"])
 
     def _reshare_from_main(self, group: str) -> Callable[[], str]:
@@ -161,7 +161,7 @@ class VaultSteps:
 
     def _request_recovery(self, lost: str, spare: str) -> str:
         data = self._record.data
-        path = f"/vaults/{data['vault_id']}/groups/{data['main_group_id']}/holders/{self._ids[lost]}/replace"
+        path = f"/vaults/{self.vault_id}/groups/{data['main_group_id']}/holders/{self._ids[lost]}/replace"
         self._api.post(path, {"new_tss_node_id": self._ids[spare]})
         return self._create_request(
             "Recovery", "main_group_id", f"{lost} lost his node", source="recovery_group_id"
@@ -188,7 +188,7 @@ class VaultSteps:
             self._output.show(f"  {ended.removesuffix('.')}. Submitting it again.")
             self._record.update(requests={name: id for name, id in requests.items() if name != step.name})
         self._check_group(step.group, step.holders)
-        vault = self._api.get(f"/wallets/mpc/vaults/{self._record.data['vault_id']}")
+        vault = self._api.get(f"/wallets/mpc/vaults/{self.vault_id}")
         result = {
             "step": step.name,
             "tss_request_id": request["tss_request_id"],
@@ -206,7 +206,7 @@ class VaultSteps:
                 return step.make()
             except ApiError as error:
                 group = self._record.data[step.group]
-                path = f"/vaults/{self._record.data['vault_id']}/requests"
+                path = f"/vaults/{self.vault_id}/requests"
                 newest = next(iter(self._api.get(path, group=group, limit="1")["data"]), None)
                 if error.body["error_code"] != _WRONG_STATE or newest is None:
                     raise
@@ -229,7 +229,7 @@ class VaultSteps:
         """
         if self._record.data.get("anchor_pinned"):
             return
-        anchor = self._nodes[holders[0]].export_anchor(self._record.data["vault_id"])
+        anchor = self._nodes[holders[0]].export_anchor(self.vault_id)
         joining = [node for name, node in self._nodes.items() if name not in holders]
         self._output.detail(
             f"The nodes that will get shares pin the vault's trust anchor, copied from {holders[0]}'s node."
@@ -304,7 +304,7 @@ class VaultSteps:
     def _check_group(self, group: str, holders: tuple[str, ...]) -> None:
         """Check that each holder's store has the root keys that the coordinator claims (R3)."""
         data, expected = self._record.data, self._coordinator_root_keys()
-        path = f"/wallets/mpc/vaults/{data['vault_id']}/key_share_holder_groups/{data[group]}"
+        path = f"/wallets/mpc/vaults/{self.vault_id}/key_share_holder_groups/{data[group]}"
         epoch = self._api.get(path)["epoch"]
         deadline = time.monotonic() + 30
         nodes = [self._nodes[name] for name in holders]
@@ -322,5 +322,5 @@ class VaultSteps:
 
     def _coordinator_root_keys(self) -> dict[str, str]:
         """Return the vault's root public keys by curve, as the coordinator reports them."""
-        vault = self._api.get(f"/wallets/mpc/vaults/{self._record.data['vault_id']}")
+        vault = self._api.get(f"/wallets/mpc/vaults/{self.vault_id}")
         return {entry["curve"]: entry["root_pubkey"] for entry in vault["root_pubkeys"]}

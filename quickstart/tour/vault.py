@@ -50,9 +50,9 @@ class Tour(VaultSteps):
             node.write_policy("ask")
             # A real holder names the vault while pairing, which the demo skips.
             with closing(open_store(node.folder)) as store:
-                store.vault_names.set(self._record.data["vault_id"], TOUR_VAULT)
+                store.vault_names.set(self.vault_id, TOUR_VAULT)
             # A real holder reads the policy while approving the key, which a rule has done here.
-            node.run_command("vault-policy", "confirm", self._record.data["vault_id"], "--yes")
+            node.run_command("vault-policy", "confirm", self.vault_id, "--yes")
             self._add_funds()
             self._record.update(ready=True)
         self._record.update(has_chain=isinstance(self._example_payments(), ExampleTransfers))
@@ -90,12 +90,12 @@ class Tour(VaultSteps):
             return
         self._example_payments().prepare()
         customer = {"external_id": "customer-1041", "label": "Example customer"}
-        address = self._api.post(f"/vaults/{self._record.data['vault_id']}/addresses", customer)["address"]
+        address = self._api.post(f"/vaults/{self.vault_id}/addresses", customer)["address"]
         self._chain.fund(address, _DEPOSIT_WEI)
 
     def _find_or_request_recovery(self) -> str:
         """Return the id of the Recovery, which an interrupted run or the user may already have requested."""
-        path, group = f"/vaults/{self._record.data['vault_id']}/requests", self._record.data["main_group_id"]
+        path, group = f"/vaults/{self.vault_id}/requests", self._record.data["main_group_id"]
         for request in self._api.get(path, group=group)["data"]:
             if request["type"] == "Recovery" and not request["status"].endswith("Failed"):
                 return str(request["tss_request_id"])
