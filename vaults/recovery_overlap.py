@@ -5,7 +5,8 @@ Such a Recovery group would be lost or compromised together with the Main group.
 
 from collections.abc import Collection
 
-from vaults.models import Group, GroupStatus, GroupType
+from vaults.models import Group, GroupType
+from vaults.selectors import groups_in_use
 from wire.holders.manifest import Manifest
 
 
@@ -27,9 +28,7 @@ def describe_overlap(recovery: Collection[str], main: Collection[str]) -> str:
 
 def overlap_warning_for_group(group: Group) -> str:
     """Return the warning if `group` is a Recovery group that overlaps the active Main group, else ""."""
-    active = Group.objects.filter(
-        vault=group.vault_id, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
-    )
+    active = groups_in_use().filter(vault=group.vault_id, type=GroupType.MAIN)
     main = active.first() if group.type == GroupType.RECOVERY else None
     return overlap_warning(_parse_manifest(group), _parse_manifest(main)) if main is not None else ""
 

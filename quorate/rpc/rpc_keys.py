@@ -21,7 +21,7 @@ from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import GroupType, Member, Role, Vault
 from vaults.revocations import changes
-from vaults.selectors import parse_id
+from vaults.selectors import find_by_uuid
 from vaults.text_validation import validate_name
 
 _SECRET_BYTES = 32
@@ -68,8 +68,7 @@ def create_key(
     if expires_at is not None and expires_at <= timezone.now():
         raise invalid("expires_at", "must be in the future")
     groups = vault.groups.filter(type=GroupType.SIGNING, retired_at=None)
-    group_id = parse_id(signing_group_id)
-    group = groups.filter(pk=group_id).first() if group_id else None
+    group = find_by_uuid(groups, signing_group_id)
     if signing_group_id and group is None:
         raise invalid("group", "must be the id of a Signing group of this vault")
     with transaction.atomic():

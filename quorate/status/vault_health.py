@@ -43,10 +43,9 @@ class Health:
         return self.label == CONFLICT.label
 
 
-_HOLDERS_TAB, _RECOVERY_TAB = (
-    ("admin:vault_holders", "See key holders"),
-    ("admin:vault_recovery", "See backups"),
-)
+_HOLDERS_TAB = ("admin:vault_holders", "See key holders")
+_RECOVERY_TAB = ("admin:vault_recovery", "See backups")
+_POLICY_TAB = ("admin:vault_policy", "See the policy")
 NO_KEY = Health(
     "warn", "No key yet", "The vault can neither receive nor pay until it has a key.", *_HOLDERS_TAB
 )
@@ -61,8 +60,7 @@ NO_BOOK = Health(
     "bad",
     "Address book missing",
     "Nothing can be signed until a node uploads the address book, or the holders approve a new one.",
-    "admin:vault_policy",
-    "See the policy",
+    *_POLICY_TAB,
 )
 _RESTORE_PAGE = ("desk:restore", "See what is open")
 RESTORED = Health(
@@ -124,7 +122,6 @@ NO_ECDSA = Health(
     f"Payments on Ethereum and most other networks need a Signing group of at most {MAX_PAIRED} holders.",
     *_HOLDERS_TAB,
 )
-_POLICY_TAB = ("admin:vault_policy", "See the policy")
 NO_REQUESTER = Health(
     "warn",
     "Members cannot pay now",

@@ -166,9 +166,7 @@ def _validate_replacement(holders: Sequence[Holder], tss_node_id: str) -> Node:
 
 
 def _select_active(*groups: Group) -> QuerySet[Group]:
-    return Group.objects.filter(
-        pk__in=[each.pk for each in groups], status=GroupStatus.VALID, retired_at=None
-    )
+    return selectors.groups_in_use().filter(pk__in=[each.pk for each in groups])
 
 
 def _check_active(*groups: Group) -> None:

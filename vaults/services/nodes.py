@@ -9,12 +9,11 @@ from django.utils import timezone
 
 from foundation.events import outbox
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
+from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Node, NodeKind, Organisation
 from vaults.revocations import changes, kinds
 from vaults.text_validation import validate_name
 from wire.codec.canonical_json import Json
-from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard
 
 _CODE_LIFETIME_S = 7 * 24 * 3600
@@ -91,10 +90,8 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
         raise invalid("code", "must be the enrolment code as a string")
     if not isinstance(software, str) or len(software) > _MAX_SOFTWARE or not software.isprintable():
         raise invalid("software", f"must be at most {_MAX_SOFTWARE} printable characters")
-    try:
+    with as_api_errors():
         card = HolderCard.from_json(holder_card)
-    except WireError as error:
-        raise invalid(error.field, error.message) from None
     row = (
         EnrolmentCode.objects.filter(code_hash=hash_code(code)).select_related("organisation", "node").first()
     )
