@@ -2,6 +2,8 @@
 
 from typing import cast
 
+from django.db.models import QuerySet
+
 from foundation.db import Batched, gather, run_batched
 from tss import responses, selectors, services
 from tss.api import filters
@@ -43,12 +45,7 @@ class VaultRequestListView(PreparingApiView[list[str]]):
     @ApiOperation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.RequestPage:
         vault = require_vault(request, ids["vault_id"])
-        rows = filters.apply_filters(
-            selectors.select_requests(request.organisation).filter(vault=vault), request
-        )
-        return paginate_without_total(
-            rows, request, shape=serialize_request, order=filters.parse_order(request)
-        )
+        return _list_requests(request, selectors.select_requests(request.organisation).filter(vault=vault))
 
     def prepare(self, request: ApiRequest, **ids: str) -> list[str]:
         body = request.body()
@@ -119,12 +116,12 @@ class RequestListView(ApiView):
         if vault_ids := filters.parse_uuids(request, "vault_id"):
             vaults = [require_vault(request, str(id)) for id in vault_ids]
             rows = rows.filter(vault__in=vaults)
-        return paginate_without_total(
-            filters.apply_filters(rows, request),
-            request,
-            shape=serialize_request,
-            order=filters.parse_order(request),
-        )
+        return _list_requests(request, rows)
+
+
+def _list_requests(request: ApiRequest, rows: QuerySet[TssRequest]) -> responses.RequestPage:
+    rows = filters.apply_filters(rows, request)
+    return paginate_without_total(rows, request, shape=serialize_request, order=filters.parse_order(request))
 
 
 class RequestDetailView(ApiView):
