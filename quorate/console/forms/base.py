@@ -15,10 +15,10 @@ from urllib.parse import urlencode
 from uuid import UUID
 
 from django import forms
-from django.contrib import admin
+from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model, QuerySet
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.utils.datastructures import MultiValueDict
 from django.views.decorators.http import require_http_methods
@@ -116,6 +116,21 @@ class MemberContext:
             self._keep_across_login(form, recent)
         status = 400 if form.errors else 200
         return self.render(template, form=form, status=status, recent=recent, login_url=login, **context)
+
+    def save_or_render(
+        self, form: forms.Form, save: Callable[[], object], *, done: str = "", then: str = "", **context: Any
+    ) -> HttpResponse:
+        """Call `save` if the form is valid, and redirect to `then`, or else to the page `back` of `context`.
+
+        `done` is the message of success. A GET, an invalid form and a ServiceError lead to `render_form`.
+        """
+        if form.is_valid():
+            with as_form_errors(form):
+                save()
+                if done:
+                    messages.success(self.request, done)
+                return HttpResponseRedirect(then or context["back"])
+        return self.render_form(form, **context)
 
     def _keep_across_login(self, form: forms.Form, is_recent: bool) -> None:
         """Store what was typed if the user must log in again, and fill it in when they come back."""

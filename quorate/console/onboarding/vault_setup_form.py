@@ -177,13 +177,9 @@ def change_invited_holders(request: HttpRequest, vault_id: str) -> HttpResponse:
 def cancel_setup(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Stop a vault's set-up, so that the coordinator does not request its key."""
     ctx, vault = require_vault_member(request, vault_id, "")
-    form = forms.Form(ctx.post_data)
-    if form.is_valid():
-        with as_form_errors(form):
-            key_plans.cancel_plan(actor=ctx.actor, vault=vault)
-            return HttpResponseRedirect(reverse("admin:setup"))
-    return ctx.render_form(
-        form,
+    return ctx.save_or_render(
+        forms.Form(ctx.post_data),
+        lambda: key_plans.cancel_plan(actor=ctx.actor, vault=vault),
         title=f"Cancel the set-up of {vault.name}",
         lead="The vault stays without a key, and nobody is asked to pair for it. The holders stay members, "
         "and their invitations keep working until you revoke them under “Members”.",

@@ -171,18 +171,18 @@ def _render_key(ctx: MemberContext, key: ApiKey, secret: str = "") -> HttpRespon
 
 @form_view
 def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
-    api_key = get_or_404(ApiKey.objects.all(), key_id)
+    api_key = get_or_404(ApiKey.objects.select_related("member"), key_id)
     ctx = require_member(request, api_key.organisation_id)
-    form, back = forms.Form(ctx.post_data), reverse("desk:api_keys", args=[api_key.organisation_id])
-    if form.is_valid():
-        with as_form_errors(form):
-            services.revoke_api_key(actor=ctx.actor, api_key=api_key)
-            return HttpResponseRedirect(back)
-    lead = "API clients that use this key lose access immediately. This cannot be undone."
     owner = api_key.member.name if api_key.member else "a service account"
-    about = f"The key of {owner} with the public key {api_key.public_key[:12]}…"
-    title = f"Revoke {api_key.name}"
-    return ctx.render_form(form, title=title, about=about, lead=lead, button="Revoke key", back=back)
+    return ctx.save_or_render(
+        forms.Form(ctx.post_data),
+        lambda: services.revoke_api_key(actor=ctx.actor, api_key=api_key),
+        title=f"Revoke {api_key.name}",
+        about=f"The key of {owner} with the public key {api_key.public_key[:12]}…",
+        lead="API clients that use this key lose access immediately. This cannot be undone.",
+        button="Revoke key",
+        back=reverse("desk:api_keys", args=[api_key.organisation_id]),
+    )
 
 
 class NewTokenForm(forms.Form):
@@ -229,10 +229,11 @@ def new_token(request: HttpRequest, organisation_id: str) -> HttpResponse:
 def revoke_token(request: HttpRequest, token_id: str) -> HttpResponse:
     token = get_or_404(ReadToken.objects.all(), token_id)
     ctx = require_member(request, token.member.organisation_id)
-    form, back = forms.Form(ctx.post_data), reverse("desk:api_keys", args=[ctx.organisation.pk])
-    if form.is_valid():
-        with as_form_errors(form):
-            services.revoke_read_token(actor=ctx.actor, token=token)
-            return HttpResponseRedirect(back)
-    lead = "Dashboards that use this token lose access immediately. This cannot be undone."
-    return ctx.render_form(form, title=f"Revoke {token.name}", lead=lead, button="Revoke token", back=back)
+    return ctx.save_or_render(
+        forms.Form(ctx.post_data),
+        lambda: services.revoke_read_token(actor=ctx.actor, token=token),
+        title=f"Revoke {token.name}",
+        lead="Dashboards that use this token lose access immediately. This cannot be undone.",
+        button="Revoke token",
+        back=reverse("desk:api_keys", args=[ctx.organisation.pk]),
+    )

@@ -73,14 +73,11 @@ def edit_webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
 @form_view
 def delete_webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
-    form = forms.Form(ctx.post_data)
-    if form.is_valid():
-        with as_form_errors(form):
-            services.delete_endpoint(actor=ctx.actor, endpoint=endpoint)
-            messages.success(request, "The webhook is deleted.")
-            return HttpResponseRedirect(reverse("desk:webhooks", args=[endpoint.organisation_id]))
-    return ctx.render_form(
-        form,
+    return ctx.save_or_render(
+        forms.Form(ctx.post_data),
+        lambda: services.delete_endpoint(actor=ctx.actor, endpoint=endpoint),
+        done="The webhook is deleted.",
+        then=reverse("desk:webhooks", args=[endpoint.organisation_id]),
         title="Delete webhook",
         about=endpoint.url,
         lead="This deletes the endpoint with its secrets and its list of deliveries, and cannot be undone.",

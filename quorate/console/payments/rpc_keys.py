@@ -4,7 +4,7 @@ from contextlib import suppress
 from typing import Any
 
 from django import forms
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from chains.evm_networks import evm_chain, labelled_name
@@ -122,15 +122,12 @@ def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
 def revoke_rpc_key(request: HttpRequest, tool_id: str) -> HttpResponse:
     key = get_or_404(RpcKey.objects.select_related("vault"), tool_id)
     ctx = require_member(request, key.vault.organisation_id, vault_id=key.vault_id)
-    form, back = forms.Form(ctx.post_data), reverse("desk:tools", args=[key.vault_id])
-    if form.is_valid():
-        with as_form_errors(form):
-            revoke_key(actor=ctx.actor, key=key)
-            return HttpResponseRedirect(back)
-    lead = (
-        "Clients that use this key lose access immediately. Requests that are awaiting approval are not "
-        "cancelled."
-    )
-    return ctx.render_form(
-        form, title=f"Revoke RPC key {key.name}", lead=lead, button="Revoke key", back=back
+    return ctx.save_or_render(
+        forms.Form(ctx.post_data),
+        lambda: revoke_key(actor=ctx.actor, key=key),
+        title=f"Revoke RPC key {key.name}",
+        lead="Clients that use this key lose access immediately. Requests that are awaiting approval are not "
+        "cancelled.",
+        button="Revoke key",
+        back=reverse("desk:tools", args=[key.vault_id]),
     )

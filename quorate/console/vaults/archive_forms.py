@@ -1,11 +1,10 @@
 """The forms that archive a vault without a key, and that undo this."""
 
 from django import forms
-from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.console.forms.base import as_form_errors, form_view
+from quorate.console.forms.base import form_view
 from quorate.console.vaults.vault_forms import require_vault_member
 from quorate.vault_setup.archiving import archive_vault, unarchive_vault
 
@@ -13,14 +12,11 @@ from quorate.vault_setup.archiving import archive_vault, unarchive_vault
 @form_view
 def archive(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, "")
-    form = forms.Form(ctx.post_data)
-    if form.is_valid():
-        with as_form_errors(form):
-            archive_vault(actor=ctx.actor, vault=vault)
-            messages.success(request, f"{vault.name} is archived.")
-            return HttpResponseRedirect(reverse("admin:vaults"))
-    return ctx.render_form(
-        form,
+    return ctx.save_or_render(
+        forms.Form(ctx.post_data),
+        lambda: archive_vault(actor=ctx.actor, vault=vault),
+        done=f"{vault.name} is archived.",
+        then=reverse("admin:vaults"),
         title=f"Archive {vault.name}",
         lead="A vault without a key can be archived. It leaves the overview and the list of vaults, and an "
         "unfinished set-up is cancelled. The vault returns if you unarchive it, or if its key is requested.",

@@ -4,10 +4,10 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from django import forms
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from quorate.console.forms.base import MemberContext, as_form_errors, form_view
+from quorate.console.forms.base import MemberContext, form_view
 from quorate.console.forms.edit_form import merge_edit
 from quorate.console.forms.holder_fields import RequesterVotesField
 from quorate.console.requests.request_actions import RequestForm, preview_or_submit
@@ -130,12 +130,9 @@ def save_or_request(
 
         lead = "The Main group must approve this change under the current vault policy."
         return preview_or_submit(ctx, form, create, title=title, lead=lead, back=back, spares_signed=True)
-    if form.is_valid():
-        with as_form_errors(form):
-            set_first_policy(actor=ctx.actor, vault=vault, changes=to_changes(form.cleaned_data))
-            return HttpResponseRedirect(back)
-    return ctx.render_form(
+    return ctx.save_or_render(
         form,
+        lambda: set_first_policy(actor=ctx.actor, vault=vault, changes=to_changes(form.cleaned_data)),
         title=title,
         lead="These settings take effect when the vault gets its key.",
         button="Save",

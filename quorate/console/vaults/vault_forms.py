@@ -163,16 +163,15 @@ class RenameVaultForm(forms.Form):
 @form_view
 def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, "mpc_vault.update")
-    form, back = (
-        RenameVaultForm(ctx.post_data, initial={"name": vault.name}),
-        reverse("admin:vault", args=[vault.id]),
-    )
+    form = RenameVaultForm(ctx.post_data, initial={"name": vault.name})
     merge_edit(request, form)
-    if form.is_valid():
-        with as_form_errors(form):
-            services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
-            return HttpResponseRedirect(back)
-    return ctx.render_form(form, title=f"Rename {vault.name}", button="Rename", back=back)
+    return ctx.save_or_render(
+        form,
+        lambda: services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"]),
+        title=f"Rename {vault.name}",
+        button="Rename",
+        back=reverse("admin:vault", args=[vault.id]),
+    )
 
 
 @form_view
