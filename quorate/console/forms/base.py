@@ -89,6 +89,12 @@ class MemberContext:
         """Create a request in the member's name. `params` are further fields of `RequestParams`."""
         return create_request(RequestParams(actor=self.actor, vault=vault, type=type, **params))
 
+    def request_creator(
+        self, vault: Vault, type: str, **fixed: Any
+    ) -> Callable[[dict[str, Any]], TssRequest]:
+        """Return the `create` of `preview_or_submit` for a form whose fields are those of `RequestParams`."""
+        return lambda values: self.create_request(vault, type, **fixed, **values)
+
     def render(self, template: str, *, status: int = 200, **context: Any) -> HttpResponse:
         """Render one of the forms' templates with the admin site's context."""
         site_context = admin.site.each_context(self.request)

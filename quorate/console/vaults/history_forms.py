@@ -84,16 +84,10 @@ def settle_conflict(request: HttpRequest, vault_id: str) -> HttpResponse:
         return _redirect_to_vault(request, vault, "The history of this vault has no conflict.")
     if request_id := find_open_request(vault):
         return _redirect_to_request(request, request_id)
-
-    def create(values: dict[str, Any]) -> TssRequest:
-        return ctx.create_request(
-            vault, RequestType.POLICY_CHANGE, policy={}, description=values["description"]
-        )
-
     return preview_or_submit(
         ctx,
         RequestForm(ctx.post_data),
-        create,
+        ctx.request_creator(vault, RequestType.POLICY_CHANGE, policy={}),
         title=f"Settle the conflict in {vault.name}",
         lead="This keeps the policy and the key holders that the console shows, and overrules the changes "
         "that contradict them. The holders of the Main group must approve it on their own nodes' pages. A "

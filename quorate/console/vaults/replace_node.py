@@ -248,10 +248,6 @@ def recover(request: HttpRequest, vault_id: str) -> HttpResponse:
     }
     if (main := state.main) is None:
         return render_obstacle(ctx, state.no_key_obstacle(), **page)
-
-    def create(values: dict[str, Any]) -> TssRequest:
-        return ctx.create_request(vault, _RECOVERY, target_group_id=str(main.id), **values)
-
     problems = {
         group: state.find_quorum_obstacle(group, _RECOVERY) for group in state.groups_of(GroupType.RECOVERY)
     }
@@ -267,7 +263,7 @@ def recover(request: HttpRequest, vault_id: str) -> HttpResponse:
     return run_flow(
         ctx,
         RecoveryForm(ctx.post_data, sources),
-        create,
+        ctx.request_creator(vault, _RECOVERY, target_group_id=str(main.id)),
         guide=_recovery_guide(state, main, sources),
         obstacle=obstacle,
         left_out=unusable,

@@ -92,10 +92,6 @@ def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
         raise Http404("group")
     groups = [group for group in state.groups if problems[str(group.id)] is None]
     left_out = [problem for problem in problems.values() if problem is not None]
-
-    def create(values: dict[str, Any]) -> TssRequest:
-        return ctx.create_request(vault, RequestType.REFRESH, **values)
-
     voters = " ".join(
         f"{label_for(group.type)}: {join_node_names(state.remaining_nodes(group))}." for group in groups
     )
@@ -110,7 +106,7 @@ def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
     return run_flow(
         ctx,
         GroupRequestForm(ctx.post_data, groups, chosen),
-        create,
+        ctx.request_creator(vault, RequestType.REFRESH),
         guide=guide,
         obstacle=state.find_policy_obstacle(RequestType.REFRESH)
         or problems.get(chosen)
@@ -248,10 +244,6 @@ def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     }
     if (main := state.main) is None:
         return render_obstacle(ctx, state.no_key_obstacle(), **page)
-
-    def create(values: dict[str, Any]) -> TssRequest:
-        return ctx.create_request(vault, RequestType.ERASE, target_group_id=group_id, **values)
-
     guide = Guide(
         RequestType.ERASE,
         "The Main group proves that it can still use the key. The nodes of the group to be erased then stop "
@@ -268,7 +260,7 @@ def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     return run_flow(
         ctx,
         RequestForm(ctx.post_data),
-        create,
+        ctx.request_creator(vault, RequestType.ERASE, target_group_id=group_id),
         guide=guide,
         obstacle=_find_erase_obstacle(state, group)
         or state.find_policy_obstacle(RequestType.ERASE)
@@ -320,14 +312,10 @@ def promote(request: HttpRequest, vault_id: str) -> HttpResponse:
         text = "Only a Signing group can become the Main group, and this vault has none."
         return render_obstacle(ctx, Obstacle(text, (link,)), **page)
     form = PromoteGroupForm(ctx.post_data, groups)
-
-    def create(values: dict[str, Any]) -> TssRequest:
-        return ctx.create_request(vault, RequestType.ROLE_CHANGE, **values)
-
     return preview_or_submit(
         ctx,
         form,
-        create,
+        ctx.request_creator(vault, RequestType.ROLE_CHANGE),
         lead="Only the Main group can create shares for other groups and change the vault policy. Choose a "
         "Signing group to become the new Main group. Both groups must approve.",
         **page,
