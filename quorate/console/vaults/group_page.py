@@ -11,6 +11,7 @@ from tss.documents import parse_policy
 from tss.models import OPEN_STATES, RequestType, ShareSet, State, TssRequest
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
 from tss.reports.labels import group_name
+from tss.responses import ErasureProgress
 from tss.selectors import find_last_request
 from tss.services.resubmit import has_ended_without_effect
 from vaults.models import Group, GroupStatus, GroupType, Vault
@@ -18,23 +19,11 @@ from vaults.selectors import deleted_groups, groups_in_use
 from wire.intents.intent import ERASE
 
 
-@dataclass(frozen=True)
-class ErasureStatus:
-    """The erasure status of a group's last share set, according to its holders' signed statements."""
-
-    group: Group
-    name: str
-    erased: int
-    worthless_after: int
-    worthless: bool
-    not_erased: list[str]
-
-
-def former_groups(vault: Vault) -> list[ErasureStatus]:
-    """Return the deleted and retired groups that had shares, the latest first."""
+def former_groups(vault: Vault) -> list[tuple[Group, str, ErasureProgress]]:
+    """Return the deleted and retired groups that had shares, with name and erasure, the latest first."""
     sets = ShareSet.objects.filter(group__vault=vault, group__retired_at__isnull=False)
     rows = sets.filter(epoch=F("group__epoch")).select_related("group").order_by("-group__retired_at")
-    return [_erasure_status(share_set) for share_set in rows]
+    return [(each.group, group_name(each.group), get_erasure_progress(each)) for each in rows]
 
 
 def last_recovery_warning(group: Group) -> str:
@@ -79,7 +68,7 @@ def context(vault: Vault, group: Group) -> dict[str, Any]:
     erases = TssRequest.objects.filter(organisation=vault.organisation_id, type=RequestType.ERASE)
     erases = erases.filter(target_group=group).order_by("-created_at")
     is_main = group.type == GroupType.MAIN and group.status == GroupStatus.VALID
-    shares = _erasure_status(last_set) if last_set else None
+    shares = get_erasure_progress(last_set) if last_set else None
     name = group_name(group)
     return {
         "title": f"{name[0].upper()}{name[1:]} of {vault.name}",
@@ -93,13 +82,7 @@ def context(vault: Vault, group: Group) -> dict[str, Any]:
         "save_other_shares": SAVE_OTHER_SHARES,
         "erase": erases.filter(state=State.SUCCEEDED).first(),
         "pending": erases.filter(state__in=OPEN_STATES).first(),
-        "erasable": shares is not None and bool(shares.not_erased) and not is_main,
+        "erasable": shares is not None and bool(shares["not_erased"]) and not is_main,
         "erase_allowed": ERASE in parse_policy(vault.policy).creators,
         "warning": last_recovery_warning(group),
     }
-
-
-def _erasure_status(share_set: ShareSet) -> ErasureStatus:
-    report = get_erasure_progress(share_set)
-    values = (report["erased"], report["worthless_after"], report["worthless"], report["not_erased"])
-    return ErasureStatus(share_set.group, group_name(share_set.group), *values)
