@@ -96,7 +96,7 @@ class NewVaultsForm(RequestForm):
                 label=f"Threshold of the {title}", min_value=2, initial=2
             )
         self.fields |= _build_policy_fields()
-        self.fields |= {"requester_votes": RequesterVotesField(ctx.organisation), "description": note}
+        self.fields |= {"requester_votes": RequesterVotesField(initial=True), "description": note}
         self.terms: object = ()
 
     def read_parameters(self) -> dict[str, Any]:

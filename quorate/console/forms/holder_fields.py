@@ -14,7 +14,7 @@ from quorate.console.forms.base import MemberContext
 from quorate.console.forms.guided_flow import Obstacle
 from tss.builders.node_versions import find_min_software, supports
 from tss.selectors import list_replaced_nodes
-from vaults.models import Group, Node, NodeKind, Organisation, Vault
+from vaults.models import Group, Node, NodeKind, Vault
 from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
 from vaults.selectors import usable_nodes
@@ -156,14 +156,14 @@ class HoldersForm(forms.Form):
 class RequesterVotesField(forms.BooleanField):
     """The policy option `requester_votes`. For a new vault, it is ticked."""
 
-    def __init__(self, organisation: Organisation | None = None) -> None:
+    def __init__(self, *, initial: bool = False) -> None:
         super().__init__(
             label="Count a holder's approval of their own request",
             help_text="Another person must always approve too. Without this option, a holder who requests a "
             "payment from a 2-of-3 vault needs both others. Once the vault has a key, only a vote changes "
             "it.",
             required=False,
-            initial=organisation is not None,
+            initial=initial,
         )
 
 

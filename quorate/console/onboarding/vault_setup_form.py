@@ -104,6 +104,7 @@ class VaultSetupForm(InvitedHoldersForm):
     """A new vault with its holders and its first network."""
 
     name = forms.CharField(label="Vault name", max_length=30)
+    requester_votes = RequesterVotesField(initial=True)
     network = forms.ChoiceField(
         label="Network",
         help_text="The network's well-known stablecoins are added to the address book. The key works on the "
@@ -114,8 +115,6 @@ class VaultSetupForm(InvitedHoldersForm):
 
     def __init__(self, data: Any, organisation: Organisation) -> None:
         super().__init__(data)
-        self.fields["requester_votes"] = RequesterVotesField(organisation)
-        self.order_fields(self.field_order)
         self._organisation = organisation
 
     def clean_name(self) -> str:

@@ -228,7 +228,6 @@ def _find_open_requests(chosen: Sequence[Holder]) -> dict[UUID, str]:
 class RecoveryForm(RequestForm):
     """The form for choosing the Recovery group that restores the Main group."""
 
-    source_group_id = forms.ChoiceField()
     field_order: tuple[str, ...] = ("source_group_id", "description")
 
     def __init__(self, data: Any, groups: list[Group]) -> None:

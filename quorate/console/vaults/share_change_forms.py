@@ -48,7 +48,6 @@ from wire.intents.intent import CONVERTED, RETIRED
 class GroupRequestForm(RequestForm):
     """The base form for a request about one group."""
 
-    target_group_id = GroupField([], label="Group")
     field_order: tuple[str, ...] = ("target_group_id", "description")
 
     def __init__(self, data: Any, groups: list[Group], chosen: str = "") -> None:

@@ -104,12 +104,13 @@ class NewVaultForm(HoldersForm):
     """The form for a new vault, together with the holders of its key."""
 
     name = forms.CharField(label="Name", max_length=30)
+    requester_votes = RequesterVotesField(initial=True)
+
     field_order: tuple[str, ...] = ("name", "key_share_holders", "threshold")
 
     def __init__(self, data: Any, offer: NodeOffer, organisation: Organisation) -> None:
         super().__init__(data, offer)
         self._organisation = organisation
-        self.fields["requester_votes"] = RequesterVotesField(organisation)
 
     def clean_name(self) -> str:
         # `request_first_key` would continue with the existing vault, which the user does not expect here.
