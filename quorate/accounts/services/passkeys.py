@@ -7,6 +7,7 @@ from typing import Any
 from django.contrib.auth.models import User
 from django.db import IntegrityError, transaction
 from django.utils import timezone
+from django.utils.http import urlsafe_base64_encode
 
 from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
@@ -23,15 +24,15 @@ def creation_options(*, user: User) -> dict[str, Any]:
     """Return the `navigator.credentials.create` options for a new passkey, with bytes in base64url."""
     rp_id, _ = webauthn.relying_party()
     existing_ids = [
-        webauthn.encode_base64url(bytes.fromhex(existing.credential_id)) for existing in user.passkeys.all()
+        urlsafe_base64_encode(bytes.fromhex(existing.credential_id)) for existing in user.passkeys.all()
     ]
     return {
         "publicKey": {
-            "challenge": webauthn.encode_base64url(challenges.issue_challenge(user)),
+            "challenge": urlsafe_base64_encode(challenges.issue_challenge(user)),
             "rp": {"id": rp_id, "name": "Quorate"},
             "user": {
                 # Nothing reads this handle, but a device replaces a passkey that has the same one.
-                "id": webauthn.encode_base64url(secrets.token_bytes(32)),
+                "id": urlsafe_base64_encode(secrets.token_bytes(32)),
                 # A device keeps the passkeys that a recovery has removed, so the date tells them apart.
                 "name": (name := f"{user.get_username()} ({timezone.localdate():%Y-%m-%d})"),
                 "displayName": name,

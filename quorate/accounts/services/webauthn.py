@@ -4,6 +4,7 @@ import base64
 from typing import Any, cast
 
 from django.conf import settings
+from django.utils.http import urlsafe_base64_encode
 from fido2.cose import ES256 as Es256Key
 from fido2.cose import RS256 as Rs256Key
 from fido2.cose import CoseKey
@@ -28,11 +29,6 @@ def relying_party() -> tuple[str, tuple[str, ...]]:
     return settings.WEBAUTHN_RP_ID, tuple(sorted(settings.WEBAUTHN_ORIGINS))
 
 
-def encode_base64url(data: bytes) -> str:
-    """Encode bytes as base64url without padding, which is how WebAuthn represents them in JSON."""
-    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
-
-
 def decode_base64url(text: Json, field: str) -> bytes:
     """Decode unpadded base64url text. Raises AccountError for `field` if the text is invalid."""
     if not isinstance(text, str) or len(text) > _MAX_TEXT:
@@ -50,10 +46,10 @@ def get_options(challenge: bytes, rp_id: str, *credential_ids: bytes) -> dict[st
     """
     return {
         "publicKey": {
-            "challenge": encode_base64url(challenge),
+            "challenge": urlsafe_base64_encode(challenge),
             "rpId": rp_id,
             "allowCredentials": [
-                {"type": "public-key", "id": encode_base64url(credential_id)}
+                {"type": "public-key", "id": urlsafe_base64_encode(credential_id)}
                 for credential_id in credential_ids
             ],
             "userVerification": "required",
@@ -99,7 +95,7 @@ def verify_registration(credential_json: Json, challenge: bytes, label: str) -> 
         verify_origin=lambda origin: origin in origins,
         verify_top_origin=reject_cross_origin,
     )
-    state = {"challenge": encode_base64url(challenge), "user_verification": "required"}
+    state = {"challenge": urlsafe_base64_encode(challenge), "user_verification": "required"}
     try:
         parsed = cast(RegistrationResponse, RegistrationResponse.from_dict(credential_json))
         data = server.register_complete(state, parsed).credential_data

@@ -8,6 +8,7 @@ from django import forms
 from django.contrib import messages
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.defaultfilters import pluralize
+from django.utils.text import get_text_list
 
 from chains.address_validation import ADDRESS_VALIDATORS
 from chains.evm_networks import COIN_DECIMALS, KNOWN_CHAINS, TEST_NETWORKS
@@ -244,13 +245,11 @@ class ImportForm(CsvUploadForm):
         self._draft, self._table = draft, table
         self.result: list[Row] = []
         super().__init__(self.copy_file(post_data, files))
-        *others, last = (column.headings[0] for column in table.columns if not column.is_optional)
+        required = get_text_list([each.headings[0] for each in table.columns if not each.is_optional], "and")
         optional = "".join(
             f" The column {each.headings[0]} is optional." for each in table.columns if each.is_optional
         )
-        self.fields[
-            "file"
-        ].help_text = f"The file needs the columns {', '.join(others)} and {last}.{optional}"
+        self.fields["file"].help_text = f"The file needs the columns {required}.{optional}"
         self.fields["rows"].widget.attrs["placeholder"] = _EXAMPLES[table]
         if table is not TIERS:
             del self.fields["decimal_mark"]

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
+from django.utils.text import get_text_list
+
 from chains.amounts import format_amounts
 from chains.evm_networks import labelled_name
 from tss.reports.labels import label_for
@@ -56,8 +58,8 @@ def context(vault: Vault, policy: VaultPolicy, groups: Sequence[Group]) -> dict[
 
 def _describe_creators(policy: VaultPolicy, type: str) -> str:
     """Return who may create requests of this type, such as "administrators and operators", or "nobody"."""
-    names = [CREATOR_LABELS[each] for each in CREATORS if each in policy.creators.get(type, ())] or ["nobody"]
-    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
+    names = [CREATOR_LABELS[each] for each in CREATORS if each in policy.creators.get(type, ())]
+    return get_text_list(names, "and") or "nobody"
 
 
 def _list_permissions(policy: VaultPolicy) -> list[tuple[str, list[str]]]:

@@ -1,11 +1,12 @@
 """The requests of the authorization code flow: the authorization, token and UserInfo endpoints."""
 
-from base64 import b64encode, urlsafe_b64encode
+from base64 import b64encode
 from hashlib import sha256
 from typing import Any
 from urllib.parse import quote, urlencode
 
 from django.conf import settings
+from django.utils.http import urlsafe_base64_encode
 
 from quorate.accounts.services.oidc.discovery import Provider
 from quorate.accounts.services.oidc.transport import ProviderRefusal, ProviderUnavailable, fetch_json
@@ -19,7 +20,7 @@ def authorization_url(provider: Provider, *, redirect_uri: str, state: str, nonc
         "redirect_uri": redirect_uri,
         "state": state,
         "nonce": nonce,
-        "code_challenge": urlsafe_b64encode(sha256(verifier.encode()).digest()).decode().rstrip("="),
+        "code_challenge": urlsafe_base64_encode(sha256(verifier.encode()).digest()),
         "code_challenge_method": "S256",
         **provider.authorization_parameters(),
     }
