@@ -5,7 +5,6 @@ from typing import NamedTuple
 from django.contrib import admin
 from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
-from django.urls import reverse
 
 from quorate.console.forms.base import form_view
 from vaults.models import Member, Role
@@ -57,18 +56,6 @@ def home(request: HttpRequest) -> HttpResponse:
     return TemplateResponse(request, "console/forms/organisation.html", context)
 
 
-def _allowed_links(member: Member) -> list[dict[str, str]]:
-    allowed = [
-        link
-        for link in _LINKS
-        if (
-            role_allows(member.role, link.scope)
-            if link.scope
-            else member.role == Role.ADMIN and not member.is_limited
-        )
-    ]
-    urls = [reverse(f"desk:{link.page}", args=[member.organisation_id]) for link in allowed]
-    return [
-        {"name": link.name, "description": link.description, "url": link_url}
-        for link, link_url in zip(allowed, urls, strict=True)
-    ]
+def _allowed_links(member: Member) -> list[AdminPageLink]:
+    is_administrator = member.role == Role.ADMIN and not member.is_limited
+    return [x for x in _LINKS if (role_allows(member.role, x.scope) if x.scope else is_administrator)]
