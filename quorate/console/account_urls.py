@@ -2,8 +2,6 @@
 
 from dataclasses import dataclass
 
-from django.templatetags.static import static
-
 from tss.models import TssRequest
 from vaults.models import Vault
 
@@ -39,11 +37,6 @@ def vote_urls(request: TssRequest) -> PasskeyVoteUrls:
 def freeze_url(vault: Vault) -> str:
     """Return the endpoint for freezing the vault with a holder's passkey."""
     return f"{HOME}vaults/{vault.id}/freeze"
-
-
-def vote_script_url() -> str:
-    """Return the URL of the script that handles the vote and freeze buttons."""
-    return static("accounts/vote.js")
 
 
 def receipt_url(request: TssRequest) -> str:

@@ -219,7 +219,6 @@ def context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "note_warnings": sanitize_text(request.description).warnings,
         "asked": summary.intent.requester if summary else None,
         "risks": risk_warnings.collect_warnings(request) if summary and live["is_open"] else (),
-        "vote_script": account_urls.vote_script_url(),
         "receipt": account_urls.receipt_url(request) if _voted_by_passkey(viewer, request) else "",
         "machine": diagrams.state_machine(request.state),
         "replacing": load_replacement_links(request)

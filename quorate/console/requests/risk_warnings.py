@@ -47,7 +47,7 @@ def _newcomer_warnings(request: TssRequest, voters: list[Voter]) -> Iterator[Ris
     if new := [voter.name for voter in joining if voter.node.enrolled_at > since]:
         yield Risk(
             f"{len(new)} newly enrolled",
-            f"These nodes enrolled less than 24 hours ago: {_join_names(new)}. Approve only if you know "
+            f"These nodes enrolled less than 24 hours ago: {', '.join(new)}. Approve only if you know "
             "their holders.",
         )
 
@@ -58,12 +58,12 @@ def _node_warnings(voters: list[Voter]) -> Iterator[Risk]:
     if len(versions) > 1:
         yield Risk(
             f"{len(versions)} software versions",
-            f"The nodes run different software versions: {_join_names(sorted(versions))}.",
+            f"The nodes run different software versions: {', '.join(sorted(versions))}.",
         )
     if services := [voter.name for voter in voters if voter.node.kind == NodeKind.SERVICE]:
         yield Risk(
             f"{len(services)} run by the coordinator",
-            f"These service signers count as part of the coordinator: {_join_names(services)}.",
+            f"These service signers count as part of the coordinator: {', '.join(services)}.",
         )
 
 
@@ -78,7 +78,7 @@ def _backup_warnings(request: TssRequest, voters: list[Voter]) -> Iterator[Risk]
         yield Risk(
             f"{len(without_backup)} without a backup",
             "These holders have a share of this key that is not backed up: "
-            f"{_join_names(sorted(without_backup))}.",
+            f"{', '.join(sorted(without_backup))}.",
         )
     if untested := {
         names[node_id]
@@ -87,9 +87,5 @@ def _backup_warnings(request: TssRequest, voters: list[Voter]) -> Iterator[Risk]
     }:
         yield Risk(
             f"{len(untested)} without a restore test",
-            f"These holders have no recent restore test of their backups: {_join_names(sorted(untested))}.",
+            f"These holders have no recent restore test of their backups: {', '.join(sorted(untested))}.",
         )
-
-
-def _join_names(names: list[str]) -> str:
-    return ", ".join(names)

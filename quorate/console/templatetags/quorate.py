@@ -23,6 +23,7 @@ from vaults.untrusted_text import SanitizedText, sanitize_text
 register = template.Library()
 register.filter("name_of", labels.label_for)
 register.filter("as_sentence", labels.as_sentence)
+register.filter("title_of", labels.request_title)
 register.filter("status_of", payment_status.request_status)
 register.filter("api_status", compatible_status)
 register.filter("is_online", is_online)
@@ -78,12 +79,6 @@ def named(sentence: str, request: TssRequest) -> SafeString:
 def sanitized(text: str) -> SanitizedText:
     """Sanitise untrusted text without truncating it, because the end of what is approved matters too."""
     return sanitize_text(text, len(text))
-
-
-@register.filter
-def title_of(request: TssRequest) -> str:
-    """Return the request's decoded title, such as "Pay 1,500 USDC to Acme"."""
-    return labels.request_title(request)
 
 
 @register.filter

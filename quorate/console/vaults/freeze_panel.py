@@ -22,7 +22,7 @@ class FreezePanel:
     * `unfreeze_request_id` names the open request that would lift it. `unfreeze_url` leads to the form for
       such a request, and is "" if the viewer may not create requests.
     * `holders` are the names of the nodes that can freeze the vault.
-    * `url` is the endpoint that the script at `script` calls, or "" if the viewer cannot freeze by passkey.
+    * `url` is the endpoint that vote.js calls, or "" if the viewer cannot freeze by passkey.
     * `node_url` is the freeze page of the viewer's own node, or "" if the viewer owns no holder.
     * `read_only` is true if the viewer owns a holder, but their role may not vote.
     """
@@ -32,7 +32,6 @@ class FreezePanel:
     unfreeze_url: str = ""
     holders: tuple[str, ...] = ()
     url: str = ""
-    script: str = ""
     node_url: str = ""
     read_only: bool = False
 
@@ -56,7 +55,6 @@ def load_freeze_panel(viewer: Viewer, vault: Vault) -> FreezePanel:
     return FreezePanel(
         holders=tuple(node.name for node in holders),
         url=account_urls.freeze_url(vault) if any(map(card_passkey_ids, voting)) else "",
-        script=account_urls.vote_script_url(),
         node_url=node_page_url(f"/freeze/{vault.pk}") if own else "",
         read_only=bool(own) and not voting,
     )
