@@ -56,11 +56,10 @@ def bulk_change(request: HttpRequest, bulk_change_id: str) -> HttpResponse:
         (number, [(each, progress.explain_item(each)) for each in rows])
         for number, rows in groupby(items, lambda each: each.stage)
     ]
-    return ctx.render(
+    return ctx.render_form(
+        form,
         "bulk_change",
-        status=400 if form.errors else 200,
         title=str(change),
-        form=form,
         stages=stages,
         may_act=ctx.has_scope(KEY_CHANGE_SCOPE),
         **_describe(change),

@@ -18,7 +18,6 @@ from quorate.accounts.services.holder_list import HolderEntry
 from quorate.console.address_book.presets import PRESETS
 from quorate.console.forms.base import (
     MemberContext,
-    add_service_error,
     as_form_errors,
     check_recent_login,
     form_view,
@@ -131,7 +130,7 @@ def set_up_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
         changes, warning = _check_preset_tokens(values["network"])
         if values["requester_votes"]:
             changes["requester_votes"] = True
-        try:
+        with as_form_errors(form):
             with transaction.atomic():
                 vault = services.create_vault(
                     actor=ctx.actor,
@@ -142,9 +141,6 @@ def set_up_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
                 if changes:
                     services.set_first_policy(actor=ctx.actor, vault=vault, changes=changes)
                 response = _invite_holders(ctx, vault, values)
-        except ServiceError as error:
-            add_service_error(form, error)
-        else:
             if warning:
                 messages.warning(request, warning)
             return response
