@@ -21,7 +21,6 @@ from vaults.models import ApiKey, Organisation
 from vaults.revocations import changes, kinds
 from vaults.scopes import PAY_SCOPE, describe_scope, has_scope
 
-# This scope requests signatures through the native API, which has no callback.
 _LOST = (
     "A restore of the database has lost a change of the callback. The operator must set or remove it with"
     " `quorate manage cobo callback`."

@@ -27,6 +27,7 @@ from tss.models.node_state import (
 from tss.models.requests import (
     COMPATIBLE_TYPES,
     OPEN_STATES,
+    STOPPED_STATES,
     CompactionProgress,
     RequestEvent,
     RequestType,
@@ -41,6 +42,7 @@ __all__ = [
     "COMPATIBLE_TYPES",
     "MAX_COMMENT",
     "OPEN_STATES",
+    "STOPPED_STATES",
     "Approval",
     "Ban",
     "Ceremony",

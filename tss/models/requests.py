@@ -47,6 +47,8 @@ class State(models.TextChoices):
 
 
 OPEN_STATES = (State.AWAITING_APPROVAL, State.APPROVED, State.RUNNING)
+# A request that ends while it waits gets one of these states. They are final, whereas Failed allows a retry.
+STOPPED_STATES = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 # The documents that are the same in many requests, and the members in which the intents of a group differ.
 SHARED_DOCUMENTS = ("manifest", "source_manifest", "policy", "new_policy")
 VARYING_IN_INTENT = ("description", "expires", "nonce", "not_before", "request_id", "sign")

@@ -27,7 +27,7 @@ from foundation.db import (
 from foundation.events import outbox
 from foundation.runtime import pubsub
 from tss import job_queue, signals
-from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
+from tss.models import COMPATIBLE_TYPES, STOPPED_STATES, RequestEvent, RequestType, State, TssRequest
 from tss.representation import serialize_request
 from tss.requests.writes import (
     batch_writes_for,
@@ -39,13 +39,11 @@ from vaults.actors import Actor
 from vaults.errors import wrong_state
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 
-_BEFORE_RUNNING = frozenset({State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE})
-
 # A state without an entry is final.
 TRANSITIONS: dict[State, frozenset[State]] = {
-    State.AWAITING_APPROVAL: _BEFORE_RUNNING | {State.APPROVED},
+    State.AWAITING_APPROVAL: frozenset({*STOPPED_STATES, State.APPROVED}),
     # A request returns to AwaitingApproval when a holder withdraws its approval.
-    State.APPROVED: _BEFORE_RUNNING | {State.RUNNING, State.AWAITING_APPROVAL},
+    State.APPROVED: frozenset({*STOPPED_STATES, State.RUNNING, State.AWAITING_APPROVAL}),
     State.RUNNING: frozenset({State.SUCCEEDED, State.FAILED}),
     # A retry starts a new attempt with a new session id, or resumes a stalled ceremony. The missing messages
     # of a stalled ceremony may also arrive late and complete it without a retry (R26).
@@ -55,7 +53,7 @@ TRANSITIONS: dict[State, frozenset[State]] = {
 CANCELLABLE_STATES = (State.AWAITING_APPROVAL, State.APPROVED)
 
 REPEATED = "repeated"
-_END_EVENTS = {State.SUCCEEDED: "succeeded"} | dict.fromkeys((State.FAILED, *_BEFORE_RUNNING), "failed")
+_END_EVENTS = {State.SUCCEEDED: "succeeded"} | dict.fromkeys((State.FAILED, *STOPPED_STATES), "failed")
 _MAX_REASON = 500
 # Once a request starts or ends, its early messages are either in the mailbox or useless.
 _CLEAR_EARLY_MESSAGES = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND early <> ''"

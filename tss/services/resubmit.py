@@ -9,7 +9,7 @@ from tss.archive import list_events
 from tss.builders import RequestParams
 from tss.builders.params import ImportedKeys
 from tss.documents import parse_intent, parse_manifest
-from tss.models import RequestType, State, TssRequest
+from tss.models import STOPPED_STATES, RequestType, State, TssRequest
 from tss.notes import is_bitcoin_transfer
 from tss.requests.lifecycle import REPEATED, record_repetition
 from tss.requests.locking import retry_on_conflict
@@ -69,7 +69,7 @@ def has_ended_without_effect(request: TssRequest) -> bool:
     if request.state == State.FAILED:
         has_expired = timezone.now() >= request.expires_at
         return not request.retryable or (has_expired and not is_past_commit_point(request))
-    return request.state in (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
+    return request.state in STOPPED_STATES
 
 
 def _belongs_to_transfer(request: TssRequest) -> bool:

@@ -203,7 +203,7 @@ def edit_entry(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id)
     table, row_id = chosen_table(request), request.GET.get("row")
     if table is CONTRACTS:
-        raise Http404("table")  # Contracts have their own form, in `address_book_contracts`.
+        raise Http404("table")  # Contracts have their own form, in `contract_form.py`.
     with open_draft(ctx, vault) as draft:
         original = find_row(draft[table].rows, row_id) if row_id else ()
         if original is None:

@@ -56,7 +56,7 @@ from quorate.search.query import (
 )
 from quorate.search.terms import effect_terms, identifier_term, transfer_terms
 from tss.documents import parse_intent
-from tss.models import OPEN_STATES, RequestType, State, TssRequest
+from tss.models import OPEN_STATES, STOPPED_STATES, RequestType, State, TssRequest
 from vaults.models import Vault
 from vaults.selectors import parse_id
 from wire.codec.canonical_json import CanonicalError
@@ -78,7 +78,7 @@ _HELD = "Held"
 _REQUEST_STATES: Mapping[str, tuple[str, ...]] = {
     TransferState.AWAITING_APPROVAL: (*OPEN_STATES, State.FAILED),
     TransferState.SIGNED: (State.SUCCEEDED,),
-    TransferState.CANCELLED: (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE),
+    TransferState.CANCELLED: STOPPED_STATES,
 }
 _STATE_LABELS = {state: status.label for state, status in TRANSFER_STATUSES.items()} | {
     TransferState.AWAITING_APPROVAL: "Not signed yet",

@@ -2,12 +2,10 @@
 
 from dataclasses import dataclass
 
-from tss.models import CeremonyState, State, TssRequest
+from tss.models import STOPPED_STATES, CeremonyState, State, TssRequest
 from tss.responses import Explanation
 from tss.services.resubmit import find_repetition
 from wire.intents.intent import KEY_CREATION_TYPES
-
-_ENDED_WITHOUT_RUNNING = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 
 
 @dataclass(frozen=True)
@@ -27,7 +25,7 @@ def explain_failure(request: TssRequest, explanation: Explanation) -> FailureHel
     next_step = explanation["next"]
     if find_repetition(request):
         next_step = "It has already been requested again, so continue with the new request."
-    if request.state in _ENDED_WITHOUT_RUNNING:
+    if request.state in STOPPED_STATES:
         return FailureHelp(
             True, "No key share was created, moved or erased, so nothing has changed.", next_step
         )

@@ -13,7 +13,7 @@ from quorate.console.requests.shown_words import match_shown
 from quorate.console.selectors import newest_first
 from quorate.search import index
 from quorate.search.query import match_requests, normalize_query
-from tss.models import OPEN_STATES, State, TssRequest
+from tss.models import OPEN_STATES, STOPPED_STATES, State, TssRequest
 from tss.reports.labels import TYPE_LABELS
 from vaults.models import Vault
 
@@ -23,10 +23,7 @@ _STATUS_FILTERS = {
     "open": ("Open", tuple(OPEN_STATES)),
     "done": ("Succeeded or signed", (State.SUCCEEDED,)),
     "failed": ("Failed", (State.FAILED,)),
-    "ended": (
-        "Ended without effect",
-        (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE),
-    ),
+    "ended": ("Ended without effect", STOPPED_STATES),
 }
 
 

@@ -13,13 +13,12 @@ from foundation.runtime.task_queue import Queue
 from quorate.evm.provider import has_provider
 from quorate.evm.sweeps.batches import Batch
 from quorate.evm.transfers.preparation import MAX_ROWS
-from quorate.evm.transfers.queue import ENDED_UNSIGNED
 from quorate.payments.errors import NoProvider, ProviderUnavailable
 from quorate.payments.models import OPEN_STATES, Attempt, Sweep, SweepSender
 from quorate.restore import access
 from quorate.restore.state import is_restored
 from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
-from tss.models import TssRequest
+from tss.models import STOPPED_STATES, TssRequest
 
 _PAUSE, _PAUSE_AFTER_FAILURE = timedelta(seconds=1), timedelta(seconds=30)
 _MAX_IDLE_HOURS = 24
@@ -80,7 +79,7 @@ def _stop_if_refused_or_stuck(lease: Lease[Sweep]) -> None:
     ids = Attempt.objects.filter(transfer__in=transfers).values("request")
     requests = list(TssRequest.objects.filter(pk__in=ids).only("state", "replaces", "updated_at"))
     for request in requests:
-        if request.state in ENDED_UNSIGNED and request.replaces_id is None:
+        if request.state in STOPPED_STATES and request.replaces_id is None:
             reason = f"The sweep stopped, because request {request.pk} ended unsigned ({request.state})."
             # A batch that has begun continues, because its gas may be paid already.
             pending.filter(is_gas_decided=False).update(skip_reason=reason)

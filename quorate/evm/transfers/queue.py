@@ -11,13 +11,11 @@ from typing import NamedTuple
 from django.db.models import Prefetch, Q, QuerySet
 
 from quorate.payments.models import OPEN_STATES, Account, Attempt, AttemptState, Transfer, TransferState
-from tss.models import State
+from tss.models import STOPPED_STATES, State
 
 COIN = ""
 _LIVE = (AttemptState.PENDING, AttemptState.SIGNED)
 HOLDS_NONCE = Q(state__in=_LIVE) | Q(transfer__held=True)
-# A request in one of these states will never be signed. A failed request may still be retried.
-ENDED_UNSIGNED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 # These are the columns of a `_QueueRow`.
 _COLUMNS = (
     *(f"transfer__{name}" for name in ("nonce", "state", "outcome", "held", "fills_gap", "token", "amount")),
@@ -78,7 +76,7 @@ class _QueueRow(NamedTuple):
     @property
     def is_live(self) -> bool:
         # The request's own state counts too, because a worker may not have recorded its end yet.
-        is_wanted = self.held or (self.state in _LIVE and self.request_state not in ENDED_UNSIGNED)
+        is_wanted = self.held or (self.state in _LIVE and self.request_state not in STOPPED_STATES)
         return is_wanted and not self.withheld
 
     @property
