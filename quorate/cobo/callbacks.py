@@ -65,6 +65,7 @@ def find_url(api_key: ApiKey) -> str:
     callback = Callback.objects.filter(organisation=api_key.organisation_id).first()
     if callback and not callback.url:
         raise ServiceError(ErrorCode.PROVIDER_UNAVAILABLE, _LOST)
+    # This scope requests signatures through the native API, which has no callback.
     if callback and has_scope(api_key, PAY_SCOPE):
         raise ServiceError(
             ErrorCode.FORBIDDEN,
