@@ -2,15 +2,20 @@
 
 from dataclasses import dataclass
 
-from tss.models import STOPPED_STATES, CeremonyState, State, TssRequest
+from tss.models import STOPPED_STATES, CeremonyState, RequestType, State, TssRequest
 from tss.responses import Explanation
 from tss.services.resubmit import find_repetition
 from wire.intents.intent import KEY_CREATION_TYPES
 
+_MAY_BE_EXPORTED = (
+    "The recipient may have the private key, because holders release their shares as soon as an Export "
+    "starts. If you do not trust the recipient, move the funds to a new vault."
+)
+
 
 @dataclass(frozen=True)
 class FailureHelp:
-    """The help for an unsuccessful request. `safe` is true if the key is unchanged; `reason` says why."""
+    """The help for an unsuccessful request. `reason` says why the key is `safe`, or why it may not be."""
 
     safe: bool
     reason: str
@@ -25,12 +30,14 @@ def explain_failure(request: TssRequest, explanation: Explanation) -> FailureHel
     next_step = explanation["next"]
     if find_repetition(request):
         next_step = "It has already been requested again, so continue with the new request."
+    if request.state not in (State.FAILED, *STOPPED_STATES):
+        return None
+    if request.type == RequestType.EXPORT and request.ceremonies.exists():
+        return FailureHelp(False, _MAY_BE_EXPORTED, next_step)
     if request.state in STOPPED_STATES:
         return FailureHelp(
             True, "No key share was created, moved or erased, so nothing has changed.", next_step
         )
-    if request.state != State.FAILED:
-        return None
     if explanation["evidence"]:
         next_step = (
             f"A node signed two conflicting messages. Read the evidence on the request's page. {next_step}"

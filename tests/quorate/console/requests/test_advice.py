@@ -12,9 +12,11 @@ from tests.quorate.console.browsing import page, read_page, words
 from tests.quorate.console.onboarding.setup_steps import link_passkey, report
 from tests.quorate.console.requests.live_progress import get_live_fragment, progress_html, refuse
 from tests.quorate.emails.sending import send_due_emails
-from tests.tss.request_helpers import explanation_of, replace_holder
+from tests.tss.key_transfers import export_params
+from tests.tss.request_helpers import explanation_of, overwrite_policy, replace_holder
 from tests.tss.sign_requests import sign_params
 from tss.models import TssRequest
+from tss.services import cancel_request
 
 NO_CODE = "you must decide on your node, because your node has a warning about the request"
 FINGERPRINT = " ".join(["ab12"] * 16)
@@ -36,6 +38,22 @@ def test_a_refused_attempt_names_the_holders_once_blames_nobody_and_warns_before
         assert "ab12 ab12" not in text
     text = words(ada.get(reverse("desk:retry", args=[request.id])))
     assert re.search("Holder A must pin .* use up an attempt. Attempts left: 4", text)
+
+
+@pytest.mark.parametrize("state", ["Failed", "Cancelled"])
+def test_an_export_that_has_started_does_not_call_the_key_safe(keyed, ann, state):
+    overwrite_policy(keyed, creators={"Export": ["robot"]}, export_approvals=3)
+    request = keyed.started(**export_params(keyed)).request
+    refuse(keyed.signers[0], request, "withdrawn", "no")
+    # A request that was retried can be cancelled while it waits for its second attempt.
+    TssRequest.objects.filter(pk=request.pk).update(state=state)
+    assert "Is my key safe? The recipient may have the private key" in words(page(ann, "request", request.id))
+
+
+def test_an_export_that_was_cancelled_before_its_start_leaves_the_key_safe(keyed, ann):
+    overwrite_policy(keyed, creators={"Export": ["robot"]}, export_approvals=3)
+    cancel_request(actor=keyed.actor, request=(request := keyed.request(**export_params(keyed))))
+    assert "Is my key safe? Yes." in words(page(ann, "request", request.id))
 
 
 def test_a_retry_that_cannot_help_is_not_the_pages_main_button(coordinator, ada):
