@@ -170,6 +170,17 @@ def test_a_lost_environment_can_be_created_again_under_its_id(wallet_env):
             call_command(*command, text)
 
 
+@pytest.mark.parametrize(
+    ("option", "message"), [("--test-issuer", "only on an embedded"), ("--user=ann", "needs --test-issuer")]
+)
+def test_a_refused_command_creates_no_environment(wallet_env, settings, option, message):
+    settings.QUORATE = settings.QUORATE | {"WALLET_TEST_ISSUER_KEY": None}
+    command = ["wallets", "create-environment", "--organisation", str(wallet_env.organisation.pk)]
+    with pytest.raises(CommandError, match=message):
+        call_command(*command, "--name=Shop", f"--signer={wallet_env.environment.signer_id}", option)
+    assert Environment.objects.count() == 1
+
+
 def test_a_set_that_cannot_be_refreshed_gets_422_at_once(wallet_env):
     push(wallet_env, state_report(wallet_env))
     reply = wallet_env.call(f"{NOBODY}/refresh", {"shareSetId": BACKUP.id})

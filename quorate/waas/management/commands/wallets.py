@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
+from django.db import transaction
 from django.db.models import Q
 
 from quorate.waas import embedded_issuer
@@ -91,7 +92,10 @@ class Command(ServiceCommand):
         print_json(self.stdout, **handlers[options["act"]](options))
 
 
+@transaction.atomic
 def _create(options: dict[str, Any]) -> dict[str, Any]:
+    if options["user"] and not options["test_issuer"]:
+        raise CommandError("--user needs --test-issuer.")
     signer = Node.objects.filter(pk=options["signer"]).first()
     if signer is None:
         raise CommandError(f"The node {options['signer']} does not exist.")
