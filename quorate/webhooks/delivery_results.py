@@ -137,7 +137,7 @@ def _email_administrators(endpoint: WebhookEndpoint, reason: str) -> None:
         "Fix the receiver, enable the endpoint again, and then resend the events that it missed."
     )
     admins = Member.objects.filter(limits.UNLIMITED, organisation=endpoint.organisation_id, role=Role.ADMIN)
-    addresses = sorted({address for address in admins.values_list("user__email", flat=True) if address})
+    addresses = sorted(set(admins.filter(user__is_active=True).values_list("user__email", flat=True)) - {""})
     # Each recipient gets a separate e-mail, so that nobody sees the other addresses and a refused address
     # does not affect the others.
     for address in addresses:

@@ -4,6 +4,7 @@ import smtplib
 from typing import Any
 
 import pytest
+from django.contrib.auth.models import User
 from django.core.mail.backends.locmem import EmailBackend
 
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, emit
@@ -40,3 +41,17 @@ def test_a_refused_address_does_not_stop_the_other_emails(
     assert [mail.to for mail in mailoutbox] == [["ann@example.com"], ["carl@example.com"]]
     assert f"{endpoint.pk} was not sent: SMTPRecipientsRefused" in caplog.text
     assert REFUSED not in caplog.text
+
+
+def test_a_disabled_administrator_gets_no_email(tenant, receiver, mailoutbox):
+    for name in ("ann", "gone"):
+        user = User.objects.create(username=name, email=f"{name}@example.com")
+        vaults.add_member(actor=ACTOR, organisation=tenant.organisation, user=user, role="admin", name=name)
+    User.objects.filter(username="gone").update(is_active=False)
+    endpoint = add_endpoint(tenant, receiver.url)
+    receiver.answer = lambda _: ReceiverReply(410)
+    emit(tenant)
+
+    deliver(endpoint)
+
+    assert [mail.to for mail in mailoutbox] == [["ann@example.com"]]
