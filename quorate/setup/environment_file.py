@@ -58,7 +58,8 @@ def set_variables(text: str, values: Mapping[str, str]) -> str:
     """Return `text` with `values` set. Existing lines are replaced in place, and new ones are appended."""
     missing = dict(values)
     lines = []
-    for line in text.splitlines():
+    # `splitlines` would also split at characters such as a form feed, which `parse` and shells do not.
+    for line in text.removesuffix("\n").split("\n") if text else ():
         variable = line.partition("=")[0]
         lines.append(f"{variable}={_quote(variable, missing.pop(variable))}" if variable in missing else line)
     lines += [f"{variable}={_quote(variable, value)}" for variable, value in missing.items()]

@@ -47,6 +47,8 @@ def test_a_file_in_another_encoding_is_refused_with_the_remedy(tmp_path, encodin
 def test_setting_variables_preserves_all_other_lines():
     text = "# Ours.\nA=1\n\nB='old'\n# B=no\n"
     assert set_variables(text, {"B": "new", "C": "3"}) == "# Ours.\nA=1\n\nB=new\n# B=no\nC=3\n"
+    assert set_variables("# A form feed\f or \u2028 ends no line.\n", {}).count("\n") == 1
+    assert set_variables("", {"A": "1"}) == "A=1\n"
 
 
 @pytest.mark.core
