@@ -230,9 +230,7 @@ class KeyReport:
         for chunk in self._read_chunks(rows):
             for row, event in zip(chunk, describe_events(chunk), strict=True):
                 vault, reference = names.get(row.subject, ""), f"audit event {row.sequence}"
-                yield Row(
-                    event.time, None, vault, event.phrases[0].text, f"{event.sentence}.", RECORDED, reference
-                )
+                yield Row(event.time, None, vault, event.phrases[0].text, event.sentence, RECORDED, reference)
 
     def _read_chunks(self, rows: QuerySet[Any]) -> Iterator[tuple[Any, ...]]:
         return batched(self._read(rows), self._size, strict=False)

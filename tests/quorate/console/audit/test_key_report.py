@@ -81,7 +81,8 @@ def test_each_fact_says_who_vouches_for_it(site):
     assert set(select(rows, "Approvals of these changes", "evidence")) == {(SIGNED,)}
     assert select(rows, "Backups and restore tests", "who", "evidence") == [("Holder B", RECORDED)] * 2
     assert select(rows, "Erasures", "vault", "evidence") == [("Treasury", SIGNED)]
-    assert any("added =ann" in what for (what,) in select(rows, "Changes without a vote", "what"))
+    [added] = (what for (what,) in select(rows, "Changes without a vote", "what") if "added =ann" in what)
+    assert added == f"{added.rstrip('.')}."
     page = recently_logged_in("audrey").get(reverse("desk:key_report", args=[site.organisation.pk]))
     assert "Passed a restore test of the Main group" in words(page)
 
