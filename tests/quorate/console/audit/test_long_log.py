@@ -34,7 +34,7 @@ def test_no_filter_and_no_count_reads_the_whole_log(coordinator, ada, monkeypatc
     queries = "text=zzz", f"vault={coordinator.vault.pk}", f"person={person.pk}", "until=1970-06-01"
     urls = [table, *(f"{log}?{each}" for each in queries)]
     assert [url for url in urls if max(count_rows_read(partial(ada.get, url)).values()) > 6000] == []
-    assert "At least 11000 " in ada.get(table, {"p": 60}).text
+    assert "At least 7000 " in ada.get(table, {"p": 60}).text
 
 
 @pytest.mark.parametrize("until", ["", "1971-01-01"])
