@@ -187,7 +187,8 @@ _FORMS = {"cancel": CancelForm, "comment": CommentForm}
 _ACTIONS: dict[str, tuple[str, str, Callable[..., object]]] = {
     "cancel": (
         "Cancel this request",
-        "The request ends without effect. Its approvals become void, and it can no longer be approved.",
+        "The request ends. Its approvals become void, and it can no longer be approved. Cancelling does not "
+        "undo an attempt that has already run.",
         lambda reason, **arguments: services.cancel_request(comment=reason, **arguments),
     ),
     "retry": (

@@ -43,9 +43,10 @@ from wire.summaries.descriptor_previews import add_previews, has_unlisted_previe
 from wire.summaries.intent_summary import IntentSummary
 from wire.summaries.policy_changes import MAX_ADDRESS_BOOK_ROWS, address_book_changes
 
+# A waiting request may have had an attempt, so these do not promise that it has no effect.
 _EXPIRY_HINTS = {
-    State.AWAITING_APPROVAL: "Then it expires without effect.",
-    State.APPROVED: "If the request has not started by then, it expires without effect.",
+    State.AWAITING_APPROVAL: "Then it expires.",
+    State.APPROVED: "If the request has not started by then, it expires.",
     State.RUNNING: "The request has started, so it no longer expires. The ceremony has its own deadline.",
 }
 

@@ -50,6 +50,17 @@ def test_an_export_that_has_started_does_not_call_the_key_safe(keyed, ann, state
     assert "Is my key safe? The recipient may have the private key" in words(page(ann, "request", request.id))
 
 
+def test_an_export_that_waits_for_its_retry_is_not_said_to_end_without_effect(keyed, ada):
+    overwrite_policy(keyed, creators={"Export": ["robot"]}, export_approvals=3)
+    request = keyed.started(**export_params(keyed)).request
+    refuse(keyed.signers[0], request, "withdrawn", "no")
+    TssRequest.objects.filter(pk=request.pk).update(state="Approved")
+    assert "by then, it expires." in words(page(ada, "request", request.id))
+    text = words(ada.get(reverse("desk:cancel", args=[request.id])))
+    assert "does not undo an attempt" in text
+    assert "without effect" not in text
+
+
 def test_an_export_that_was_cancelled_before_its_start_leaves_the_key_safe(keyed, ann):
     overwrite_policy(keyed, creators={"Export": ["robot"]}, export_approvals=3)
     cancel_request(actor=keyed.actor, request=(request := keyed.request(**export_params(keyed))))

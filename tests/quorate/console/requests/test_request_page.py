@@ -56,7 +56,7 @@ def test_votes_show_who_decided_and_who_still_may(coordinator: SimulatedCoordina
     assert "1 of 3 approvals" in parts["meters"]
     assert "approved by node, " in parts["meters"]
     assert parts["meters"].count("has not voted yet") == 2
-    assert "Then it expires without effect" in parts["meters"]
+    assert "Then it expires." in parts["meters"]
     coordinator.signers[2].decide(request, "reject", reason="not \u202eme")
     answer = get_live_fragment(ann, request)
     assert answer["state"] == State.REJECTED
