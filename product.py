@@ -9,9 +9,9 @@ import sys
 import sysconfig
 from pathlib import Path
 
-VERSION = "0.8.0"
+VERSION = "0.9.0"
 # The oldest release that may run beside this one: as a node, or as a coordinator during a rolling upgrade.
-PREVIOUS_VERSION = "0.7.0"
+PREVIOUS_VERSION = "0.8.0"
 
 ROOT = Path(__file__).resolve().parent
 # Every build of the node has these files, and puts them into each recovery kit.

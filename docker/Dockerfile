@@ -1,5 +1,5 @@
 # One image for the coordinator, the service signer and the demo's nodes. Only the command differs (compose.yaml).
-# Build it from the checkout: docker build --file docker/Dockerfile --tag quorate:0.8.0 .
+# Build it from the checkout: docker build --file docker/Dockerfile --tag quorate:0.9.0 .
 # docs/operators/containers.md explains how to pin the base image by its digest, and how to configure pip.
 ARG PYTHON_IMAGE=python:3.14.8-slim-trixie
 

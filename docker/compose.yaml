@@ -12,7 +12,7 @@ x-hardened: &hardened
 
 x-coordinator: &coordinator
   <<: *hardened
-  image: quorate:0.8.0
+  image: quorate:0.9.0
   environment: &environment
     DJANGO_SETTINGS_MODULE: config.settings.production
     # The proxy's host name. 127.0.0.1 is for the health check and for nodes in the coordinator's network.
@@ -133,7 +133,7 @@ services:
   # signer cannot share the network of `site`, because Docker removes that network whenever `site` restarts.
   signer-network:
     <<: *hardened
-    image: quorate:0.8.0
+    image: quorate:0.9.0
     profiles: [service-signer]
     command: ["python", "-m", "quorate.port_forwarder", "8000", "site", "8000"]
     # Without an init process, the command would ignore the signal to stop.
@@ -146,7 +146,7 @@ services:
   # The service signer is an ordinary node. Set it up once (docs/operators/containers.md), then start it with this profile.
   service-signer:
     <<: *hardened
-    image: quorate:0.8.0
+    image: quorate:0.9.0
     profiles: [service-signer]
     command: ["quorate", "service-signer"]
     environment: &service_signer_environment
@@ -165,7 +165,7 @@ services:
   # mirror the volume to another machine, and name that machine in QUORATE_NODE_BACKUP_PLACE.
   service-signer-backup:
     <<: *hardened
-    image: quorate:0.8.0
+    image: quorate:0.9.0
     profiles: [service-signer]
     command:
       - sh
@@ -194,7 +194,7 @@ services:
 
   demo-alice: &demo_node
     <<: *hardened
-    image: quorate:0.8.0
+    image: quorate:0.9.0
     profiles: [demo]
     command: ["python", "-m", "quickstart.container", "node", "/demo", "alice"]
     volumes: ["demo:/demo"]

@@ -22,19 +22,19 @@ from wire.software_version import parse_version
 
 # This is the previous release's newest migration in each app. All later migrations only add.
 _PREVIOUS_MIGRATIONS = {
-    "accounts": 4,
+    "accounts": 5,
     "audit": 5,
-    "bitcoin": 5,
+    "bitcoin": 6,
     "cobo": 3,
-    "dashboard": 8,
+    "dashboard": 10,
     "deposits": 14,
-    "payments": 12,
+    "payments": 14,
     "relay": 2,
     "rpc": 5,
-    "tss": 39,
-    "vaults": 17,
+    "tss": 45,
+    "vaults": 23,
     "waas": 7,
-    "webhooks": 5,
+    "webhooks": 8,
 }
 REMINDER = (
     f"The upgrade to {VERSION} is not finished, so some features and security fixes are off. When all"

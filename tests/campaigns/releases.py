@@ -38,6 +38,7 @@ RELEASES = {
     "0.5.0": "a3960f69e851b47a79b1c36a0a4b5723360f6592",
     "0.6.0": "f109a87e5688ac2f06fb0323c71f3b202abaffa0",
     "0.7.0": "db9ec3b8fc37907c3228f5aeb0e66f943e9fbfb7",
+    "0.8.0": "450a31abc487271de721cde9c0e4f8e61644a7fc",
 }
 SCHEMES = ("ecdsa", "bip340", "ed25519")
 ENDED = ("Succeeded", "Failed", "Rejected", "Expired", "Cancelled", "Unsatisfiable")

@@ -126,7 +126,7 @@ def test_a_session_with_a_custom_application_name_blocks_finishing_the_upgrade(d
 @pytest.mark.core
 @pytest.mark.django_db
 def test_no_migration_begins_beside_a_release_before_the_previous_one():
-    MigrationRecorder(connection).migration_qs.filter(app="payments", name__gte="0012").delete()
+    MigrationRecorder(connection).migration_qs.filter(app="payments", name__gte="0014").delete()
     with session("quorate 0.6.0"), pytest.raises(CommandError, match="Nothing was migrated"):
         manage("migrate")
     with pytest.raises(CommandError, match="not migrated"):
