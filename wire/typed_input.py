@@ -310,7 +310,7 @@ def parse_amount(text: str, decimals: int, decimal_mark: str = "") -> int:
         raise UserInputError("must be a number without a sign or a currency, such as 1250.50")
     if decimal_mark and decimal_mark not in readings:
         raise UserInputError(f"does not use the decimal {'point' if decimal_mark == '.' else 'comma'}")
-    if not decimal_mark and len(readings) > 1 and "," in _clean_number(text):
+    if not decimal_mark and len(readings) > 1 and "," in clean_number(text):
         raise UserInputError(f"is ambiguous; write either {readings['.']} or {readings[',']}")
     number = readings[decimal_mark or next(iter(readings))]
     if max(map(len, number.split("."))) > _MAX_AMOUNT_DIGITS:
@@ -323,16 +323,16 @@ def parse_amount(text: str, decimals: int, decimal_mark: str = "") -> int:
 
 def has_exponent(text: str) -> bool:
     """Return whether the text is a number in scientific notation, which spreadsheets use when they round."""
-    return bool(_EXPONENT.fullmatch(_clean_number(text)))
+    return bool(_EXPONENT.fullmatch(clean_number(text)))
 
 
 def amount_readings(text: str) -> dict[str, str]:
     """Return the plain decimal number that the text means with each decimal separator that fits it."""
-    cleaned = _clean_number(text)
+    cleaned = clean_number(text)
     return {mark: number for mark in ".," if (number := _read_number(cleaned, mark))}
 
 
-def _clean_number(text: str) -> str:
+def clean_number(text: str) -> str:
     """Return the text with ASCII digits and separators, or "" if it would look like another number.
 
     Tabs and line breaks remain, because they separate the cells of a spreadsheet and never group digits.

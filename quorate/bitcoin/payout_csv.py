@@ -7,8 +7,8 @@ from chains.bitcoin.transaction import TxOutput
 from chains.bitcoin.transfers import MAX_PAYMENTS
 from quorate.bitcoin.naming import get_coin
 from quorate.bitcoin.representation import format_btc
-from quorate.networks.files.csv_reader import CsvLayout, CsvRow, parse_csv_amount
-from quorate.networks.files.payout_rows import PAYMENT_HEADINGS, blame_column, parse_rows
+from quorate.networks.files.csv_reader import CsvLayout, CsvRow
+from quorate.networks.files.payout_rows import PAYMENT_HEADINGS, blame_column, parse_row_amount, parse_rows
 from quorate.payments.recipients import RecipientDirectory
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook
@@ -33,12 +33,11 @@ def parse_outputs(
     recipients, coin = RecipientDirectory(book), get_coin(network)
 
     def parse(row: CsvRow, mark: str) -> OutputRow:
+        amount = parse_row_amount(row, "BTC", coin.decimals, mark)
         if row.cells.get("asset", "BTC").upper() not in ("BTC", coin.symbol.upper()):
             raise WireError("asset", "must be BTC")
         with blame_column("to"):
             address = parse_address(recipients.resolve(row.cells["to"], coin.chain), coin.chain)
-        with blame_column("amount"):
-            amount = parse_csv_amount(row.cells["amount"], coin.decimals, mark)
         payment = parse_payment(network, address, format_btc(amount))
         return OutputRow(row.number, payment, row.cells.get("external_id", ""))
 

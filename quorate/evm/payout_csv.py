@@ -1,16 +1,12 @@
 """The parser of batch payout files: CSV as spreadsheets save it, with one transfer in each row."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from chains.evm_networks import evm_chain
 from quorate.evm.transfers.preparation import MAX_ROWS, TransferOrder
-from quorate.networks.files.csv_reader import (
-    CsvLayout,
-    CsvRow,
-    parse_csv_amount,
-)
-from quorate.networks.files.payout_rows import PAYMENT_HEADINGS, blame_column, parse_rows
+from quorate.networks.files.csv_reader import CsvLayout, CsvRow
+from quorate.networks.files.payout_rows import PAYMENT_HEADINGS, blame_column, parse_row_amount, parse_rows
 from quorate.payments.recipients import RecipientDirectory
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook
@@ -44,20 +40,17 @@ def parse_payouts(
     recipients = RecipientDirectory(book)
 
     def parse(row: CsvRow, mark: str) -> PayoutRow:
-        return PayoutRow(row.number, _parse_order(row.cells, recipients, chain_id, mark))
+        return PayoutRow(row.number, _parse_order(row, recipients, chain_id, mark))
 
     return parse_rows(text, _LAYOUT, MAX_ROWS, decimal_mark, skipped, parse)
 
 
-def _parse_order(
-    record: Mapping[str, str], recipients: RecipientDirectory, chain_id: int, mark: str
-) -> TransferOrder:
-    chain = evm_chain(chain_id)
+def _parse_order(row: CsvRow, recipients: RecipientDirectory, chain_id: int, mark: str) -> TransferOrder:
+    record, chain = row.cells, evm_chain(chain_id)
     with blame_column("to"):
         recipient = bytes.fromhex(parse_address(recipients.resolve(record["to"], chain), chain)[2:])
     asset = find_asset(recipients.book, chain_id, record["asset"], "asset")
-    with blame_column("amount"):
-        amount = parse_csv_amount(record["amount"], asset.decimals, mark)
+    amount = parse_row_amount(row, asset.symbol, asset.decimals, mark)
     external_id, note = record.get("external_id", ""), record.get("description", "")
     if len(note) > _MAX_NOTE:
         raise WireError("description", f"is longer than {_MAX_NOTE} characters")

@@ -3,12 +3,12 @@
 import csv
 import io
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import islice, takewhile
 
-from wire.typed_input import amount_readings, has_exponent, parse_amount, remove_invisible
+from wire.typed_input import amount_readings, clean_number, has_exponent, parse_amount, remove_invisible
 from wire.user_input import MAX_TYPED_LENGTH, UserInputError, normalize, read_text
 
 _MAX_QUOTED = 60
@@ -38,14 +38,11 @@ _COMMA_SEPARATED_CELL = re.compile(r' *("[^"]*(?:""[^"]*)*"|[^,]*)(?:,|$)')
 _BARE_NUMBER = re.compile(
     r"'?([0-9](?:[0-9. ']*[0-9.])?)(?: ?[$€£]| [A-Z]{3,5})?|([0-9]{3}\.[0-9]*)[^0-9.].*"
 )
-# The ways in which an amount with commas can start, by decimal separator. If the separator is unknown, a
-# comma before four or more digits is taken for a delimiter, as in an amount that is followed by a numeric id.
+# The ways in which an amount with commas can start.
+_WHOLE = r"(?:[0-9]+|[1-9][0-9]*(?:[. '][0-9]{3})+)"
 _THOUSANDS = r"[0-9]{1,3}(,[0-9]{2,3})*,[0-9]{3}(\.[0-9]*)?|[0-9]+,[0-9]{3}\.[0-9]+"
-_AMOUNT_WITH_COMMA = {
-    ".": _THOUSANDS,
-    ",": rf"{_THOUSANDS}|[0-9]+([. '][0-9]{{3}})*,[0-9]+",
-    "": rf"{_THOUSANDS}|[0-9]+([. '][0-9]{{3}})*,[0-9]{{1,3}}",
-}
+# Assets with at most this many decimals, such as USDC, are paid in cents. Others are paid in long fractions.
+_STABLECOIN_DECIMALS = 6
 
 
 class CsvFileError(ValueError):
@@ -97,18 +94,29 @@ class CsvRow:
     """A row with content. `number` is its row as a spreadsheet counts, starting at 1.
 
     `problem` is a sentence if the cells do not fit the header, and `cells` must not be used then.
-    `bare_numbers` are the amount and the cells after it, as far as they are numbers without quotes, and only
-    commas separate them.
+    `written` has the amount and the cells after it with their quotes, if commas separate them. `may_shift`
+    is true if no required column follows the amount, so that a split amount could displace cells unnoticed.
     """
 
     number: int
     cells: Mapping[str, str]
     problem: str
-    bare_numbers: Sequence[str] = ()
+    written: Sequence[str] = ()
+    may_shift: bool = False
 
-    def find_split_amount(self, decimal_mark: str) -> str:
-        """Return the amount with commas that the row may mean instead of several cells, or ""."""
-        pattern, numbers = _AMOUNT_WITH_COMMA[decimal_mark], self.bare_numbers
+    def find_split_amount(self, symbol: str, decimals: int, decimal_mark: str) -> str:
+        """Return the amount with commas that the row may mean instead of several cells, or "".
+
+        A short fraction counts even if the other rows use a decimal point, because people add rows by hand.
+        """
+        if not self.may_shift:
+            pattern = rf"{_WHOLE},[0-9]{{1,2}}"
+        elif decimal_mark == ",":
+            pattern = rf"{_THOUSANDS}|{_WHOLE},[0-9]+"
+        else:
+            digits = decimals if not decimal_mark and decimals > _STABLECOIN_DECIMALS else 3
+            pattern = rf"{_THOUSANDS}|{_WHOLE},[0-9]{{1,{digits}}}"
+        numbers = _read_bare_numbers(re.sub(f"(?i){re.escape(symbol)}$", "", x) for x in self.written)
         joined = (",".join(numbers[:count]) for count in range(len(numbers), 1, -1))
         return next((text for text in joined if re.fullmatch(pattern, text)), "")
 
@@ -300,25 +308,27 @@ def _build_table(
     delimiter: str, columns: Sequence[str], layout: CsvLayout, rows: Iterator[tuple[int, list[str], str]]
 ) -> CsvTable:
     start = columns.index("amount") if delimiter == "," and "amount" in columns else None
-    # A split amount shifts the cells after it. That goes unnoticed only if their columns are optional.
     may_shift = start is not None and set(layout.required).isdisjoint(columns[start + 1 :])
 
     def build_row(number: int, cells: list[str], text: str) -> CsvRow:
-        numbers = [] if start is None else _read_bare_numbers(text, start)
-        problem = _check_cell_count(columns, cells, ",".join(numbers[:2]))
+        written = [] if start is None else _list_written_cells(text, start, len(columns) + 1)
+        problem = _check_cell_count(columns, cells, ",".join(_read_bare_numbers(written[:2])))
         values = {column: cell for column, cell in zip(columns, cells, strict=False) if column != _SKIPPED}
-        return CsvRow(number, values, problem and f"Row {number} {problem}.", numbers if may_shift else ())
+        return CsvRow(number, values, problem and f"Row {number} {problem}.", written, may_shift)
 
     return CsvTable(delimiter, [build_row(*row) for row in rows])
 
 
-def _read_bare_numbers(row: str, start: int) -> list[str]:
-    """Return the unquoted numbers that a comma-separated row has in sequence from the cell `start` on."""
-    written = (match[1] for match in islice(_COMMA_SEPARATED_CELL.finditer(row), start, None))
-    cells = (normalize("NFKC", remove_invisible(cell)).strip() for cell in written)
-    return [
-        number[1] or number[2] for number in takewhile(bool, map(_BARE_NUMBER.fullmatch, cells)) if number
-    ]
+def _list_written_cells(row: str, start: int, stop: int) -> list[str]:
+    """Return some cells of a comma-separated row with their quotes."""
+    cells = islice(_COMMA_SEPARATED_CELL.finditer(row), start, stop)
+    return [normalize("NFKC", remove_invisible(cell[1])).strip() for cell in cells]
+
+
+def _read_bare_numbers(written: Iterable[str]) -> list[str]:
+    """Return the unquoted numbers with which the cells begin."""
+    numbers = takewhile(bool, (_BARE_NUMBER.fullmatch(clean_number(cell)) for cell in written))
+    return [number[1] or number[2] for number in numbers if number]
 
 
 def _check_cell_count(columns: Sequence[str], cells: list[str], joined_amount: str) -> str:

@@ -5,7 +5,14 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 
-from quorate.networks.files.csv_reader import CsvFileError, CsvLayout, CsvRow, quote_cell, read_csv
+from quorate.networks.files.csv_reader import (
+    CsvFileError,
+    CsvLayout,
+    CsvRow,
+    parse_csv_amount,
+    quote_cell,
+    read_csv,
+)
 from wire.codec.client_fields import ClientFields, read_external_id
 from wire.codec.fields import WireError
 from wire.user_input import UserInputError
@@ -40,24 +47,31 @@ def parse_rows[T](
         if row.problem:
             problems.append(row.problem)
             continue
-        if amount := row.find_split_amount(mark):
-            problems.append(
-                f"Row {number} can be read in two ways. If {quote_cell(amount)} is one amount, put it in"
-                f" quotes. If the amount is {quote_cell(record['amount'])}, put only that in quotes, or write"
-                " it with a decimal point."
-            )
-            continue
         try:
             if column := next((each for each in layout.required if not record.get(each)), None):
                 raise WireError(column, "is missing")
             rows.append(parse(row, mark))
             _check_id(row, first_use)
+        except CsvFileError as error:
+            problems += error.problems
         except WireError as error:
             value = quote_cell(record[error.field]) + " " if record.get(error.field) else ""
             problems.append(f"Row {number}: the {layout.heading_of(error.field)} {value}{error.message}.")
     if problems:
         raise CsvFileError(*problems)
     return rows
+
+
+def parse_row_amount(row: CsvRow, symbol: str, decimals: int, decimal_mark: str) -> int:
+    """Return a row's amount in base units. Raises `CsvFileError` if a comma may have split the amount."""
+    if amount := row.find_split_amount(symbol, decimals, decimal_mark):
+        raise CsvFileError(
+            f"Row {row.number} can be read in two ways. If {quote_cell(amount)} is one amount, put it in"
+            f" quotes. If the amount is {quote_cell(row.cells['amount'])}, put only that in quotes, or save"
+            " the file with semicolons between its cells."
+        )
+    with blame_column("amount"):
+        return parse_csv_amount(row.cells["amount"], decimals, decimal_mark)
 
 
 def _check_id(row: CsvRow, first_use: dict[str, int]) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorate.bitcoin.payout_csv import parse_outputs
 from quorate.evm.payout_csv import MAX_FILE_SIZE, parse_payouts
 from quorate.evm.transfers.preparation import describe_payment
 from quorate.networks.files import csv_reader
@@ -198,6 +199,47 @@ def test_a_split_amount_is_found_in_any_order_of_columns(text):
     assert file_error(text).startswith("Row 2 can be read in two ways.")
 
 
+def read_amounts(coin, columns, cells, mark="", second_row=""):
+    """Parse a file whose rows have `cells` from the amount on. A second row can show the separator."""
+    recipient = OTHER if coin == "ETH" else "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
+    rows = [f"{recipient},{coin},{each}" for each in (cells, second_row) if each]
+    text = "\n".join([f"recipient,asset,amount,{columns}", *rows])
+    if coin == "ETH":
+        return [row.order.call.value / 10**18 for row in parse_payouts(text, BOOK, 1, mark, ["status"])]
+    return [row.payment.amount / 10**8 for row in parse_outputs(text, BOOK, "btc", mark, ["status"])]
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("coin", ["ETH", "BTC"])
+@pytest.mark.parametrize("amount", ["12,50", "12,5", "0,5", "1,234", "1.234,50", "1 234,50", "1234,567"])
+def test_an_unquoted_comma_never_splits_an_amount_into_another_column(coin, amount):
+    expected = f"Row 2 can be read in two ways. If “{amount}” is one amount, put it in quotes."
+    for column in ("external id", "status", *(["note"] if coin == "ETH" else [])):
+        for mark, second_row in (("", ""), (".", ""), (",", ""), ("", "0.5,"), ("", '"0,5",')):
+            with pytest.raises(CsvFileError) as caught:
+                read_amounts(coin, column, amount, mark, second_row)
+            assert caught.value.problems[0].startswith(expected)
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("coin", ["ETH", "BTC"])
+@pytest.mark.parametrize("cells", ["1,2345", "0,00125", "12,34567891", "1\u2019234,50", "12,5{}", "12,5 {}"])
+def test_long_fractions_apostrophes_and_units_do_not_hide_a_split_amount(coin, cells):
+    with pytest.raises(CsvFileError, match="can be read in two ways"):
+        read_amounts(coin, "external id", cells.format(coin.lower()))
+
+
+@pytest.mark.parametrize("coin", ["ETH", "BTC"])
+def test_a_long_id_follows_a_whole_amount_in_a_file_with_decimal_points(coin):
+    assert read_amounts(coin, "external id", "1,2345", ".") == [1]
+    assert read_amounts(coin, "external id", "1,2345", "", "0.5,2346") == [1, 0.5]
+
+
+@pytest.mark.security
+def test_cents_are_no_id_even_before_a_required_column():
+    assert "two ways" in file_error("recipient,amount,external id,asset\npayroll,12,50,USDC", ".")
+
+
 @pytest.mark.parametrize(
     ("text", "mark", "paid"),
     [
@@ -208,8 +250,10 @@ def test_a_split_amount_is_found_in_any_order_of_columns(text):
         (with_last_cells("12.00,500,"), "", (12, "500")),
         (with_last_cells("12,1001,"), "", (12, "1001")),
         (with_last_cells("12,500ABC,"), "", (12, "500ABC")),
-        (with_last_cells("12,50,"), ".", (12, "50")),
-        (with_last_cells("12,50,") + "payroll,USDC,0.5,51,", "", (12, "50")),
+        (with_last_cells('"12",50,'), ".", (12, "50")),
+        (with_last_cells("12.00,50,"), "", (12, "50")),
+        (with_last_cells("0.125,50,"), "", (0.125, "50")),
+        (with_last_cells("12,50,").replace(",", ";"), "", (12, "50")),
         (with_last_cells("12,500,").replace(",", ";"), "", (12, "500")),
         ("amount,external id,recipient,asset\n12,500,payroll,USDC", "", (12, "500")),
     ],
