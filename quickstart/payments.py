@@ -29,7 +29,7 @@ ADDRESS_BOOK = AddressBook(
 _RULE = """
 [[rule]]
 types = ["Sign"]
-vaults = ["*"]
+vaults = ["VAULT_ID"]
 requesters = ["*"]
 to = ["payroll"]
 most = {{ USDC = "20000", ETH = "0.01" }}
@@ -58,11 +58,12 @@ def build_transaction(usdc: int, nonce: int) -> bytes:
 class ExamplePayments:
     """The two payments as Sign requests, which need no chain. `allowed` selects the one within the limit."""
 
-    rule = _RULE
+    _rule = _RULE
     refused_amount = f"{REFUSED:,} USDC"
 
     def __init__(self, api: Quorate, record: DemoStateFile, output: DemoOutput) -> None:
         self._api, self._output = api, output
+        self.rule = self._rule.replace("VAULT_ID", record.data["vault_id"])
         self._vault_path, self._group_id = (
             f"/vaults/{record.data['vault_id']}",
             record.data["signing_group_id"],

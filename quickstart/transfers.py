@@ -24,7 +24,7 @@ ADDRESS_BOOK = AddressBook(
 _RULE = """
 [[rule]]
 types = ["Sign"]
-vaults = ["*"]
+vaults = ["VAULT_ID"]
 requesters = ["*"]
 to = ["supplier"]
 most = {{ ETH = "2" }}
@@ -38,7 +38,7 @@ UNPAID_STATES = ("Cancelled", "Reverted", "Replaced")
 class ExampleTransfers(payments.ExamplePayments):
     """The two payments as transfers from the vault's first EVM address."""
 
-    rule = _RULE
+    _rule = _RULE
     refused_amount = f"{_REFUSED} ETH"
 
     def __init__(self, api: Quorate, record: DemoStateFile, output: DemoOutput, chain: LocalChain) -> None:

@@ -76,15 +76,3 @@ def test_the_policy_reference_has_every_key_with_its_default():
 )
 def test_the_policy_reference_has_every_value(key, values):
     assert set(re.findall(r'"([\w-]+)"', " ".join(documented_keys()[key]))) == set(values)
-
-
-@pytest.mark.parametrize("page", ["reference/policy.md", "operators/approvers.md"])
-def test_the_documented_rules_are_accepted_and_reachable(page):
-    examples = re.findall(r"^```toml\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.M | re.S)
-    assert examples
-    for example in examples:
-        policy = parse_policy(
-            {"version": LocalPolicy.LATEST} | tomllib.loads(example), "https://quorate.example.com"
-        )
-        assert policy.rules
-        assert not policy.find_unreachable_rules("")

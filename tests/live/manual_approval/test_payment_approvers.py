@@ -44,7 +44,8 @@ def test_servers_pay_one_ether_and_people_approve_fifty(tmp_path):
 
         add_approver_and_tier(stack, ann, vault_id, fingerprint)
         for name in SERVERS:
-            [rules] = docs_code_blocks("operators/approvers.md", "toml", {})
+            real = {"VAULT_ID": vault_id, "API_PUBLIC_KEY": "*"}
+            [rules] = docs_code_blocks("operators/approvers.md", "toml", real)
             (stack.nodes[name].folder / "policy.toml").write_text(f"version = 7\n{rules}")
             confirm_policy(stack, name, vault_id, fingerprint)
 

@@ -83,7 +83,8 @@ def test_the_servers_cancel_an_approved_transfer_by_themselves(company, office):
 
 
 def test_with_the_manuals_rules_a_rejected_payment_does_not_block_a_small_one(company, office):
-    (rules,) = docs_code_blocks("operators/approvers.md", "toml", {'"exchange"': '"payroll"'})
+    real = {'"exchange"': '"payroll"', "VAULT_ID": str(company.vault.pk), "API_PUBLIC_KEY": "*"}
+    (rules,) = docs_code_blocks("operators/approvers.md", "toml", real)
     set_server_rules(company, rules)
     office.create(to=PAYEE_TEXT, amount="50")
     rejected = newest_request(company)

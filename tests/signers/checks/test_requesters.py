@@ -13,6 +13,7 @@ from signers.checks.rules.local_policy import parse_policy
 from signers.errors import NodeError
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import ETH, transaction_with_fee, usdc_transfer
+from tests.interface.sample_rules import fill_placeholders
 from tests.signers.checks.client_requests import (
     AUTO,
     CLIENT,
@@ -227,7 +228,8 @@ def test_a_rule_allows_no_fee_in_a_coin_without_a_limit():
 def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
     text = Path(local_policy.__file__).parent.with_name("policy.example.toml").read_text()
     example = re.search(r"^# \[\[rule\]\]\n(?:#.*\n)+", text, re.M)[0]
-    read = parse_policy(tomllib.loads(text.replace(example, re.sub("(?m)^# ", "", example))), URL)
+    rule = fill_placeholders(re.sub("(?m)^# ", "", example))
+    read = parse_policy(tomllib.loads(text.replace(example, rule)), URL)
     assert (read.version, read.rules[1].action) == (7, "auto")
 
 
