@@ -34,7 +34,7 @@ from wire.votes.approval import REJECT
 
 # This setting has `_FORMAT` once the decisions that older releases stored have their facts.
 _UPGRADED, _FORMAT = "facts_recorded", "5"
-# Release 0.4.0 knows only this kind of vetoed id, which also names the payments. A rollback needs it.
+# Stores and backups of release 0.4.0 have only this kind of vetoed id, which also names the payments.
 _OLD_VETO = "vetoed id"
 
 
@@ -80,8 +80,7 @@ def record_veto(store: NodeStore, digest: str) -> None:
         intent, now = Intent.parse(record.intent.encode()), clock()
         payment_memory.record_vetoed(store, intent, now)
         if (signed := store.signed_requests.get(digest)) is not None and not signed.problem:
-            old = (signed.requester, signed.transfer_hash or signed.payments_hash, signed.external_id)
-            for subject in (*map(vetoed_id_subject, signed.split()), " ".join((_OLD_VETO, *old))):
+            for subject in map(vetoed_id_subject, signed.split()):
                 store.facts.add(Fact(subject, digest, intent.request_id, now))
 
 

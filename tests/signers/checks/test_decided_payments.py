@@ -266,7 +266,10 @@ def test_a_veto_covers_other_amounts_recipients_and_request_forms_under_its_id(t
 def test_a_veto_that_0_4_0_stored_covers_its_whole_id(transfers, from_backup):
     world, store = transfers.world, transfers.world.store("a")
     reject(world, transfers.present(PAYMENT, transfers.create()))
-    store.database.execute("DELETE FROM facts WHERE subject NOT LIKE 'vetoed id %'")
+    [veto] = store.facts.of_kind("vetoed external id")
+    requester, vetoed_id = veto.subject.split()[-2:]
+    store.database.execute("DELETE FROM facts")
+    store.facts.add(replace(veto, subject=f"vetoed id {requester} {'ab' * 32} {vetoed_id}"))
     store.database.execute("DELETE FROM signed_requests")
     store.set_setting("facts_recorded", "1")
     restore_from(world, "a", back_up(world)).resume_rules() if from_backup else world.restart("a")
