@@ -118,8 +118,6 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
         activated = fields.hex_list("activated", 32, max_length=MAX_WALLET_ITEMS)
         reports = fields.list("reports", max_length=MAX_WALLET_ITEMS)
     last_seen.update_last_seen(node, software)
-    if activated:
-        _settle_activations(node, activated, is_done=True)
     errors = []
     for position, item in enumerate(reports):
         try:
@@ -127,6 +125,8 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
         except (WireError, InvalidReportError) as error:
             errors.append({"item": f"reports[{position}]", "message": str(error)})
     last_seen.refuse_outdated(node)
+    if activated:
+        _settle_activations(node, activated, is_done=True)
     return WalletSignerSync(
         node,
         tuple(text for text in running if parse_id(text)),
@@ -174,13 +174,9 @@ def exchange_copy(request: handlers.NodeRequest) -> dict[str, Json]:
 
 def _settle_activations(node: Node, digests: Sequence[bytes], *, is_done: bool) -> None:
     """Stop offering these activations. Unless they are done, the user's next request offers them again."""
-    hashes, now = [digest.hex() for digest in digests], timezone.now()
+    hashes = [digest.hex() for digest in digests]
     sets = ShareSet.objects.filter(wallet__user__environment__signer=node, certificate_hash__in=hashes)
-    offered = sets.exclude(activation_token="")
-    if is_done:
-        # A signer from before 0.6.0 also acknowledges a token that has expired.
-        offered.filter(until__gt=now).update(activation_token="", until=None)
-    offered.update(activation_token="", until=now)
+    sets.exclude(activation_token="").update(activation_token="", until=None if is_done else timezone.now())
     pubsub.notify(map(activation_key, hashes))
 
 

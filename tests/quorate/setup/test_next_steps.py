@@ -1,13 +1,11 @@
 """The credentials that `quorate setup` prints at its end."""
 
-import json
 import re
 from pathlib import Path
 
 import pytest
 from django.contrib.auth.models import User
 from django.core.management import CommandError, call_command
-from django.utils import timezone
 
 from quorate.setup.__main__ import SetupOptions, SetupPlan, _create_accounts_and_print_next_steps
 from quorate.setup.errors import SetupError
@@ -51,28 +49,15 @@ def test_the_nodes_of_holders_belong_to_members_who_can_log_in(client, capsys):
 
 
 @pytest.mark.django_db
-def test_setup_output_and_add_member_stay_compatible_with_scripts_for_0_3_0(capsys):
+def test_add_member_gives_no_password_for_a_holder_whom_setup_has_added():
     url = "https://quorate.example.com"
     options = SetupOptions(
-        url, "Example", "ann", ("bob", "carol", "dan"), "quorate", "", None, Path("env"), Path("units"), None
+        url, "Example", "ann", ("bob",), "quorate", "", None, Path("env"), Path("units"), None
     )
     _create_accounts_and_print_next_steps(SetupPlan({}, url, "Example", "ann", 8000, None), options, True)
-    (command,) = re.findall(r"^bob: +(.*)", capsys.readouterr().out, re.M)
-
-    def add(username, name, role="approver"):
-        call_command("access", "add-member", "--username", username, "--name", name, "--role", role)
-        return json.loads(capsys.readouterr().out)
-
-    password = add("bob", "Bob Ray", "operator")["password"]
-    card = SimulatedSigner("bob").card.to_json()
-    owner = enrol_node(code=command.split()[3], holder_card=card, software="0.3.0").owner
-    assert (owner.name, owner.role, owner.user.check_password(password)) == ("Bob Ray", "operator", True)
-
-    add("carol", "carol")
-    User.objects.filter(username="dan").update(last_login=timezone.now())
-    for used in ("carol", "dan"):
-        with pytest.raises(CommandError, match="already a member"):
-            add(used, used)
+    with pytest.raises(CommandError, match="already a member"):
+        call_command("access", "add-member", "--username", "bob", "--name", "Bob", "--role", "operator")
+    assert not User.objects.get(username="bob").has_usable_password()
 
 
 @pytest.mark.django_db

@@ -5,7 +5,6 @@ from uuid import uuid4
 
 import pytest
 from django.core.management import CommandError, call_command
-from django.db.models import F
 
 from quorate.relay.models import Room
 from quorate.waas import metrics
@@ -125,10 +124,7 @@ def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env
     store(wallet_env, wallet_id, "file")
     path = f"{wallet_id}/keyShares/backup/locations"
     assert wallet_env.call(path, {"locations": []}).json["code"] == "wallet_service_connection_error"
-    # The signer returns only after the token has expired, so its acknowledgement does not count.
-    ShareSet.objects.filter(pk=new_id).update(until=F("activated_at"))
-    wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
-    assert wallet_env.call(path, {"locations": []}).status == 422
+    # The signer returns only after the token has expired, so it refuses the activation.
     (offered,) = wallet_env.sync()["activations"]
     assert wallet_env.sync(reports=[{"not_activated": offered["share_set"]}])["errors"] == []
     assert wallet_env.sync()["activations"] == []

@@ -24,7 +24,6 @@ from vaults.management.command_helpers import (
 )
 from vaults.models import ApiKey, Member, Node, ReadToken, Role
 from vaults.services.api_keys import normalize_key_hex
-from vaults.services.organisations import complete_member
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 
 
@@ -128,13 +127,6 @@ def _add_member(options: dict[str, Any]) -> dict[str, Any]:
     organisation = resolve_organisation(options["organisation"])
     user = User.objects.filter(username=User.normalize_username(options["username"])).first()
     secret, password = {}, secrets.token_urlsafe(18)
-    # `quorate setup --holders` creates such members. Scripts for 0.3.0 add them afterwards.
-    holders = organisation.members.filter(user=user, name=options["username"], role=Role.APPROVER)
-    if holder := holders.first():
-        complete_member(
-            actor=shell_actor(), member=holder, role=options["role"], name=options["name"], password=password
-        )
-        return {"member_id": str(holder.id), "role": holder.role, "password": password}
     if user is None:
         user = services.create_user(actor=shell_actor(), username=options["username"], password=password)
         secret = {"password": password}
