@@ -8,8 +8,7 @@ from django.db.models import Exists, Max, OuterRef, QuerySet
 from django.utils import timezone
 
 from foundation.events import outbox
-from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
-from tss.proofs import MAX_CHAIN, load_certificate_chain, to_base64
+from tss.models import Freeze, Refusal, RequestType, State, TssRequest
 from tss.vault_snapshot import select_active_freezes
 from vaults.models import GroupType, Holder, HolderStatus, Node, Vault
 from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, Intent
@@ -72,25 +71,10 @@ def find_active_freeze(vault_id: uuid.UUID) -> Freeze | None:
     return select_active_freezes(vault_id).select_related("node").first()
 
 
-def serialize_freezes(freeze_ids: Collection[int], *, with_proofs: bool) -> list[dict[str, Any]]:
-    """Return these freezes for a node. A proof shows that the signer of a freeze is a holder."""
-    rows = Freeze.objects.filter(pk__in=freeze_ids).order_by("pk")
-    if not with_proofs:
-        return [{"freeze": word, "certificates": []} for word in rows.values_list("word", flat=True)]
-    rows = rows.select_related("vault")
-    return [
-        {"freeze": row.word, "certificates": list(map(to_base64, _load_holder_proof(row)))} for row in rows
-    ]
-
-
-def _load_holder_proof(row: Freeze) -> tuple[bytes, ...]:
-    """Return the certificate chain of an active share set that the freezing node holds, if there is one."""
-    sets = ShareSet.objects.filter(group__vault=row.vault_id, active=True, group__holders__node=row.node_id)
-    tip = sets.values_list("certificate_hash", flat=True).first()
-    if tip and row.vault.history_tip:
-        # Nodes have the older sets from the entries, and discard a response with too many certificates.
-        return load_certificate_chain([tip], limit=MAX_CHAIN)
-    return load_certificate_chain([tip]) if tip else ()
+def serialize_freezes(freeze_ids: Collection[int]) -> list[dict[str, Any]]:
+    """Return these freezes for a node. Nodes require the field `certificates`, but do not read it."""
+    words = Freeze.objects.filter(pk__in=freeze_ids).order_by("pk").values_list("word", flat=True)
+    return [{"freeze": word, "certificates": []} for word in words]
 
 
 def emit_freeze_event(vault: Vault, type: str, reason: str, node: Node | None) -> None:

@@ -13,7 +13,6 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 
 from foundation.runtime.models import VaultLimited
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Holder, Member, ReadToken, Vault, VaultLabel
@@ -114,9 +113,6 @@ def set_limit(
         raise invalid("vault_ids", f"must have at most {MAX_VAULTS} entries; use a label instead")
     if (keys and known.count() != len(keys)) or not is_within(right, actor):
         raise invalid("vault_ids", "must name only vaults and labels of the organisation that you may use")
-    # Release 0.7.0 honours only the vault ids of a token.
-    if names or (keys and not isinstance(right, ReadToken)):
-        upgrades.require_finished("0.8.0", "Limiting a right to vaults")
 
 
 def change_limit(

@@ -7,7 +7,6 @@ from typing import Any
 from uuid import UUID
 
 from foundation.app_settings import app_settings
-from vaults import upgrades
 from vaults.approvers import complete_approvers
 from vaults.descriptor_input import extract_descriptors
 from vaults.errors import invalid, wrong_state
@@ -202,8 +201,6 @@ def apply_changes(
         raise invalid(at(error.field.removeprefix("policy.")), error.message) from None
     if len(changed.encode()) > VaultPolicy.MAX_BYTES:
         raise invalid(at("book"), f"makes the vault policy larger than {VaultPolicy.MAX_BYTES} bytes")
-    if changed.min_software:
-        upgrades.require_finished(changed.min_software, "A policy with approvers or outside approvals")
     return changed
 
 

@@ -10,7 +10,7 @@ Each gate names the release that introduced its feature, so a later upgrade does
 from collections import Counter
 
 from django.db import connection, transaction
-from django.db.models import Exists, Q, QuerySet
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from product import VERSION
@@ -57,11 +57,6 @@ def _select_unfinished(version: str) -> QuerySet[ReleaseUpgrade]:
 def is_finished(version: str) -> bool:
     """Return whether the formats that release `version` introduced may be written."""
     return not _select_unfinished(version).exists()
-
-
-def match_if_finished(version: str) -> Q:
-    """Return `is_finished(version)` as a condition of another query."""
-    return Q(~Exists(_select_unfinished(version)))
 
 
 def require_finished(version: str, feature: str) -> None:

@@ -218,12 +218,7 @@ def _encode_message(wakeups: Sequence[Wakeup]) -> str:
 
 def _decode_message(lines: Sequence[str]) -> list[Wakeup]:
     """Decode the lines that follow the sender's id in a message from `_encode_message`."""
-    # Release 0.7.0 also lists each key alone, which is a wake-up only if no line gives that key a payload.
-    with_payload = [
-        (key, payload) for key, space, payload in (line.partition(" ") for line in lines) if space
-    ]
-    keys_with_payload = {key for key, _ in with_payload}
-    return [(line, "") for line in lines if " " not in line and line not in keys_with_payload] + with_payload
+    return [(key, payload) for key, _, payload in (line.partition(" ") for line in lines)]
 
 
 def _process_id() -> str:

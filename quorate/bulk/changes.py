@@ -11,7 +11,7 @@ from quorate.bulk import rights
 from quorate.dashboard.models import BulkChange, BulkItem, BulkTask
 from tss.models import State
 from tss.requests.lifecycle import CANCELLABLE_STATES
-from vaults import limits, upgrades
+from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, duplicate, wrong_state
 from vaults.models import Organisation
@@ -27,7 +27,6 @@ def submit(actor: Actor, change: BulkChange, plan: Callable[[], Iterable[BulkIte
     Raises ServiceError 2040 if that change has other parameters.
     """
     rights.check_may_request(actor, change)
-    upgrades.require_finished("0.8.0", "A bulk change")
     check_text(change.description, field="description", max_length=1000)
     check_text(change.external_id, field="external_id", max_length=255)
     lock_organisation(change.organisation_id)

@@ -19,7 +19,7 @@ from tss.abilities import Ability, find_holder_ability
 from tss.models import OPEN_STATES, Freeze, Objection, State, Voter
 from tss.reports.labels import label_for, request_title
 from tss.representation import request_url
-from vaults import limits, upgrades
+from vaults import limits
 from vaults.models import GroupStatus, GroupType, Holder, Member, Role
 from vaults.selectors import deleted_groups
 from wire.intents.intent import NOTIFYING_TYPES
@@ -121,10 +121,7 @@ def select_due_for_deletions() -> QuerySet[Any]:
         is_active=F(f"{members}__user__is_active"),
         email=F(f"{members}__user__email"),
     )
-    # A worker of 0.7.0 does not know the job that sends these e-mails.
-    is_due = (
-        upgrades.match_if_finished("0.8.0") & ~Exists(notified) & (Exists(administers) | Exists(main_holders))
-    )
+    is_due = ~Exists(notified) & (Exists(administers) | Exists(main_holders))
     return rows.filter(is_due, is_active=True, email__gt="")
 
 

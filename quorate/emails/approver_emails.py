@@ -42,7 +42,6 @@ from tss.reports.summaries import summary_sentence
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.selectors import list_open_approvers, open_votes, select_awaiting, select_open_requests
-from vaults import upgrades
 from vaults.approvers import select_voting_members
 from vaults.models import Node
 from vaults.untrusted_text import reveal
@@ -87,9 +86,7 @@ def _queue_reminders() -> int:
     Reminder.objects.filter(pk__in=[each.pk for each in reminders]).update(has_emails=True)
     reminded = {each.request_id for each in reminders if each.kind == ReminderKind.HOLDERS}
     overdue = {each.request_id for each in reminders if each.kind == ReminderKind.ADMINISTRATORS}
-    # Until then, a sent e-mail may be the same reminder from a worker of 0.7.0.
-    if upgrades.is_finished("0.8.0"):
-        Letter.objects.filter(request__in=reminded, kind=LetterKind.REMINDER, sent_at__isnull=False).delete()
+    Letter.objects.filter(request__in=reminded, kind=LetterKind.REMINDER, sent_at__isnull=False).delete()
     holders = _list_owners(_select_reachable().filter(request__in=reminded))
     holders |= _list_approvers(select_awaiting().filter(pk__in=reminded))
     administrators = waiting_requests.list_administrators(TssRequest.objects.filter(pk__in=overdue))

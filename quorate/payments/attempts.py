@@ -19,7 +19,6 @@ from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request, retry_request
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
@@ -180,9 +179,7 @@ def cancel_unsigned(transfer: BaseTransfer, request: TssRequest, actor: Actor, n
         lifecycle.change_transfer(transfer, to=TransferState.CANCELLED, reason=reason)
         get_driver(transfer).wake(transfer)
         return request
-    # Release 0.7.0 accepts a note without storing it, so the note must not stop a cancellation.
-    comment = note.strip() if note and upgrades.is_finished("0.8.0") else ""
-    cancelled = cancel_request(actor=actor, request=request, comment=comment)
+    cancelled = cancel_request(actor=actor, request=request, comment=note.strip())
     if not cancelled.ceremonies.exists():
         get_driver(transfer).attempts.filter(transfer=transfer).update(state=AttemptState.VOID)
         reason = f"Request {request.pk} was cancelled before it was signed."

@@ -105,7 +105,7 @@ def catch_up_after_restore(*, is_copy: bool = False) -> tuple[list[str], bool]:
     is_current = guard.read_mark(counter.key) >= counter.count + (not is_copy and not _is_copy())
     since = _find_marker_time(recorded)
     covers_backup = since is not None and since <= counter.counted_at.timestamp() * 10**6
-    # Earlier releases record less, and only the end of the upgrade marks that gap.
+    # Releases before 0.8.0 record less, and only the end of that upgrade marks the gap in an old backup.
     is_complete = (
         is_current and covers_backup and upgrades.is_finished("0.8.0") and not upgrades.list_skipped()
     )

@@ -27,7 +27,7 @@ from foundation.events.models import (
 from foundation.runtime import db_clock, pubsub
 from quorate.webhooks import custom_headers, revocations, secret_urls, selectors, ssrf
 from quorate.webhooks.sample_events import sample_data
-from vaults import limits, upgrades
+from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import bad_status, invalid, missing, wrong_state
 from vaults.models import Organisation
@@ -77,7 +77,6 @@ def create_endpoint(
     if format not in ("", *EndpointFormat.values):
         raise invalid("format", f"must be one of {', '.join(EndpointFormat.values)}")
     if format == EndpointFormat.CHAT:
-        upgrades.require_finished("0.8.0", "A chat endpoint")
         vars(endpoint).update(secret_urls.seal(endpoint, url))
         detail["format"] = format
     if headers:
@@ -184,8 +183,8 @@ def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int
         raise invalid("overlap_hours", f"must be between 0 and {MAX_OVERLAP_HOURS}")
     until = timezone.now() + timedelta(hours=overlap_hours)
     previous = endpoint.secret_generation
-    # A counter would go back in a restore, and hand out a retired secret again. Release 0.7.0 needs one.
-    by_clock = (timezone.now() - _EPOCH) // timedelta(seconds=1) if upgrades.is_finished("0.8.0") else 0
+    # A counter would go back in a restore, and hand out a retired secret again.
+    by_clock = (timezone.now() - _EPOCH) // timedelta(seconds=1)
     generation = max(previous + 1, by_clock)
     with transaction.atomic():
         unchanged = WebhookEndpoint.objects.filter(
@@ -193,7 +192,7 @@ def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int
         )
         rotated = unchanged.update(
             secret_generation=generation,
-            previous_generation=previous if by_clock else None,
+            previous_generation=previous,
             previous_secret_until=until,
             updated_at=timezone.now(),
         )

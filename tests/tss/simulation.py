@@ -37,8 +37,6 @@ from tss.job_queue import JobKind
 from tss.models import Ceremony, Message, State, TssRequest
 from tss.nodes import cards
 from tss.representation import milliseconds
-from tss.services import creation
-from tss.services.first_policy import complete_first_policy
 from tss.voting import node_decisions, passkey_votes
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -81,17 +79,7 @@ def building_past(vault_id, fields):
 def skip_backup_default(vault):
     """Let a new vault keep a first policy without `erase_after_backup`, as earlier releases could."""
     vault.policy = replace(current_policy(vault), erase_after_backup=False).encode().decode()
-    vault.backup_choice = _WITHOUT_OPTION
-    vault.save(update_fields=["policy", "backup_choice"])
-
-
-def _complete_first_policy(context):
-    if context.vault.backup_choice != _WITHOUT_OPTION:
-        complete_first_policy(context)
-
-
-# The product no longer creates such vaults, but the tests of stored vaults and of old nodes need them.
-_WITHOUT_OPTION, creation.complete_first_policy = "by test", _complete_first_policy
+    vault.save(update_fields=["policy"])
 
 
 def submit_decision(*, node, value):

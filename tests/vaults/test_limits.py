@@ -95,20 +95,6 @@ def test_a_limited_key_changes_nothing_of_the_whole_organisation(tenant):
         assert client.post(path, {}).error == (403, 2025, ""), path
 
 
-def test_limits_and_labels_wait_for_the_end_of_the_upgrade(tenant, during_upgrade):
-    vault_id, member = tenant.vault(), create_member(tenant, "ann")
-    for act in (
-        lambda: make_key(tenant, vault_ids=[vault_id]),
-        lambda: services.limit_member(actor=ACTOR, member=member, vault_ids=[vault_id]),
-        lambda: services.create_read_token(actor=ACTOR, member=member, name="x", vault_labels=["a"]),
-        lambda: label(vault_id, "a"),
-    ):
-        with pytest.raises(ServiceError, match="upgrade finish"):
-            act()
-    assert add_endpoint(tenant.client, vault_ids=[vault_id]).error[1] == 2029
-    assert services.create_read_token(actor=ACTOR, member=member, name="x", vault_ids=[vault_id])
-
-
 @pytest.mark.core
 def test_a_limited_endpoint_gets_and_resends_only_the_events_of_its_vaults(tenant):
     own, other = tenant.vault(), tenant.vault()

@@ -17,6 +17,7 @@ from tests.campaigns.releases import RELEASES, TODAY
 from tests.tss.simulation import SimulatedCoordinator
 from tests.vaults.additive_migrations import find_breaking
 from vaults import metrics, upgrades
+from vaults.errors import ServiceError
 from vaults.models import AccessChange, Node, ReleaseUpgrade, Upgrade
 
 
@@ -64,6 +65,12 @@ def test_upgrade_finish_is_idempotent_and_final(during_upgrade):
     assert current_rows().filter(act__startswith="upgrade.").count() == 1
     # The previous release records fewer kinds of withdrawn access.
     assert AccessChange.objects.get().entry.startswith("marker ")
+
+
+def test_a_gate_closes_only_during_the_upgrade_to_its_own_release(during_upgrade):
+    upgrades.require_finished(PREVIOUS_VERSION, "An older feature")
+    with pytest.raises(ServiceError, match=r"A new feature is not possible .* upgrade finish"):
+        upgrades.require_finished(VERSION, "A new feature")
 
 
 @pytest.fixture

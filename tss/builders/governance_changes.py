@@ -8,7 +8,6 @@ from dataclasses import replace
 from tss import freezes
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
-from tss.builders.outside_approvals import check_signers_read_policy
 from tss.builders.quorum_safety import check_enough_approvers
 from tss.builders.rosters import get_holder_info
 from tss.builders.source_holders import get_expected_keys, select_all_voters
@@ -90,8 +89,6 @@ def build_policy_change(context: CreationContext) -> Draft:
     # Nothing may keep a settlement or a switch from the numbers that the policy already has.
     if not (changes_no_rule and has_other_purpose):
         _check_numbers(context, policy, active_set.manifest.participants)
-    if policy.min_software:
-        check_signers_read_policy(context, policy.min_software)
     if policy.attachment_hashes != context.policy.attachment_hashes:
         policies.store_new_attachments(context.vault, policy)
     draft = Draft(
@@ -103,7 +100,6 @@ def build_policy_change(context: CreationContext) -> Draft:
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
         lifts=None if lifts_unknown_freeze else tuple(freeze.reference() for freeze in lifted),
-        min_software=policy.min_software,
     )
     if context.params.prove_history:
         return complete_switch(context, draft)

@@ -35,7 +35,7 @@ def build_intent(
     """Return the intent and its voters. `now` is in Unix milliseconds. Raises ServiceError 2025 or 2029."""
     intent = _fill_intent(context, draft, request_id, now)
     voters = _collect_voters(intent, context, draft)
-    voters.require_version(find_min_software(draft.min_software, context.policy.min_software))
+    voters.require_version(find_min_software(draft.min_software))
     return intent, voters
 
 
@@ -64,9 +64,7 @@ def _fill_intent(context: CreationContext, draft: Draft, request_id: str, now: i
         overlap_accepted=context.params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
         protocol=protocol_for(context.type, draft.batch),
-        min_software=_LIFTS_BY_AGE
-        if lifts_by_age
-        else find_min_software(draft.min_software, context.policy.min_software),
+        min_software=_LIFTS_BY_AGE if lifts_by_age else find_min_software(draft.min_software),
         policy_hash=context.policy.hash(),
         requester=_build_requester(context.params.actor),
         not_before=not_before,

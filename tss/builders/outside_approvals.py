@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
-from tss.builders.node_versions import RequestVoters
 from tss.documents import parse_manifest, parse_policy
 from tss.models import ShareSet
 from tss.outside_voters import AskedPeople, person_behind
@@ -14,7 +13,6 @@ from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import GroupStatus, GroupType, Holder
 from wire.holders.manifest import Manifest
 from wire.intents.intent import CONVERTED, KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP, RESHARE, ROLE_CHANGE
-from wire.policy.required_approvals import SOURCE, RequiredVote
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.outside_votes import OutsideVoters
 
@@ -90,15 +88,6 @@ def check_tiers_stay_possible(context: CreationContext, draft: Draft) -> None:
             f"would leave a spending tier that nobody can satisfy: it needs {needed} outside approvals, but"
             f" only {count} people could give one. {_WHO_COUNTS}{advice}",
         )
-
-
-def check_signers_read_policy(context: CreationContext, version: str) -> None:
-    """Raise ServiceError 2029 if a Signing group could not sign under a policy that needs this release."""
-    for group in context.groups:
-        if group.type == GroupType.SIGNING and group.status == GroupStatus.VALID:
-            names = {each.node_id: each.name for each in context.list_holders(group)}
-            vote = RequiredVote(SOURCE, tuple(names), group.threshold)
-            RequestVoters((vote,), context.get_nodes(names), names).require_version(version)
 
 
 def _list_rosters(context: CreationContext) -> tuple[Manifest | None, dict[str, Manifest]]:

@@ -5,13 +5,10 @@ from dataclasses import replace
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.history_link import list_repairs
-from tss.builders.node_versions import supports
 from tss.builders.source_holders import select_all_voters
-from vaults import upgrades
-from vaults.errors import invalid, wrong_state
+from vaults.errors import invalid
 from vaults.models import GroupType
-from vaults.representation import is_online
-from wire.intents.intent import EASED_SWITCH_SINCE, POLICY_CHANGE, RECOVERY, RESHARE
+from wire.intents.intent import POLICY_CHANGE, RECOVERY, RESHARE
 
 
 def find_requested_type(context: CreationContext) -> str:
@@ -37,36 +34,9 @@ def complete_switch(context: CreationContext, draft: Draft) -> Draft:
     draft, roster = replace(draft, source=source), source.active_set.manifest
     if not is_plain:
         return draft
-    needed, usual = (
-        max(
-            roster.threshold,
-            min(context.policy.approvals_for(type, roster.participants), len(source.eligible)),
-        )
-        for type in (RESHARE, POLICY_CHANGE)
-    )
     if not by_main:
-        draft = replace(
-            draft, notified={each.node_id: each.name for each in context.list_holders(draft.target)}
-        )  # R17
-    else:
-        # As in a Reshare, holders who have lost their share can give the approvals beyond the threshold.
-        draft = replace(draft, repairs=list_repairs(draft)[: needed - roster.threshold])
-    if by_main and needed == usual and not draft.repairs and find_requested_type(context) == POLICY_CHANGE:
-        return draft
-    _check_all_can_verify(context)
-    return replace(draft, min_software=EASED_SWITCH_SINCE)
-
-
-def _check_all_can_verify(context: CreationContext) -> None:
-    """Raise ServiceError 2029 if a running node could refuse the entry, and would then stop signing.
-
-    A node that is offline does not count, because it may be lost.
-    """
-    upgrades.require_finished(EASED_SWITCH_SINCE, "This switch")
-    nodes = {each.name: each.node for each in context.holders if each.can_approve and is_online(each.node)}
-    if old := sorted(name for name, node in nodes.items() if not supports(node, EASED_SWITCH_SINCE)):
-        raise wrong_state(
-            f"software_too_old: This switch needs node version {EASED_SWITCH_SINCE} or newer. Upgrade the "
-            f"nodes of these holders: {', '.join(old)}. If such a node is stolen, choose its replacement.",
-            "prove_history",
-        )
+        notified = {each.node_id: each.name for each in context.list_holders(draft.target)}
+        return replace(draft, notified=notified)  # R17
+    # As in a Reshare, holders who have lost their share can give the approvals beyond the threshold.
+    needed = min(context.policy.approvals_for(RESHARE, roster.participants), len(source.eligible))
+    return replace(draft, repairs=list_repairs(draft)[: max(needed - roster.threshold, 0)])

@@ -12,7 +12,6 @@ from django.db import transaction
 from django.db.models import Func, IntegerField, OuterRef
 from django.utils import timezone
 
-from tss.builders.node_versions import supports
 from tss.models import OPEN_STATES, PairingSlot, ShareSet, TssRequest, Voter
 from tss.nodes.handlers import NodeRequest, authenticate, authenticate_empty, read_body
 from vaults.models import Group, GroupStatus, Node, Vault
@@ -23,7 +22,6 @@ from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
 from wire.holders.pairing import (
     MAX_PAIRED_VAULTS,
     MAX_PROPOSALS,
-    MORE_VAULTS_SINCE,
     ListedVault,
     PairingEntry,
     PairingMessage,
@@ -101,7 +99,7 @@ def _list_proposals(node: Node) -> list[PairingProposal]:
         {card.node_id for _, x, dealers in groups for card in (*x.holders, *dealers)}
     )
     fingerprints = _load_vault_fingerprints({vault for vault, _, _ in groups})
-    merged: dict[tuple[str, int, tuple[PairingEntry, ...], object], set[ListedVault]] = {}
+    merged: dict[tuple[str, int, tuple[PairingEntry, ...], bool], set[ListedVault]] = {}
     for vault, manifest, dealers in groups:
         cards = [*manifest.holders, *dealers]
         people = [nodes[card.node_id] for card in cards if card.kind != "service"]
@@ -111,8 +109,7 @@ def _list_proposals(node: Node) -> list[PairingProposal]:
                 PairingEntry(name, card.signing_key, card.encryption_key, card.kind, card not in dealers)
                 for name, card in zip(names, cards, strict=True)
             )
-            can_merge = all(supports(person, MORE_VAULTS_SINCE) for person in people)
-            key = manifest.role, manifest.threshold, entries, vault in fingerprints if can_merge else vault
+            key = manifest.role, manifest.threshold, entries, vault in fingerprints
             listed = ListedVault(str(vault.pk), vault.name, fingerprints.get(vault, b""))
             merged.setdefault(key, set()).add(listed)
     proposals = (

@@ -12,7 +12,6 @@ from typing import Any
 from foundation.audit import throttle
 from mpc.dealing_messages import ROUND_PREPARED
 from tss import freezes, proofs
-from tss.builders.node_versions import supports
 from tss.models import (
     OPEN_STATES,
     Approval,
@@ -310,8 +309,7 @@ def _add_share_updates(node: Node, cursor: SyncCursor, rows: Sequence[Any], resp
 def _add_freezes(node: Node, times: Mapping[int, datetime], response: SyncResponse) -> None:
     """Add the active freezes when there is a new one, and occasionally otherwise. Nodes ignore repeats."""
     if times and throttle.should_record((node.pk, "freezes"), frozenset(times.items())):
-        # Only older nodes read the proofs, which for many frozen vaults can exceed the size of a response.
-        response.freezes = freezes.serialize_freezes(times, with_proofs=not supports(node, "0.8.0"))
+        response.freezes = freezes.serialize_freezes(times)
         response.urgent |= bool(response.freezes)
 
 

@@ -6,7 +6,6 @@ from foundation.audit.display_names import resolve_labels
 from foundation.events import outbox
 from tss.models import MAX_COMMENT, Comment, TssRequest
 from tss.representation import describe_request
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, missing, wrong_state
 from vaults.text_validation import check_text
@@ -26,7 +25,6 @@ def add_comment(*, actor: Actor, request: TssRequest, text: str, is_reason: bool
     if not text:
         raise invalid(field, "must not be blank") if is_reason else missing(field)
     check_text(text, field=field, max_length=MAX_COMMENT)  # Normalization can lengthen a text.
-    upgrades.require_finished("0.8.0", "Giving a reason" if is_reason else "Commenting")
     if not is_reason and request.comments.count() >= MAX_COMMENTS:
         raise wrong_state(f"A request can have at most {MAX_COMMENTS} comments.")
     comment = request.comments.create(actor=actor.label, text=text, is_cancellation_reason=is_reason)

@@ -23,13 +23,11 @@ from tss.requests.expiry import recheck_requests
 from tss.requests.lifecycle import record_creation
 from tss.requests.writes import batched_request_writes, defer_insert
 from tss.selectors import count_scope
-from tss.services.first_policy import complete_first_policy
 from tss.signals import psbt_uploaded
 from tss.sync import notify_nodes, push_events
 from vaults import row_counts
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
-from wire.intents.intent import KEY_CREATION_TYPES
 
 # This actor creates the scheduled Refresh requests.
 SCHEDULE_ACTOR = Actor.system("schedule")
@@ -50,8 +48,6 @@ def create_request(params: RequestParams, *, savepoint: bool = True) -> TssReque
             # An earlier release may have left an open request, which would block the group until it expires.
             recheck_requests(context.vault)
         draft = build_draft(context)
-        if context.type in KEY_CREATION_TYPES:
-            complete_first_policy(context)
         for _ in range(_ID_TRIES):
             now = datetime.now(UTC)
             request, voters = build_rows(context, draft, _generate_id(now), now)

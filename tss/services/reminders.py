@@ -18,7 +18,6 @@ from foundation.events import outbox
 from tss.models import Reminder, ReminderKind, TssRequest
 from tss.representation import describe_request
 from tss.selectors import select_awaiting
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import REMINDER_FIELDS, Organisation
@@ -35,7 +34,6 @@ _EVENTS = {
 
 def remind_holders(*, actor: Actor, request: TssRequest) -> None:
     """Remind the holders who have not voted. Raises ServiceError 2029 if that is too early or too late."""
-    upgrades.require_finished("0.8.0", "Reminding by hand")
     last = request.reminders.filter(kind=ReminderKind.HOLDERS).order_by("number").last()
     if last and (allowed_at := last.created_at + PAUSE) > timezone.now():
         time = f"{allowed_at:%Y-%m-%d %H:%M} UTC"
@@ -46,18 +44,17 @@ def remind_holders(*, actor: Actor, request: TssRequest) -> None:
 
 def send_due_reminders() -> None:
     """Record a batch of the reminders that the organisations' schedules make due."""
-    is_finished = upgrades.is_finished("0.8.0")
     for schedule in Organisation.objects.values(*REMINDER_FIELDS).distinct():
         rows = select_awaiting().filter(organisation__in=Organisation.objects.filter(**schedule))
-        for kind, is_due in _list_conditions(schedule, is_finished):
+        for kind, is_due in _list_conditions(schedule):
             # The query that finds a reminder due also reads its number, so a second worker gets the same one.
             newest = _select_earlier(kind).order_by("-number").values("number")[:1]
             due = rows.filter(is_due).annotate(last=Coalesce(Subquery(newest), 0)).order_by("created_at")
             for request_id, last in due.values_list("pk", "last")[:_BATCH]:
-                _record(_SCHEDULE, request_id, kind, last + 1, has_event=is_finished)
+                _record(_SCHEDULE, request_id, kind, last + 1)
 
 
-def _list_conditions(schedule: Any, is_finished: bool) -> Iterator[tuple[ReminderKind, Q]]:
+def _list_conditions(schedule: Any) -> Iterator[tuple[ReminderKind, Q]]:
     """Yield each kind of reminder that is switched on, with the condition under which a request needs it."""
     now, (after, every, escalate) = timezone.now(), (timedelta(hours=schedule[x]) for x in REMINDER_FIELDS)
     earlier, window = _select_earlier(ReminderKind.HOLDERS), timedelta(seconds=app_settings.REMIND_BEFORE_S)
@@ -71,14 +68,12 @@ def _list_conditions(schedule: Any, is_finished: bool) -> Iterator[tuple[Reminde
         # The holders of a new request have just been notified.
         created_at__lt=now - window / 4,
     )
-    # Release 0.7.0 knows only the reminder before the expiry.
-    if is_finished:
-        has_first = Q(Exists(earlier.filter(actor=_SCHEDULE.label)))
-        is_due |= ~has_first & Q(created_at__lte=now - after)
-        is_due |= has_first & has_none_since(now - every) if every else Q()
+    has_first = Q(Exists(earlier.filter(actor=_SCHEDULE.label)))
+    is_due |= ~has_first & Q(created_at__lte=now - after)
+    is_due |= has_first & has_none_since(now - every) if every else Q()
     if after:
         yield ReminderKind.HOLDERS, is_due & has_none_since(now - PAUSE)
-    if escalate and is_finished:
+    if escalate:
         kind = ReminderKind.ADMINISTRATORS
         yield kind, Q(~Exists(_select_earlier(kind)), created_at__lte=now - escalate)
 
@@ -88,7 +83,7 @@ def _select_earlier(kind: ReminderKind) -> QuerySet[Reminder]:
 
 
 @transaction.atomic
-def _record(actor: Actor, request_id: str, kind: ReminderKind, number: int, has_event: bool = True) -> bool:
+def _record(actor: Actor, request_id: str, kind: ReminderKind, number: int) -> bool:
     """Store a reminder with its events. Return False if it exists, or if the request no longer waits."""
     request = select_awaiting().filter(pk=request_id).first()
     if request is None:
@@ -96,8 +91,7 @@ def _record(actor: Actor, request_id: str, kind: ReminderKind, number: int, has_
     _, is_new = request.reminders.get_or_create(kind=kind, number=number, defaults={"actor": actor.label})
     if not is_new:
         return False
-    if has_event:
-        data = {"data_type": "Reminder", **describe_request(request), "by_hand": actor != _SCHEDULE}
-        outbox.emit(organisation_id=str(request.organisation_id), type=_EVENTS[kind], data=data)
+    data = {"data_type": "Reminder", **describe_request(request), "by_hand": actor != _SCHEDULE}
+    outbox.emit(organisation_id=str(request.organisation_id), type=_EVENTS[kind], data=data)
     actor.record_change(f"tss_request.{kind}", request, {})
     return True

@@ -5,7 +5,7 @@ from copy import copy
 
 from django.db import transaction
 
-from vaults import limits, upgrades
+from vaults import limits
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Member, Vault, VaultLabel
@@ -23,7 +23,6 @@ def set_labels(*, actor: Actor, vault: Vault, labels: Iterable[str]) -> list[str
     lock_vault(vault)
     old = set(vault.labels.values_list("name", flat=True))
     if old != set(names):
-        upgrades.require_finished("0.8.0", "Labelling a vault")
         vault.labels.exclude(name__in=names).delete()
         VaultLabel.objects.bulk_create(VaultLabel(vault=vault, name=name) for name in set(names) - old)
         for name in old.symmetric_difference(names):

@@ -14,7 +14,6 @@ from django.core.validators import validate_email
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import MAX_REMINDER_HOURS, REMINDER_FIELDS, Member, Organisation, Role
@@ -79,13 +78,12 @@ def set_time_zone(*, actor: Actor, organisation: Organisation, name: str) -> Org
 
 
 def set_reminders(*, actor: Actor, organisation: Organisation, hours: Mapping[str, int]) -> None:
-    """Set all `REMINDER_FIELDS` of the organisation. Raises ServiceError 2006 or 2029."""
+    """Set all `REMINDER_FIELDS` of the organisation. Raises ServiceError 2006."""
     for name in REMINDER_FIELDS:
         if not 0 <= hours[name] <= MAX_REMINDER_HOURS:
             raise invalid(name, f"must be between 0 and {MAX_REMINDER_HOURS}")
     if hours["remind_every_hours"] and not hours["remind_after_hours"]:
         raise invalid("remind_every_hours", "must be 0 if there is no first reminder")
-    upgrades.require_finished("0.8.0", "Changing the reminders")
     with transaction.atomic():
         if Organisation.objects.filter(pk=organisation.pk).exclude(**hours).update(**hours):
             actor.record_change("organisation.reminders_set", organisation, hours)
@@ -216,21 +214,6 @@ def add_member(
             member = Member.objects.create(organisation=organisation, user=user, role=role, name=name)
         except IntegrityError:
             raise duplicate("user", "is already a member of the organisation") from None
-        actor.record_change("member.added", member, {"name": name, "role": role})
-    return member
-
-
-def complete_member(*, actor: Actor, member: Member, role: str, name: str, password: str) -> Member:
-    """Set the role, the name and the first password of an unused account. Raises ServiceError."""
-    name, password_hash = validate_name(name, field="name", max_length=100), make_password(password)
-    with transaction.atomic():
-        unused = User.objects.filter(pk=member.user_id, last_login=None, password=member.user.password)
-        if member.user.has_usable_password() or not unused.update(password=password_hash):
-            raise duplicate("user", "is already a member of the organisation")
-        _check_role(role)
-        member.name, member.role = name, role
-        member.save(update_fields=["name", "role"])
-        changes.note("member.role", member.pk, role)
         actor.record_change("member.added", member, {"name": name, "role": role})
     return member
 

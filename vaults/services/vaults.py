@@ -15,7 +15,6 @@ from vaults.errors import ErrorCode, ServiceError, duplicate, invalid, wrong_sta
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
 from vaults.text_validation import validate_name
 from wire.holders.manifest import MAX_PARTICIPANTS
-from wire.policy.vault_policy import VaultPolicy
 
 _MAX_PROJECT_NAME = 100
 _MAX_VAULT_NAME = 30
@@ -163,12 +162,6 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
             "To change its policy, create a PolicyChange request for the Main group to approve."
         )
     policy = policies.apply_changes(policies.current_policy(vault), changes, predecessor=b"", path="")
-    store_first_policy(actor, vault, policy)
-    return vault
-
-
-def store_first_policy(actor: Actor, vault: Vault, policy: VaultPolicy) -> None:
-    """Store the policy of a locked vault that has no key yet."""
     with transaction.atomic():
         vault.policy = policy.encode().decode()
         vault.save(update_fields=["policy"])
@@ -176,6 +169,7 @@ def store_first_policy(actor: Actor, vault: Vault, policy: VaultPolicy) -> None:
         announce_policy(vault)
         detail = {"policy_hash": policy.hash().hex(), "policy": policy.to_json()}
         actor.record_change("vault.policy_changed", vault, detail)
+    return vault
 
 
 def mark_exported(vault: Vault) -> None:

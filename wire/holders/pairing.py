@@ -19,8 +19,6 @@ CODE_DIGITS = 12
 MAX_PROPOSALS = 20
 MAX_VAULT_NAME = 30
 MAX_PAIRED_VAULTS = 500
-# This is the first release that reads `more_vaults`.
-MORE_VAULTS_SINCE = "0.8.0"
 
 
 @dataclass(frozen=True)

@@ -12,8 +12,6 @@ from wire.holders.passkey_credential import MAX_CREDENTIALS, PasskeyCredential
 from wire.policy.recipient_names import MAX_NAME_LENGTH, find_name_problem, name_appearances
 
 MAX_APPROVERS = 32
-# This is the first release that reads approvers, and tiers with outside approvals.
-OUTSIDE_APPROVALS_SINCE = "0.8.0"
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.intents.intent import EXPORT, MAX_LIFETIME_MS, POLICY_CHANGE, REQUEST_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, AttachedAddressBook
 from wire.policy.allowed_calls import AllowedCall, apply_allowlist
-from wire.policy.approvers import MAX_APPROVERS, OUTSIDE_APPROVALS_SINCE, Approver, check_distinct_approvers
+from wire.policy.approvers import MAX_APPROVERS, Approver, check_distinct_approvers
 from wire.policy.attachments import AttachmentLoader
 from wire.policy.spending import amounts_codec, total_spent
 
@@ -130,11 +130,6 @@ class VaultPolicy(Record):
     def outside_approvals(self) -> int:
         """Return the highest number of outside approvals in any tier."""
         return max((tier.outside_approvals for tier in self.spending), default=0)
-
-    @property
-    def min_software(self) -> str:
-        """Return the release that nodes need for the policy, or "" if every supported release reads it."""
-        return OUTSIDE_APPROVALS_SINCE if self.approvers or self.outside_approvals else ""
 
     @property
     def request_types(self) -> tuple[str, ...]:

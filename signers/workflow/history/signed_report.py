@@ -5,7 +5,7 @@ It contains only what the coordinator has sent, and changes nothing on the node.
 
 from collections.abc import Sequence
 
-from signers.coordinator.transport import CoordinatorTransport, TransportError
+from signers.coordinator.transport import CoordinatorTransport
 from signers.store.store import RECORDS_LOST_AT, NodeStore
 from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_DIGESTS
@@ -31,11 +31,7 @@ def answer_question(
     witness: dict[str, Json] = {"question": question, "running_ms": running_ms}
     if newest := store.audit_statements.newest():
         witness["checkpoint"] = newest.checkpoint.to_json()
-    try:
-        transport.report_signed({"digests": [], "witness": witness})
-    except TransportError as error:
-        if error.status != 400:  # The previous release's coordinator refuses the field.
-            raise
+    transport.report_signed({"digests": [], "witness": witness})
     since = max(refused_at, store.requests.compacted_until(), int(store.setting(RECORDS_LOST_AT) or 0))
     transport.report_signed({"digests": [], "question": question, "complete_since": since})
 

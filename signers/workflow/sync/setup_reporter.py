@@ -56,13 +56,7 @@ class SetupReporter:
             return
         report = replace(self._build_report(), outdated_rules=is_paused)
         try:
-            try:
-                transport.report_setup(report)
-            except TransportError as error:
-                # A coordinator that was rolled back to 0.7.0 refuses the field.
-                if not (is_paused and error.status == 400):
-                    raise
-                transport.report_setup(replace(report, outdated_rules=False))
+            transport.report_setup(report)
         except TransportError as error:
             if may_fail and not error.status:
                 raise

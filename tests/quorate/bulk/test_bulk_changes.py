@@ -26,7 +26,7 @@ from tss.models import TssRequest
 from vaults import services
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import ApiKey, Group, Member, ReleaseUpgrade, Vault
+from vaults.models import ApiKey, Group, Member, Vault
 from vaults.policies import current_policy
 from vaults.revocations import kinds
 from vaults.scopes import ALL_SCOPES, KEY_CHANGE_SCOPE
@@ -202,8 +202,6 @@ def test_invalid_input_is_refused_before_anything_is_stored(company):
     for type, body, field in cases:
         reply = company.post(type, **body)
         assert (reply.status, reply.json.get("field")) == (400, field), (type, body)
-    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
-    assert "upgrade" in company.post("Refresh", **UNIT).json["error_message"]
     assert (BulkChange.objects.count(), Vault.objects.filter(name="N").count()) == (1, 0)
 
 

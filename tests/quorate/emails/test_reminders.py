@@ -23,8 +23,7 @@ from tests.vaults.api.callers import make_client
 from tss.models import Reminder, TssRequest
 from tss.services import cancel_request, reminders
 from vaults import services as vaults
-from vaults.errors import ServiceError
-from vaults.models import REMINDER_FIELDS, ReleaseUpgrade, Vault
+from vaults.models import REMINDER_FIELDS, Vault
 from vaults.scopes import ALL_SCOPES, KEY_CHANGE_SCOPE, MANAGE_SCOPE, PAY_SCOPE
 
 pytestmark = pytest.mark.embedded
@@ -194,15 +193,3 @@ def test_the_api_sets_the_schedule(coordinator):
     assert [each.put(path, hours).status for each in (limited, make_client(coordinator, ALL_SCOPES))] == [
         403
     ] * 2
-
-
-def test_only_the_last_reminder_is_sent_until_the_upgrade_is_finished(waiting, coordinator):
-    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
-    with pytest.raises(ServiceError, match="upgrade"):
-        reminders.remind_holders(actor=coordinator.actor, request=waiting)
-    with pytest.raises(ServiceError, match="upgrade"):
-        schedule(coordinator, 1, 1, 1)
-    assert let_pass(hours=30) == []
-    assert let_pass(hours=39) == [("ann", "Generate key: request expires soon")]
-    Reminder.objects.all().delete()  # as if release 0.7.0 had sent the e-mail
-    assert (let_pass(hours=1), list_events()) == ([], [])

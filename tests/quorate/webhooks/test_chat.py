@@ -12,7 +12,7 @@ from quorate.webhooks import chat
 from tests.quorate.console.browsing import database_snapshot
 from tests.quorate.webhooks.conftest import deliver, emit
 from tests.quorate.webhooks.receiver import ReceiverReply
-from vaults.models import ReleaseUpgrade, SignedRequest
+from vaults.models import SignedRequest
 
 pytestmark = pytest.mark.embedded
 
@@ -129,5 +129,3 @@ def test_a_format_is_honoured_or_refused(tenant, receiver):
     assert create(tenant, shown["url"]).error == (400, 2006, "url")
     path = f"/webhooks/endpoints/{shown['endpoint_id']}"
     assert tenant.client.put(path, {"format": "json"}).error == (400, 2006, "format")
-    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
-    assert create(tenant, receiver.url).error == (400, 2029, "")

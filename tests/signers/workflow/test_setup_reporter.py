@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from signers.coordinator.transport import HttpTransport, TransportError
+from signers.coordinator.transport import HttpTransport
 from signers.store.tables.anchors import parse_certificate
 from signers.workflow.sync.event_loop import NodeEventLoop
 from tests.signers.http_server import reply, server
@@ -54,22 +54,15 @@ def test_a_refused_report_is_tolerated_and_not_repeated_at_once(world):
 
 
 @pytest.mark.core
-def test_only_bans_in_active_sets_are_reported_and_an_older_coordinator_gets_the_rest(keyed):
-    node, bodies = keyed.nodes["a"], []
+def test_only_bans_in_active_sets_are_reported(keyed):
+    node, reports = keyed.nodes["a"], []
     node.policy_path.write_text('version = 6\npasskey_alone = ["Sign"]')
     active = parse_certificate(node.store.shares.active()[0].certificate).hash()
     for certificate_hash in (active, bytes(32)):
         node.store.bans.add(certificate_hash, 2, "gamma_check")
-
-    def report_to_0_7_0(report):
-        bodies.append(report.to_json())
-        if "outdated_rules" in bodies[-1]:
-            raise TransportError("refused_by_coordinator", "outdated_rules is unknown", 400)
-
     for _ in range(2):
-        node.setup_reporter.send_if_changed(SimpleNamespace(report_setup=report_to_0_7_0))
-    refused, accepted = bodies
-    assert accepted["bans"] == [{"set": active.hex(), "peer": 2}]
-    assert refused == accepted | {"outdated_rules": True}
-    assert SetupReport.from_json(refused).bans == ((active, 2),)
+        node.setup_reporter.send_if_changed(SimpleNamespace(report_setup=reports.append))
+    [body] = (each.to_json() for each in reports)
+    assert (body["bans"], body["outdated_rules"]) == ([{"set": active.hex(), "peer": 2}], True)
+    assert SetupReport.from_json(body).bans == ((active, 2),)
     assert node.store.bans.banned_indices(active) == {2}

@@ -15,7 +15,6 @@ from tests.vaults.api.callers import make_client
 from tss.models import MAX_COMMENT, Comment, TssRequest
 from tss.services import comments
 from vaults.api.read_tokens import filter_response
-from vaults.models import ReleaseUpgrade
 from vaults.scopes import ALL_SCOPES
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
@@ -69,9 +68,6 @@ def test_bad_and_excess_comments_are_refused(coordinator, client, monkeypatch):
     path = f"/requests/{request.pk}/comments"
     for text in ("", " \n", "a\x1b", "\ud800", "a" * (MAX_COMMENT + 1), "\u0958" * MAX_COMMENT, 7):
         assert client.post(path, {"text": text}).status == 400, text
-    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
-    assert client.post(path, {"text": "early"}).error == (400, 2029, "")
-    ReleaseUpgrade.objects.all().delete()
     monkeypatch.setattr(comments, "MAX_COMMENTS", 1)
     assert [client.post(path, {"text": "a"}).status for _ in range(2)] == [201, 400]
     assert client.post(f"/requests/{request.pk}/cancel", {"reason": "b"}).json["state"] == "Cancelled"

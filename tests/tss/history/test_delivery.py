@@ -148,7 +148,7 @@ def test_an_upgraded_node_is_told_to_fetch_the_list(keyed):
     exchange(keyed, node)
     update_last_seen(node.row, "0.4.0")
     assert not has_news(node)
-    update_last_seen(node.row, "0.7.0")
+    update_last_seen(node.row, "0.8.0")
     assert has_news(node)
 
 

@@ -1,11 +1,9 @@
-"""Who may decide the switch of an unproved vault, and which node versions that demands (R40)."""
+"""Who may decide the switch of an unproved vault (R40)."""
 
 import json
-from datetime import timedelta
 
 import pytest
 from django.contrib.auth.models import User
-from django.utils import timezone
 
 from quorate.dashboard.models import LetterKind
 from quorate.emails import alert_emails
@@ -33,21 +31,13 @@ def assert_verifies(request):
 def test_a_lost_node_does_not_block_a_switch_that_keeps_the_policy(keyed):
     overwrite_policy(keyed, spending=[{"above": {"ETH": "5"}, "approvals": 3}])
     changing = keyed.request(**SWITCH, policy={"erase_grace": 1000})
-    assert (changing.approvals_needed, intent(changing).min_software) == (3, "0.7.0")
+    assert changing.approvals_needed == 3
     services.cancel_request(actor=keyed.actor, request=changing)
-    report_version("0.7.0", lost := keyed.signers[2])
-    Node.objects.update(last_seen_at=timezone.now())
-    assert "these holders: Holder C." in request_error(keyed, **SWITCH).message
-    Node.objects.filter(pk=lost.node_id).update(last_seen_at=timezone.now() - timedelta(days=1))
+    report_version("0.7.0", keyed.signers[2])
     request = apply_change(keyed, **SWITCH)
-    assert (request.approvals.count(), intent(request).min_software) == (2, "0.8.0")
+    assert request.approvals.count() == 2
     assert tip_of(keyed) == request.digest
     assert_verifies(request)
-
-
-def test_nodes_of_the_previous_release_can_switch_if_all_approve_as_before(keyed):
-    report_version("0.7.0", *keyed.signers)
-    assert intent(apply_change(keyed, **SWITCH)).min_software == "0.7.0"
 
 
 @pytest.mark.parametrize(("approvals", "count"), [(2, 0), (3, 1)])

@@ -64,15 +64,6 @@ def test_the_freeze_of_an_outdated_node_counts(keyed):
     assert len(freezes.list_active_freezes(keyed.vault.pk)) == len(sync(other)["freezes"]) == 1
 
 
-def test_only_a_node_of_the_previous_release_gets_certificates_with_a_freeze(keyed):
-    first, new, old = keyed.signers
-    freeze = SignedFreeze(str(keyed.vault.id), first.card, milliseconds(timezone.now()), "")
-    body = canonical_bytes({"freeze": freeze.signed_by(first.sign).to_json()})
-    asyncio.run(post_as_node(first, "/node/v1/freeze", body))
-    shown = (*sync(new)["freezes"], *sync(old, software=PREVIOUS_VERSION)["freezes"])
-    assert [len(each["certificates"]) for each in shown] == [0, 1]
-
-
 def test_an_outdated_node_cannot_enrol_and_keeps_its_code(coordinator):
     dora = SimulatedSigner("Dora")
     code = vaults.create_enrolment_code(actor=SYSTEM, organisation=coordinator.organisation, name="Dora")

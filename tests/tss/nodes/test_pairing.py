@@ -253,14 +253,11 @@ def test_approved_requests_wait_until_their_nodes_have_room_for_another_ceremony
     assert {new.run(request).state for request in requests} == {"Succeeded"}
 
 
-def test_a_group_with_an_older_node_pairs_vault_by_vault(new):
+def test_one_proposal_lists_all_vaults_of_a_group(new):
     add_vaults(new, 24)
     [proposal] = new.nodes["Alice"].transport.pairing_proposals()
     assert len(proposal.vaults) == 25
-    Node.objects.filter(name="Carol").update(software="0.7.0")
-    proposals = new.nodes["Alice"].transport.pairing_proposals()
-    assert ["more_vaults" in each.to_json() for each in proposals] == [False] * 20
-    assert proposals == new.nodes["Carol"].transport.pairing_proposals()
+    assert [proposal] == list(new.nodes["Carol"].transport.pairing_proposals())
 
 
 def test_a_node_learns_only_the_names_of_its_own_vaults(new):

@@ -14,8 +14,8 @@ from signers.store.tables.held_keys import open_share
 from tests.campaigns.size import scaled
 from tests.tss.real_vaults import coordinator, current_main_group
 from tests.tss.restore.helpers import add_nodes, send, stored_entry, sync
-from tss import freezes, history, proofs
-from tss.models import Freeze, ShareSet, TssRequest
+from tss import history, proofs
+from tss.models import ShareSet, TssRequest
 from tss.nodes import catch_up, entries
 from tss.restore import refreshes
 from tss.sync import proof_cache
@@ -86,10 +86,6 @@ def test_a_run_of_refreshes_is_restored_and_served_without_reading_the_whole_his
     monkeypatch.setattr(refreshes, "parse_intent", parse := Mock(wraps=refreshes.parse_intent))
     restore(coordinator, line)
     assert (current_main_group(coordinator).epoch, compute.call_count, parse.call_count) == (8, 0, 13)
-
-    monkeypatch.setattr(freezes, "MAX_CHAIN", 2)
-    freeze = Freeze(vault_id=coordinator.vault.pk, node_id=coordinator.nodes["Bob"].identity.node_id)
-    assert freezes._load_holder_proof(freeze) == tuple(each.certificate for each in line[-2:])
 
     monkeypatch.setattr(catch_up, "MAX_CERTIFICATES", 2)
     monkeypatch.setattr(catch_up, "load_certificate_chain", load := Mock(wraps=proofs.load_certificate_chain))

@@ -1,20 +1,19 @@
-"""The first policy of every proved key has `erase_after_backup`, so that nodes of 0.7.0 wait for backups."""
+"""The first policy of every new vault has `erase_after_backup`, and stored policies keep their bytes."""
 
-from dataclasses import replace
 from io import StringIO
 
 import pytest
 from django.core.management import call_command
 
 from tests.tss.key_transfers import import_params
-from tests.tss.simulation import SYSTEM, drive_ceremony, skip_backup_default
+from tests.tss.simulation import SYSTEM, skip_backup_default
 from tests.vaults.client import Client
 from tss.documents import parse_policy
-from tss.models import Ceremony, TssRequest
+from tss.models import TssRequest
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import services as vaults
 from vaults.errors import ServiceError
-from vaults.models import Node, Organisation, Vault
+from vaults.models import Node, Vault
 from vaults.scopes import ALL_SCOPES
 
 
@@ -31,13 +30,6 @@ def new(coordinator):
 def has_option(request):
     assert Vault.objects.get(pk=request.vault_id).policy == request.policy
     return parse_policy(request.policy).erase_after_backup
-
-
-def store_as_0_7_0(new):
-    """Give the vault the policy and the columns that 0.7.0 stored after a choice against the option."""
-    policy = replace(parse_policy(new.vault.policy), erase_after_backup=False)
-    Vault.objects.filter(pk=new.vault.pk).update(policy=policy.encode().decode(), backup_choice="explicit")
-    Organisation.objects.update(erase_after_backup=False)
 
 
 def api_of(new):
@@ -70,10 +62,7 @@ def through_import(new):
 @pytest.mark.security
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize("ask", [through_rest, through_cobo, through_command, through_import])
-@pytest.mark.parametrize("is_older", [False, True], ids=["new vault", "vault of 0.7.0"])
-def test_a_first_key_has_the_option_at_every_entrance(new, ask, is_older):
-    if is_older:
-        store_as_0_7_0(new)
+def test_a_first_key_has_the_option_at_every_entrance(new, ask):
     ask(new)
     assert has_option(TssRequest.objects.get())
 
@@ -99,20 +88,10 @@ def test_a_holder_whose_node_cannot_wait_for_backups_must_upgrade(new):
         new.request()
 
 
-@pytest.mark.parametrize("state", ["open", "stalled"])
-def test_the_policy_stays_while_a_ceremony_may_create_the_key(new, state):
+@pytest.mark.released
+def test_a_stored_vault_without_the_option_gets_its_first_key(new):
     skip_backup_default(new.vault)
-    ceremony = new.started()
-    Vault.objects.update(backup_choice="")
-    new.vault.refresh_from_db()
-    if state == "stalled":
-        new.play(ceremony, rounds=2)
-        Ceremony.objects.update(deadline=ceremony.started_at)
-        drive_ceremony(ceremony)
-    assert Ceremony.objects.get().state == state
-    with pytest.raises(ServiceError, match="may still create the vault's key"):
-        new.request(new.new_group(3))
-    assert not has_option(ceremony.request)
+    assert not has_option(new.succeeded())
 
 
 @pytest.mark.released

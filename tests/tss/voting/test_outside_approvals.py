@@ -45,7 +45,7 @@ from tss.selectors import open_votes
 from tss.services.guarded_group_changes import set_first_policy
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import Group, Node, ReleaseUpgrade
+from vaults.models import Group
 from vaults.services import HolderChoice
 
 __all__ = ["company"]
@@ -287,17 +287,6 @@ def test_only_members_with_their_own_passkeys_can_be_listed(company):
     assert "must first create a passkey" in refused(listing("Olga")[0])
     twice = {"approvers": listing("Omar", "Omar")}
     assert "has the id, the name or a passkey of Omar" in refusal(company, "PolicyChange", policy=twice)
-
-
-def test_the_policy_needs_a_finished_upgrade_and_nodes_of_its_release(company):
-    policy = {"approvers": listing("Olga")}
-    assert '"min_software":"0.8.0"' in pay(company, 1).intent
-    Node.objects.filter(pk=node_id(company, "West")).update(software="0.7.0")
-    assert "software_too_old: This request needs node version 0.8.0" in refusal(
-        company, "PolicyChange", policy=policy
-    )
-    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
-    assert "upgrade finish" in refusal(company, "PolicyChange", policy=policy)
 
 
 def test_a_first_policy_whose_tier_needs_main_holders_says_to_create_the_signing_group(db, tmp_path):

@@ -22,11 +22,9 @@ POLICY = policy(spending=(tier(1, approvals=3), tier(10, 2), tier(100, 3)), appr
 OLGAS_KEY = OLGA.credentials[1]
 
 
-def test_a_policy_keeps_its_approvers_and_then_needs_new_nodes():
+def test_a_policy_keeps_its_approvers():
     assert VaultPolicy.parse(POLICY.encode()) == POLICY
     assert [OLGA.find_credential(each) for each in (OLGAS_KEY.id, b"other")] == [OLGAS_KEY, None]
-    policies = policy(spending=(tier(1),)), policy(approvers=(OMAR,)), policy(spending=(tier(1, 1),))
-    assert [each.min_software for each in policies] == ["", "0.8.0", "0.8.0"]
 
 
 @pytest.mark.parametrize(

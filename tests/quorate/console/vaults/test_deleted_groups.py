@@ -16,9 +16,9 @@ from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client
 from tss.models import ShareBackup, ShareSet
 from tss.services.guarded_group_changes import delete_group, undelete_group
-from vaults import services, upgrades
+from vaults import services
 from vaults.actors import Actor
-from vaults.models import Group, Member, Node, ReleaseUpgrade, Vault
+from vaults.models import Group, Member, Node, Vault
 from vaults.scopes import ALL_SCOPES
 
 
@@ -87,11 +87,7 @@ def test_administrators_and_main_holders_get_one_email_for_each_deletion(
         user.email, user.is_active = f"{user.username}@example.com", user.username != "gone"
         user.save()
     delete_group(actor=SYSTEM, group=keyed.new_group(type="SigningGroup", signers=keyed.join("X", "Y")))
-    ReleaseUpgrade.objects.update_or_create(version="0.8.0", defaults={"finished_at": None})
     delete_group(actor=SYSTEM, group=recovery_group)
-    send_due_emails()
-    assert not mail.outbox
-    upgrades.finish(SYSTEM)
     for _ in range(2):
         send_due_emails(), send_due_emails()
         assert sorted(each.to[0] for each in mail.outbox) == ["ada@example.com", "ann@example.com"]
