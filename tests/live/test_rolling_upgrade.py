@@ -4,12 +4,10 @@
 """
 
 import json
-import re
 
 import psycopg
 import pytest
 
-from config.celery import app
 from product import PREVIOUS_VERSION
 from tests.campaigns.releases import (
     TODAY,
@@ -24,8 +22,11 @@ from vaults.upgrades import needs_downtime
 pytestmark = [pytest.mark.story, pytest.mark.timeout(1200), pytest.mark.released]
 
 HOLDERS = ("alice", "bob")
-# The previous release knows these tasks, but sends none of them once its own upgrade is finished.
-UNSENT_TASKS = {"payments.tasks.advance_sweeps", "tss.tasks.run_job"}
+LIST_TASKS = """
+from config.celery import app
+app.loader.import_default_modules()
+print(*(name for name in app.tasks if not name.startswith("celery.")))
+"""
 
 
 def released(version):
@@ -40,18 +41,18 @@ def test_only_the_migrations_of_the_previous_release_need_downtime():
     assert {key for key in TODAY.migrations() if needs_downtime(*key)} == previous.migrations()
 
 
-def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sends():
-    app.loader.import_default_modules()
-    snapshot = released(PREVIOUS_VERSION).root / "tests/interface/snapshot.txt"
-    known = set(re.findall(r"^task (\S+)$", snapshot.read_text(), re.MULTILINE))
-    ours = {name for name in app.tasks if not name.startswith(("celery.", "tests."))}
-    assert ours <= known
-    assert known - ours == UNSENT_TASKS
+def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sends(tmp_path):
+    environment = {"DJANGO_SETTINGS_MODULE": "config.settings.embedded", "QUORATE_STATE": str(tmp_path)}
+    known, ours = (
+        set(program.run("-c", LIST_TASKS, environment=environment).split())
+        for program in (released(PREVIOUS_VERSION), TODAY)
+    )
+    assert ours == known != set()
 
 
 def test_an_older_release_is_stopped_and_migrated_and_its_nodes_can_only_say_no(tmp_path):
     with production_installation(tmp_path) as at:
-        upgrade = Upgrade(released("0.6.0"), at, print)
+        upgrade = Upgrade(released("0.7.0"), at, print)
         upgrade.everything_is_released()
         upgrade.older_nodes_can_only_say_no()
         upgrade.everything_is_upgraded()
@@ -136,16 +137,18 @@ def test_a_recovery_succeeds_from_a_group_that_0_7_0_has_deleted(tmp_path):
         admin.post(f"/vaults/{vault_id}/groups/{group_id}/undelete")
         for name in board:
             at.write_policy(name, "Recovery")
+        at.start_nodes(TODAY, *board)
+        at.wait_for_versions(*board)
         target_id = at.group(vault_id, "MainGroup", board, 2)
         at.succeed(vault_id, "Recovery", by=board, source_group_id=group_id, target_group_id=target_id)
         at.sign(vault_id, schemes=("ed25519",))
 
 
 def migrate_behind_a_long_transaction(at):
-    """Migrate while a transaction has written to a table that gets a column."""
+    """Migrate while a transaction has written to a table that a migration alters."""
     with psycopg.connect(at.environment["DATABASE_URL"]) as writer:
         writer.execute("SET idle_in_transaction_session_timeout = 0")
-        writer.execute("LOCK vaults_rootkey IN ROW EXCLUSIVE MODE")
+        writer.execute("LOCK rpc_asked IN ROW EXCLUSIVE MODE")
         migration = at.processes.start("migrate", TODAY.argv("-u", "manage.py", "migrate"), at.environment)
         at.wait_for("a retry", lambda: "Trying again" in migration.log.read_text() or not migration.running)
         at.api.post("/wallets/mpc/vaults", {"name": "Meanwhile", "vault_type": "Org-Controlled"})

@@ -20,7 +20,7 @@ def test_the_whole_life_of_a_wallet_under_rules_1(project, application):
     project.run("lifecycle.mjs", **application)
 
 
-@pytest.mark.parametrize("version", ["0.5.0", "0.6.0", "0.7.0"])
+@pytest.mark.parametrize("version", ["0.5.0", "0.6.0", "0.7.0", "0.8.0"])
 def test_the_released_package_keeps_working_and_its_wallets_move(project, application, tmp_path, version):
     extract_release(version, tmp_path / "release")
     source, packages = tmp_path / "release/client/wallet", provide_packages(WALLET)

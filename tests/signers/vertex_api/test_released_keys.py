@@ -22,7 +22,7 @@ def relay(tmp_path_factory):
         yield running
 
 
-@pytest.mark.parametrize("version", ["0.5.0", "0.6.0", "0.7.0"])
+@pytest.mark.parametrize("version", ["0.5.0", "0.6.0", "0.7.0", "0.8.0"])
 def test_released_keys_and_backups_sign_and_then_survive_a_lost_disk(tmp_path, relay, version, monkeypatch):
     monkeypatch.setattr("signers.backups.second_store._WAIT_S", 60)
     released = tmp_path / "released"
@@ -38,7 +38,11 @@ def test_released_keys_and_backups_sign_and_then_survive_a_lost_disk(tmp_path, r
         shutil.rmtree(node.second)
         (released / folder.name).rename(folder)
         (released / node.node.key_file.name).replace(node.node.key_file)
-        node.start(second_store="")
+        if (second := released / node.second.name).exists():
+            second.rename(node.second)
+            node.start()
+        else:
+            node.start(second_store="")
         node.user = DirectClient(node, user["api_key"], user["user_id"])
         node.users = [node.user]
     keys = []
