@@ -25,6 +25,7 @@ from django.db.migrations.state import ModelState, ProjectState
 from django.db.migrations.utils import resolve_relation
 
 from foundation.runtime.concurrent_index import AddIndexConcurrently
+from foundation.runtime.retired_columns import RetireField
 
 _ModelKey = tuple[str, str]
 # These operations use one model, and the keys that it refers to. Their subclasses may use more.
@@ -33,6 +34,7 @@ _SINGLE_MODEL_OPERATIONS = (
     migrations.AddField,
     migrations.AddIndex,
     AddIndexConcurrently,
+    RetireField,
 )
 
 

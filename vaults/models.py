@@ -26,8 +26,6 @@ class Organisation(models.Model):
     name = models.CharField(max_length=100)
     # This says whether the service signer may hold shares of this organisation's keys.
     service_signer_enabled = models.BooleanField(default=True)
-    # Only release 0.7.0 uses this column, which can go when that release no longer runs on this schema.
-    erase_after_backup = models.BooleanField(null=True, blank=True)
     time_zone = models.CharField(max_length=64, default="UTC", db_default="UTC")  # only for web pages
     # These say when holders are first reminded of a waiting request, how often again, and when the
     # administrators are told. 0 means never.
@@ -263,8 +261,6 @@ class Vault(models.Model):
     # reflect, and is empty if the history is not proved. The conflict is true while the entries disagree.
     history_tip = models.CharField(max_length=64, blank=True, default="", db_default="")
     history_conflict = models.BooleanField(default=False, db_default=False)
-    # Only release 0.7.0 uses this column, like `Organisation.erase_after_backup`.
-    backup_choice = models.CharField(max_length=8, blank=True, default="", db_default="")
     # `quorate.vault_setup.archiving` says whether the vault is still archived.
     archived_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)

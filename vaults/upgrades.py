@@ -20,7 +20,7 @@ from vaults.models import ReleaseUpgrade, Upgrade
 from vaults.revocations import changes
 from wire.software_version import parse_version
 
-# This is the previous release's newest migration in each app. All later migrations only add.
+# This is the previous release's newest migration in each app. That release runs on all later ones.
 _PREVIOUS_MIGRATIONS = {
     "accounts": 5,
     "audit": 5,

@@ -31,8 +31,6 @@ class ChainCursor(Leased):
     caught_up_at = models.DateTimeField(null=True, blank=True)
     # This counts the consecutive passes that failed.
     failures = models.PositiveIntegerField(default=0)
-    # Only workers of 0.4.0 use this column.
-    trace_failures = models.PositiveIntegerField(default=0)
     error = models.CharField(max_length=500, blank=True)
     # This is the reading unless DEPOSIT_SCAN_MODES names one. It is false in the rows of release 0.4.0.
     is_selective = models.BooleanField(default=False, db_default=False)

@@ -573,8 +573,6 @@ class VaultRestore(models.Model):
     ended_at = models.DateTimeField(null=True, blank=True)
     # An administrator has ended the state, so transfers may still be missing.
     is_incomplete = models.BooleanField(default=False)
-    # Only release 0.7.0 uses this column.
-    needs_access_review = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         constraints: ClassVar = [

@@ -48,8 +48,6 @@ class Asked(models.Model):
     * `waiting_until` is set while a client waits for the response.
     * `hash_returned_at` and `transaction_hash` are set when a client has received the hash, `receipt_read_at`
       when it has read the receipt, and `error` when it was told that nothing was paid.
-    * `waits`, `sent_at`, `look_at` and `mined_at` are how release 0.2.0 tracked a payment. They are filled in
-      only on a rollback to that release, and the transfer has the current values.
     """
 
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+")
@@ -67,11 +65,7 @@ class Asked(models.Model):
     sender = models.CharField(max_length=42, blank=True)
     transaction_hash = models.CharField(max_length=66, blank=True, db_index=True)
     error = models.TextField(blank=True)
-    waits = models.BooleanField(default=False)
     created_at = models.DateTimeField(default=timezone.now)
-    sent_at = models.DateTimeField(null=True, blank=True)
-    look_at = models.DateTimeField(null=True, blank=True, db_index=True)
-    mined_at = models.DateTimeField(null=True, blank=True)
     closed_at = models.DateTimeField(null=True, blank=True)
 
     class Meta:

@@ -1,8 +1,12 @@
-"""The rule for migrations that are applied while the previous release runs."""
+"""The rule for migrations that are applied while the previous release runs.
+
+They only add, except that they may drop a column that the previous release's models no longer have.
+"""
 
 from django.db import migrations
 
 from foundation.runtime.concurrent_index import AddIndexConcurrently, AllowNull, DropIndexesConcurrently
+from foundation.runtime.retired_columns import DropRetiredColumn, RetireField
 
 # The previous release deletes no row of these tables. Django cascades in Python, so a foreign key that the
 # release does not know would make its DELETE fail.
@@ -15,16 +19,26 @@ _NEVER_DELETED = {
 _FILL_NEW_TABLES = {"begin_upgrade"}
 
 
-def find_breaking(steps):
-    """Return the operations that could break or block that release. `steps` has (app, operation) pairs."""
+def find_breaking(steps, released_steps=()):
+    """Return the operations that could break or block that release.
+
+    `steps` has (app, operation) pairs, and `released_steps` has those of that release's own migrations.
+    """
     new = {f"{app}.{each.name_lower}" for app, each in steps if isinstance(each, migrations.CreateModel)}
-    return [operation for app, operation in steps if not _only_adds(app, operation, new)]
+    retired = {_name_column(app, each) for app, each in released_steps if isinstance(each, RetireField)}
+    return [operation for app, operation in steps if not _is_harmless(app, operation, new, retired)]
 
 
-def _only_adds(app, operation, new_tables):
+def _name_column(app, operation):
+    return f"{app}.{operation.model_name}.{operation.name}".lower()
+
+
+def _is_harmless(app, operation, new_tables, retired_columns):
+    if isinstance(operation, DropRetiredColumn):
+        return _name_column(app, operation) in retired_columns
     if isinstance(operation, migrations.RunPython):
         return operation.code.__name__ in _FILL_NEW_TABLES
-    if isinstance(operation, DropIndexesConcurrently | AllowNull):
+    if isinstance(operation, DropIndexesConcurrently | AllowNull | RetireField):
         return True
     if isinstance(operation, migrations.SeparateDatabaseAndState):
         return not operation.database_operations

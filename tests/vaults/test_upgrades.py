@@ -1,4 +1,4 @@
-"""The commands of a rolling upgrade, and the rule that migrations only add."""
+"""The commands of a rolling upgrade, and the rule that migrations keep the previous release running."""
 
 from contextlib import contextmanager
 from io import StringIO
@@ -11,6 +11,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from foundation.audit.sequencer import current_rows
+from foundation.runtime.retired_columns import DropRetiredColumn, RetireField
 from product import PREVIOUS_VERSION, VERSION
 from quorate.dashboard import tasks
 from tests.campaigns.releases import RELEASES, TODAY
@@ -140,11 +141,21 @@ def test_no_migration_begins_beside_a_release_before_the_previous_one():
         manage("upgrade", "finish")
 
 
-def test_the_migrations_since_the_previous_release_only_add():
-    later = sorted(key for key in TODAY.migrations() if not upgrades.needs_downtime(*key))
-    nodes = MigrationLoader(None).graph.nodes
+def test_the_migrations_since_the_previous_release_keep_it_running():
+    nodes, later, released = MigrationLoader(None).graph.nodes, [], []
+    for key in sorted(TODAY.migrations()):
+        steps = released if upgrades.needs_downtime(*key) else later
+        steps += [(key[0], each) for each in nodes[key].operations]
     assert later
-    assert find_breaking([(key[0], each) for key in later for each in nodes[key].operations]) == []
+    assert find_breaking(later, released) == []
+
+
+def test_a_column_may_be_dropped_only_one_release_after_its_field_was_retired():
+    retire = ("payments", RetireField("transfer", "note"))
+    drop = DropRetiredColumn("transfer", "note", models.TextField())
+    assert find_breaking([retire, ("payments", drop)]) == [drop]
+    assert find_breaking([("payments", drop)], [retire]) == []
+    assert find_breaking([("bitcoin", drop)], [retire]) == [drop]
 
 
 @pytest.mark.parametrize(

@@ -4,11 +4,11 @@ from datetime import timedelta
 from importlib import import_module
 
 import pytest
-from django.apps import apps
+from django.db import connection
+from django.db.migrations.loader import MigrationLoader
 from django.utils import timezone
 
 from quorate.payments.models import Transfer
-from quorate.rpc.models import Asked
 from tests.quorate.payments.conftest import RECIPIENT
 from tss.compaction import compact_next_batch
 from tss.services import replace_request
@@ -16,6 +16,25 @@ from tss.services import replace_request
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
 
 migration = import_module("quorate.rpc.migrations.0005_payments_become_transfers")
+
+
+@pytest.fixture(scope="module")
+def old_apps():
+    """Today's models, but with the fields of `Asked` that the migration reads."""
+    loader = MigrationLoader(None)
+    others = [key for key in loader.graph.leaf_nodes() if key[0] != "rpc"]
+    return loader.project_state([*others, ("rpc", "0005_payments_become_transfers")]).apps
+
+
+@pytest.fixture
+def apps(old_apps, pipeline):
+    """The same models, on a table to which the columns that later migrations dropped are added."""
+    with connection.cursor() as cursor:
+        columns = {each.name for each in connection.introspection.get_table_description(cursor, "rpc_asked")}
+        fields = old_apps.get_model("rpc", "Asked")._meta.fields
+        for field in (each for each in fields if each.column not in columns):
+            cursor.execute(f"ALTER TABLE rpc_asked ADD {field.column} {field.db_type(connection)}")
+    return old_apps
 
 
 @pytest.fixture
@@ -27,14 +46,14 @@ def states():
     return {each.value: each.state for each in Transfer.objects.all()}
 
 
-def roll_back():
+def roll_back(apps):
     """Leave only the rows that release 0.2.0 knows. The upgrade campaign uses the release's own program."""
     migration.to_payments(apps, None)
     assert not Transfer.objects.exists()
 
 
 @pytest.mark.released
-def test_migrated_open_payments_complete_and_their_repeats_are_still_deduplicated(pipeline, send):
+def test_migrated_open_payments_complete_and_their_repeats_are_still_deduplicated(apps, pipeline, send):
     for value in (1, 2, 3):
         send(value)
         pipeline.sign()
@@ -45,7 +64,7 @@ def test_migrated_open_payments_complete_and_their_repeats_are_still_deduplicate
     send(5)
     pipeline.reject()
     hashes = [send(value) for value in (1, 2, 3)]
-    roll_back()
+    roll_back(apps)
     migration.to_transfers(apps, None)
     assert states() == {1: "Mined", 2: "Broadcast", 3: "Broadcast", 4: "AwaitingApproval", 5: "Cancelled"}
     pipeline.sign(Transfer.objects.get(value=4))
@@ -60,13 +79,15 @@ def test_migrated_open_payments_complete_and_their_repeats_are_still_deduplicate
 @pytest.mark.parametrize(
     "columns", [{"error": ""}, {"sent_at": None, "look_at": None, "error": "underpriced"}]
 )
-def test_a_payment_that_was_dropped_or_refused_is_not_sent_and_yields_its_nonce(pipeline, send, columns):
+def test_a_payment_that_was_dropped_or_refused_is_not_sent_and_yields_its_nonce(
+    apps, pipeline, send, columns
+):
     send(1)
     pipeline.sign()
     pipeline.track()
-    roll_back()
+    roll_back(apps)
     pipeline.chain.mempool.clear()
-    Asked.objects.update(**columns)
+    apps.get_model("rpc", "Asked").objects.update(**columns)
     migration.to_transfers(apps, None)
     pipeline.settle()
     old = Transfer.objects.get()
@@ -77,7 +98,7 @@ def test_a_payment_that_was_dropped_or_refused_is_not_sent_and_yields_its_nonce(
 
 
 @pytest.mark.released
-def test_an_old_payment_and_its_cancellation_become_one_final_transfer(pipeline, send):
+def test_an_old_payment_and_its_cancellation_become_one_final_transfer(apps, pipeline, send):
     send(1)
     request = pipeline.sign()
     pipeline.track()
@@ -85,10 +106,10 @@ def test_an_old_payment_and_its_cancellation_become_one_final_transfer(pipeline,
     pipeline.sign()
     pipeline.settle()
     hash, long_ago = Transfer.objects.get().included_hash, timezone.now() - timedelta(days=30)
-    roll_back()
-    Asked.objects.create(
-        vault=request.vault,
-        request=cancellation,
+    roll_back(apps)
+    apps.get_model("rpc", "Asked").objects.create(
+        vault_id=request.vault_id,
+        request_id=cancellation.pk,
         chain_id=1,
         sender=pipeline.sender,
         transaction_hash=hash,
@@ -102,7 +123,7 @@ def test_an_old_payment_and_its_cancellation_become_one_final_transfer(pipeline,
 
 @pytest.mark.released
 @pytest.mark.core
-def test_a_compacted_payment_stays_reverted_if_a_rollback_is_given_up(pipeline, send):
+def test_a_compacted_payment_stays_reverted_if_a_rollback_is_given_up(apps, pipeline, send):
     send(1)
     request = pipeline.sign()
     pipeline.track()
@@ -110,7 +131,7 @@ def test_a_compacted_payment_stays_reverted_if_a_rollback_is_given_up(pipeline, 
     request.events.filter(kind="payment_mined").update(kind="payment_failed")
     assert compact_next_batch(timezone.now() + timedelta(days=9))
     assert not request.events.exists()
-    roll_back()
-    Asked.objects.update(mined_at=timezone.now() - timedelta(days=30))
+    roll_back(apps)
+    apps.get_model("rpc", "Asked").objects.update(mined_at=timezone.now() - timedelta(days=30))
     migration.to_transfers(apps, None)
     assert Transfer.objects.values_list("state", "block_number").get() == ("Reverted", 1)
