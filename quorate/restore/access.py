@@ -5,11 +5,9 @@ marker. A Redis that has restarted may have missed or forgotten entries. That is
 has lost nothing refills the record first, and adds an entry for the new server.
 
 A restore by a command always needs a review. A loss that the coordinator notices by itself needs one unless
-the record is provably complete. Without that proof, either kind of restore also cancels the waiting Sign
-requests that are no transfers, unless the database seems only to have moved. The proof fails if the record
-went back with the database or was left behind in a move, if Redis restarted before it was refilled or may not
-run INFO, if both servers restarted together, and if an older release or an unfinished upgrade has run since
-the backup.
+the record is provably complete. The proof fails if the record went back with the database or was left behind
+in a move, if Redis restarted before it was refilled or may not run INFO, if both servers restarted together,
+and if an older release or an unfinished upgrade has run since the backup.
 """
 
 from datetime import datetime, timedelta

@@ -1,20 +1,21 @@
-"""Requests that were cancelled after the backup. A transfer's request is held instead (`rebuild`)."""
+"""The requests that a restore ends. A transfer's request is held instead (`rebuild`)."""
 
 from contextlib import suppress
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import F, QuerySet
 
 from quorate.payments.drivers import list_drivers
-from tss.models import RequestType, TssRequest
+from quorate.payments.models import VaultRestore
+from tss.ceremonies.supervisor import fail_ceremony
+from tss.models import Ceremony, CeremonyState, RequestType, State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import Vault
 
 _ACTOR = Actor.system("restore")
-_UNKNOWN = "the database was restored, and the request may have been cancelled or signed since the backup"
+_UNKNOWN = "the database was restored, and the request may have been stopped or signed since the backup"
 
 
 def select_cancellable() -> QuerySet[TssRequest]:
@@ -31,10 +32,22 @@ def cancel_again(request_id: str, _: str) -> TssRequest | None:
     return request and _cancel(request, "cancelled again after a restore of the database")
 
 
-def cancel_open_requests(vaults: QuerySet[Vault]) -> None:
-    """Cancel the Sign requests, because nothing says which were cancelled, and rules may approve them."""
-    for request in select_cancellable().filter(vault__in=vaults, type=RequestType.SIGN):
+def end_sign_requests(restore: VaultRestore) -> None:
+    """End the vault's Sign requests from before a restore, so that none is signed on its old approvals.
+
+    No record has the rejections and withdrawals since the backup, and an approver has no node to keep them.
+    """
+    rows = TssRequest.objects.filter(
+        vault=restore.vault_id, type=RequestType.SIGN, created_at__lte=restore.entered_at
+    )
+    for driver in list_drivers():
+        rows = rows.exclude(pk__in=driver.attempts.filter(transfer__vault=restore.vault_id).values("request"))
+    for request in rows.filter(state__in=CANCELLABLE_STATES).order_by("pk"):
         _cancel(request, _UNKNOWN)
+    rows.filter(state=State.FAILED, retryable=True).update(retryable=False)
+    running = Ceremony.objects.filter(state=CeremonyState.OPEN, round__lt=F("rounds"), request__in=rows)
+    for ceremony in running.order_by("pk"):
+        fail_ceremony(ceremony, actor=_ACTOR, reason=_UNKNOWN, blamed=[], final=True)
 
 
 def _cancel(request: TssRequest, reason: str) -> TssRequest | None:

@@ -122,13 +122,16 @@ def apply_cause(restores: QuerySet[VaultRestore], cause: RestoreCause) -> None:
     """Give open or ended restores a cause, with all its effects. Nothing else may change a cause.
 
     A move is the weakest cause, and the only one that is replaced or that the operator can dismiss. Any other
-    cause stops allocation until an administrator states the first free index.
+    cause stops allocation until an administrator states the first free index, and ends the Sign requests.
     """
     lock_counter()
     rows = VaultRestore.objects.filter(pk__in=list(restores.values_list("pk", flat=True)))
     rows.filter(cause=RestoreCause.MOVED).update(cause=cause)
     for driver in list_drivers():
         driver.stop_allocation(Vault.objects.filter(pk__in=rows.values("vault")), cause)
+    # A move has probably lost nothing, and must leave the requests alone.
+    for restore in rows.order_by("pk") if cause != RestoreCause.MOVED else ():
+        cancellations.end_sign_requests(restore)
 
 
 @transaction.atomic
@@ -187,9 +190,6 @@ def enter(
     apply_cause(select_open().filter(vault__in=vaults), cause)
     if not is_record_complete:
         access.close_gate()
-        # A move has probably lost nothing, and must leave the requests alone.
-        if cause != RestoreCause.MOVED:
-            cancellations.cancel_open_requests(vaults)
     transaction.on_commit(lambda: _stop_ceremonies(), robust=True)
     logger.warning(
         "%d vaults are Restored, and their transfers wait for the nodes. %s", len(rows), cause.label
