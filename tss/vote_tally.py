@@ -73,6 +73,18 @@ def find_missing_signatures(request: TssRequest) -> dict[str, str]:
     }
 
 
+def has_approved_otherwise(request: TssRequest, voter_id: str) -> bool:
+    """Return whether the person behind an outside voter has approved with another node or passkey (R42).
+
+    Nodes cannot tell that two voters are one person, so they must never see both approvals.
+    """
+    people = parse_asked(request.outside_voters).people
+    others = {each for each, person in people.items() if person == people.get(voter_id)} - {voter_id}
+    rows = [row for row in get_approvals(request) if row.voter_id in others]
+    vetoed = {row.voter_id for row in rows if row.decision != Decision.APPROVE}
+    return any(row.voter_id not in vetoed for row in rows)
+
+
 def tally_votes(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
     """Return the tally of each vote that the request must win. Reads the voters if a member made the request.
 

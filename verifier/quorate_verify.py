@@ -25,7 +25,8 @@ Exit status 0 proves the following, provided that SHA-256, Ed25519 and the curve
   - The digest belongs to the displayed intent, and the rosters and policies are those that the intent names.
   - Every decision is signed with the key of a source or target holder, and enough holders approve.
   - A payment has the outside approvals that its spending tier requires, by approvers whom the policy lists or
-    by holders of a certified share set of a Main group.
+    by holders of a certified share set of a Main group. The report names any such holder who has not proved a
+    key share, as in receipts from before Quorate 0.9.0.
   - Every participant has signed the request's new share set twice. Its public shares are one sharing of the
     root key with exactly the displayed threshold, and its dealers were holders who approved.
   - A chain of certificates leads from that share set back to the anchor's KeyGen. Each certificate is signed
@@ -1691,11 +1692,13 @@ def check_main_group(
     decisions: Mapping[str, str],
     anchor: Mapping[str, Any],
     by_hash: Mapping[bytes, Certificate],
+    approvals: Sequence[Any],
     report: VerificationReport,
 ) -> None:
-    """Check that the outside voters' roster is certified, and was a Main group at some time. Raises `Fault`.
+    """Check the outside voters' share proofs, and that their roster was a certified Main group at some time.
 
     Only the vault's history says which share set was Main at which time, and no document has that history.
+    Raises `Fault`.
     """
     main = vote.main
     text_hash = tagged_hash("quorate/manifest/v1", canonical(main).encode())
@@ -1703,8 +1706,19 @@ def check_main_group(
     if certificate is None:
         raise Fault("main_manifest", "is not the roster of any certificate in the file")
     check_holders(certificate, main)
-    if not any(each in vote.holders for each in vote.count(decisions)):
+    giving = {each["node_id"] for each in approvals if "proof" in each} & {*vote.holders}
+    proved = check_share_proofs(approvals, "proof", certificate, [*{*newest_cards(main)} - giving])
+    if not (holders := [each for each in vote.count(decisions) if each in vote.holders]):
         return
+    if proved:
+        report.add_passed(
+            "share proofs", f"{len(proved)} Main holders have proved that they hold a key share"
+        )
+    if unproved := ", ".join(each for each in holders if each not in proved):
+        report.notes.append(
+            f"NO SHARE PROOF: the outside approvals of {unproved} are signed with identity keys alone, which"
+            " former holders keep. Only nodes before Quorate 0.9.0 count such approvals."
+        )
     # A promoted group keeps the role "signing" in its roster, so only an anchor can vouch for it.
     is_named = main["group_id"] == anchor["main_group_id"]
     require(
@@ -2000,14 +2014,15 @@ def check_request(
     )
     check_sets_before(intent, target, source, by_hash)
     proved: set[str] = set()
-    for key, side, types in SHARE_PROOFS:
+    # `check_main_group` verifies the proofs of outside approvals.
+    for key, side, types in (each for each in SHARE_PROOFS if not (outside.needed and each[0] == "proof")):
         is_needed = "history" in intent and kind in types
         share_set = by_hash[bytes.fromhex(intent[side]["certificate_hash"])] if is_needed else None
         proved |= check_share_proofs(by_kind[0], key, share_set, intent.get("history", {}).get("repairs", ()))
     if proved:
         report.add_passed("share proofs", f"{len(proved)} approvers have proved that they hold a key share")
     if outside.needed:
-        check_main_group(outside, decisions, anchor, by_hash, report)
+        check_main_group(outside, decisions, anchor, by_hash, by_kind[0], report)
     if kind == "Sign":
         checked = Checked(document, intent, policy, target, decisions, votes[0].needed, outside)
         check_sign_request(checked, report)

@@ -121,6 +121,7 @@ def _load_holders(vaults: Sequence[Vault]) -> dict[uuid.UUID, list[list[Any]]]:
         is_tested=Q(tested_at__gte=get_restore_test_cutoff()),
         has_older_share=Exists(older.filter(epoch__lt=F("group__epoch"))),
         outdated_rules=F("node__setup__outdated_rules"),
+        software=F("node__software"),
     )
     columns = ("id", "group_id", "node_id", "name", "status", "needs_refresh", *rows.query.annotations)
     related = (

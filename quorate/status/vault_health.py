@@ -17,11 +17,13 @@ from quorate.payments.models import OPEN_STATES, RestartWait, VaultRestore
 from quorate.status.readiness import GroupReadiness, Survey
 from tss.models import State, TssRequest
 from tss.nodes import backup_status, key_risk
+from tss.outside_voters import proves_approvals
 from tss.reports.labels import label_for
 from tss.reports.lockouts import Requesters, Roster, Team
 from vaults.models import GroupType, Holder, Vault
 from vaults.representation import exported_at
 from vaults.selectors import deleted_groups
+from wire.votes.outside_votes import PROVED_APPROVALS_SINCE
 
 
 @dataclass(frozen=True)
@@ -107,6 +109,7 @@ LEAVERS = Health(
 )
 GROUP_DELETED = Health("warn", "Group deleted", "The vault can sign.", *_HOLDERS_TAB)
 RULES_OUTDATED = Health("warn", "Automatic payments paused", "", *_HOLDERS_TAB)
+NODES_OUTDATED = Health("warn", "Nodes must be upgraded", "", *_HOLDERS_TAB)
 NO_BACKUPS = Health(
     "warn", "Backups missing", "The vault can sign, but too few holders have a backup.", *_RECOVERY_TAB
 )
@@ -209,7 +212,8 @@ def assess(survey: Survey) -> dict[uuid.UUID, Health]:
     for vault in vaults:
         signers = list(survey.judge_signers(vault))
         health = _add_deletions(assess_one(vault, signers), deleted[vault.pk])
-        healths[vault.pk] = _add_outdated_rules(health, survey.list_holders(vault), signers)
+        health = _add_outdated_rules(health, survey.list_holders(vault), signers)
+        healths[vault.pk] = _add_outdated_nodes(health, survey.list_holders(vault))
     return healths
 
 
@@ -246,6 +250,18 @@ def _add_outdated_rules(health: Health, holders: Iterable[Any], signers: Sequenc
         return health
     sentence = "These holders must update their rules before their nodes approve payments by themselves"
     return _add_sentences(RULES_OUTDATED if health == READY else health, f"{sentence}: {', '.join(names)}.")
+
+
+def _add_outdated_nodes(health: Health, holders: Iterable[Any]) -> Health:
+    """Name the holders whose nodes trust identity keys too far, even if something else is more urgent."""
+    names = sorted({each.name for each in holders if each.software and not proves_approvals(each.software)})
+    if not names:
+        return health
+    sentence = (
+        f"These holders must upgrade their nodes to {PROVED_APPROVALS_SINCE} or newer, because older nodes"
+        " can take former holders for current ones, and can exceed a daily limit after a restore"
+    )
+    return _add_sentences(NODES_OUTDATED if health == READY else health, f"{sentence}: {', '.join(names)}.")
 
 
 def _add_deletions(health: Health, kinds: Sequence[str]) -> Health:

@@ -13,18 +13,20 @@ from signers.checks.governance.outside_approvals import OutsideCount
 from signers.checks.governance.pending_restrictions import PendingState
 from signers.checks.governance.seen_policies import load_seen_book
 from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.history.main_set import MainSet
 from signers.checks.history.removed_holders import list_removed_since_approval
 from signers.checks.holders.roster_warnings import list_returning_nodes, list_roster_warnings
-from signers.checks.payments import gap_fillers, payment_memory
+from signers.checks.payments import gap_fillers, lost_totals, payment_memory
+from signers.checks.payments.repetition_rules import Repetition
 from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.payments.sweeps import load_daily_gas
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.rule_input import RuleInput
-from signers.checks.signing_ability import find_signing_obstacle
+from signers.checks.signing_ability import find_proving_obstacle, find_signing_obstacle
 from signers.errors import RefusalError
 from signers.store.backup_records import PASSWORD_STATE, UNCONFIRMED
 from signers.store.engine.encryption import DataKey
-from signers.store.store import NodeStore
+from signers.store.store import RECORDS_LOST_AT, NodeStore
 from signers.store.tables.anchors import holders_of
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.shares import Quarantine
@@ -84,18 +86,32 @@ class NodeSnapshot:
     automatic_refreshes: int = 0
     # These are the nodes that the holder has unpinned, if the request gives shares or the key to anybody.
     unpinned: frozenset[str] = frozenset()
-    # This says why the node could not sign. It is None for an attempt, which opens the share itself.
+    # This says why the node could not sign, or prove its share in an outside approval. It is None for an
+    # attempt, which opens the share itself.
     signing_obstacle: RefusalError | None = None
     # This is the part of the address book that rules may use, or None if they may use all of it.
     seen_book: AddressBook | None = None
     # These are a payment's outside approvals under its policy and each pending one, if any requires them.
     outside: Sequence[OutsideCount] = ()
+    # These are the equal payments beside such a payment that no Main holder has confirmed as different ones.
+    repetitions: Sequence[Repetition] = ()
+    # This is the time of the node's latest restore, or 0.
+    restored_at: int = 0
+    # This is true while the node does not know what it has signed for the vault in the last 24 hours.
+    lacks_totals: bool = False
 
 
 def take_snapshot(
-    store: NodeStore, data_key: DataKey, request: CheckedRequest, rules: LocalPolicy
+    store: NodeStore,
+    data_key: DataKey,
+    request: CheckedRequest,
+    rules: LocalPolicy,
+    main_set: MainSet | None = None,
 ) -> NodeSnapshot:
-    """Read what the node knows about a request. Raises RefusalError, or NodeError `clock_behind`."""
+    """Read what the node knows about a request. Raises RefusalError, or NodeError `clock_behind`.
+
+    Without `main_set`, no Main holder's outside approval counts.
+    """
     intent, digest, vault_id = request.intent, request.digest.hex(), request.intent.vault_id
     now, card, record = store.now(), store.card(), store.requests.get(digest)
     stored = store.anchors.get(vault_id, data_key)
@@ -104,9 +120,13 @@ def take_snapshot(
         certificate = store.anchors.newest_certificate(stored.anchor.main_group_id)
         if certificate is not None and any(each.old in holders_of(certificate) for each in intent.replaces):
             main = certificate.statement.context.threshold, frozenset(holders_of(certificate))
-    payment = payment_memory.examine(store, intent, now)
     pending = pending_restrictions.load_pending_states(store, intent) if request.voter else ()
-    outside = outside_approvals.count_stored(store, data_key, request, pending)
+    outside = outside_approvals.count_stored(store, request, pending, main_set)
+    payment = payment_memory.examine(store, intent, now, in_full=bool(outside))
+    if request.is_outside(card.node_id):
+        obstacle = find_proving_obstacle(store, main_set)
+    else:
+        obstacle = None if request.attempt else find_signing_obstacle(store, intent)
     return NodeSnapshot(
         now=now,
         rules=rules,
@@ -124,6 +144,11 @@ def take_snapshot(
         quarantine=store.shares.quarantine(vault_id),
         pending=pending,
         outside=outside,
+        repetitions=outside_approvals.keep_unconfirmed(store, request, outside[0], payment.repetitions)
+        if outside
+        else (),
+        restored_at=int(store.setting(RECORDS_LOST_AT) or 0),
+        lacks_totals=intent.sign is not None and bool(lost_totals.find_unknown_until(store, vault_id, now)),
         context=load_context(store, intent),
         main=main,
         rule_input=_load_rule_input(store, request, rules, payment.requester, now),
@@ -137,9 +162,7 @@ def take_snapshot(
             *list_roster_warnings(store, intent, request.manifest),
         ],
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
-        signing_obstacle=None
-        if request.attempt or request.is_outside(card.node_id)
-        else find_signing_obstacle(store, intent),
+        signing_obstacle=obstacle,
         not_frozen_at=load_not_frozen_times(store, intent, rules),
         returning=list_returning_nodes(store, intent, request.manifest),
         automatic_refreshes=decision_facts.count_automatic_refreshes(store, intent, now),

@@ -22,6 +22,7 @@ from signers.checks.description_context import parse_documents
 from signers.checks.governance import approvals, outside_approvals, vote_counting
 from signers.checks.governance.freeze_checks import check_not_frozen
 from signers.checks.governance.vote_counting import Exclusions, PresentedDecisions
+from signers.checks.history.main_set import MainSet, load_main_set
 from signers.checks.history.proved_history import (
     CONFLICT,
     UNKNOWN_HISTORY,
@@ -31,9 +32,9 @@ from signers.checks.history.proved_history import (
 )
 from signers.checks.history.switch import open_switch_checks
 from signers.checks.holders import membership, roster
-from signers.checks.node_snapshot import take_snapshot
+from signers.checks.node_snapshot import NodeSnapshot, take_snapshot
 from signers.checks.payments import gap_fillers, payment_memory, requesters, sweeps
-from signers.checks.rules.local_policy import LocalPolicy
+from signers.checks.rules.local_policy import LocalPolicy, LocalRule
 from signers.checks.rules.rule_input import RuleInput
 from signers.checks.rules.rule_refusals import NOT_NOW
 from signers.checks.share_sets import certificate_chain, erase_checks, source_and_target, type_rules
@@ -67,6 +68,7 @@ class RequestChecks:
     def __init__(self, store: NodeStore, data_key: DataKey) -> None:
         self._store = store
         self._groups_cache = RevisionCache[CheckedRequest](store.database)
+        self._main_sets = RevisionCache[MainSet | None](store.database)
         self._data_key = data_key
         self._own_id = store.card().node_id
         self.history = ProvedHistory(store, data_key)
@@ -101,7 +103,7 @@ class RequestChecks:
         if not intent.runs_ceremony:
             raise RefusalError("no_ceremony", f"requests of type {intent.type} have no ceremony to start")
         presented = vote_counting.parse_decisions(start.documents.decisions)
-        outside_approvals.store_votes(self._store, self._data_key, request, presented)
+        outside_approvals.store_votes(self._store, request, presented, self._load_main_set(request))
         approvers = approvals.verify_approvers(self._store, request, presented)
         checked = self.decide(replace(request, attempt=Attempt(approvers, start.dealers)), policy)
         # R20: attempt numbers only increase, up to five. In a Sign, attempt `EARLY` replaces attempt 1.
@@ -122,10 +124,25 @@ class RequestChecks:
         """Return the request with the verdict on what the node knows now. Raises RefusalError."""
         if request.intent.requester.api_key:
             payment_memory.record_linked_keys(self._store, policy.linked_api_keys)
-        snapshot = take_snapshot(self._store, self._data_key, request, policy)
+        snapshot = self.take_snapshot(request, policy)
         if not fits_notification:
             snapshot = replace(snapshot, fits_notification=False)
         return replace(request, verdict=verdict.decide(request, snapshot))
+
+    def take_snapshot(self, request: CheckedRequest, policy: LocalPolicy) -> NodeSnapshot:
+        """Read what the node knows about a request. Raises RefusalError, or NodeError `clock_behind`."""
+        return take_snapshot(self._store, self._data_key, request, policy, self._load_main_set(request))
+
+    def _load_main_set(self, request: CheckedRequest) -> MainSet | None:
+        """Return the Main group's share set, unless no tier can ask its holders about the request (R42)."""
+        store, vault_id = self._store, request.intent.vault_id
+        if request.intent.sign is None or not (
+            request.policy.outside_approvals or store.pending_changes.of_vault(vault_id)
+        ):
+            return None
+        return self._main_sets.get(
+            vault_id, lambda: load_main_set(store, self._data_key, self.history, vault_id)
+        )
 
     def confirm(self, request: CheckedRequest, policy: LocalPolicy) -> None:
         """Decide once more and record what a Sign request spends, under one lock (R35). Raises RefusalError.
@@ -137,19 +154,36 @@ class RequestChecks:
             rule = self.decide(request, policy).verdict.rule
             if intent.sign is None:
                 return
-            # The first entry that allows a call decides its amounts, so the matching rule's come first.
-            calls = (*(rule.calls or () if rule else ()), *policy.calls, *request.policy.calls)
-            spending = RuleInput(intent, request.policy.book, store.now()).with_calls(calls)
-            # A move to a collection address costs only its fees, also if the holder has approved it.
-            if any(each.collects(spending) and each.applies_to(intent) for each in policy.rules):
-                spending = replace(spending, fees_only=True)
-            is_approved = bool(rule and rule.outside_approvals)
-            entries = spending.list_approved_entries() if is_approved else spending.list_log_entries()
-            store.payments.add(digest, intent.vault_id, entries)
+            self._record_spending(request, policy, rule)
             sweeps.record_signed(store, intent)
             requesters.bind_external_id(store, intent)
             if keys := recorded_keys(intent):
                 store.signed_nonces.record(keys, digest, gap_fillers.classify_signed(store, intent))
+
+    def release(self, request: CheckedRequest, policy: LocalPolicy) -> KeyShare:
+        """Decide once more on another group's payment, count it as spent, and return the share to prove.
+
+        The caller holds the database's lock until it has stored its approval (R42). Raises RefusalError.
+        """
+        self._record_spending(request, policy, self.decide(request, policy).verdict.rule)
+        main = self._load_main_set(request)
+        return self._open_share(
+            GroupReference.of(main.roster, main.certificate.hash()) if main else None, "Main"
+        )
+
+    def _record_spending(self, request: CheckedRequest, policy: LocalPolicy, rule: LocalRule | None) -> None:
+        """Add a Sign request to the daily totals. `rule` is the rule that has matched it."""
+        store, intent = self._store, request.intent
+        # The first entry that allows a call decides its amounts, so the matching rule's come first.
+        calls = (*(rule.calls or () if rule else ()), *policy.calls, *request.policy.calls)
+        spending = RuleInput(intent, request.policy.book, store.now()).with_calls(calls)
+        # A move to a collection address costs only its fees, also if the holder has approved it.
+        if any(each.collects(spending) and each.applies_to(intent) for each in policy.rules):
+            spending = replace(spending, fees_only=True)
+        is_approved = bool(rule and rule.outside_approvals)
+        entries = spending.list_approved_entries() if is_approved else spending.list_log_entries()
+        is_signed = not request.is_outside(self._own_id)
+        store.payments.add(request.digest.hex(), intent.vault_id, entries, is_signed=is_signed)
 
     def load_started(self, digest: str, dealers: tuple[str, ...]) -> CheckedRequest:
         """Return the request of a ceremony that creates shares, as `check_start` did before any restart.
@@ -167,9 +201,14 @@ class RequestChecks:
 
     @refuse_on_error()
     def store_outside_votes(self, record: RequestRecord, presented: PresentedDecisions) -> bool:
-        """Store the valid outside votes on a checked request, and return whether any was new (R42)."""
+        """Store the valid outside votes on a request, and return whether any was new (R42).
+
+        The request may have been refused, so its policy is compared with the vault's. Raises RefusalError.
+        """
         request = self._parse_verified(record)
-        return outside_approvals.store_votes(self._store, self._data_key, request, presented)
+        if request.policy.hash() != self.load_anchor(request.intent).policy_hash:
+            return False
+        return outside_approvals.store_votes(self._store, request, presented, self._load_main_set(request))
 
     def is_due(self, record: RequestRecord, policy: LocalPolicy) -> bool:
         """Return whether the wait of a request that was refused for the time being is over."""

@@ -2,6 +2,8 @@
 
 from mpc.session import PairSetup
 from mpc.signing import SCHEMES
+from signers.checks.history.main_set import MainSet
+from signers.checks.history.proved_history import MISSING_ENTRIES
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import parse_certificate
@@ -27,6 +29,21 @@ def find_signing_obstacle(store: NodeStore, intent: Intent) -> RefusalError | No
         return RefusalError("no_share", "this node has no share of the share set that would sign")
     if share and SCHEMES[intent.sign.protocol].paired and _list_restored(store, share.session_id):
         return RefusalError("refresh_needed", _REFRESH_NEEDED)
+    return None
+
+
+def find_proving_obstacle(store: NodeStore, main: MainSet | None) -> RefusalError | None:
+    """Return why no signer would count the share proof of this node's outside approval, if so (R42)."""
+    if main is None or not main.is_current:
+        return RefusalError(
+            MISSING_ENTRIES, "this node does not know the Main group's current key shares: see `changes list`"
+        )
+    if find_certified_share(store.shares, main.roster.group_id, main.certificate.hash()) is None:
+        return RefusalError(
+            "no_share",
+            "an outside approval must prove a current key share of the Main group, and this node has none:"
+            ' ask your administrator to press "Rotate key shares" (a Refresh request) for that group',
+        )
     return None
 
 

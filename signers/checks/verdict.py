@@ -216,12 +216,14 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     elif _uses_unread_entries(known, rules[0]):
         reason = "your rule needs an entry of the address book that you have not read"
     elif (unattended or passkey_alone) and _lacks_overlap(request, known, rules):
-        reason = "two quorums of the group need not overlap, so they could each pay this `external_id`"
+        reason = "two quorums of the group need not overlap, so they could each make this payment"
     elif known.decided_payment.startswith(BEFORE_RECORDS) and trusts_external_id:
         reason = "the order is older than your node's records"
     elif known.restored and (unattended or passkey_alone):
         reason = "your node was restored from a backup, and you have not resumed its rules"
-    elif shortfall := _explain_shortfall(known, rules) if unattended else "":
+    elif known.lacks_totals and (unattended or passkey_alone) and any(x.per_day is not None for x in rules):
+        reason = "your node was restored, and does not know how much of the rule's `per_day` is used"
+    elif shortfall := _explain_shortfall(request, known, rules) if unattended else "":
         reason, awaits_people = shortfall, not known.outside[0].is_met
     elif unattended and not (known.decided_payment and trusts_external_id):
         return Verdict(action, rules[0], "")
@@ -236,9 +238,19 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings, silent, awaits_people)
 
 
-def _explain_shortfall(known: NodeSnapshot, rules: Sequence[LocalRule]) -> str:
-    """Return why a rule has too few outside approvals under any of the policies, or "" if none has (R42)."""
-    return next(filter(None, (each.explain_shortfall(rule) for each in known.outside for rule in rules)), "")
+def _explain_shortfall(request: CheckedRequest, known: NodeSnapshot, rules: Sequence[LocalRule]) -> str:
+    """Return why the outside approvals are not enough for a rule under any of the policies, or "" (R42)."""
+    shortfall = next(filter(None, (x.explain_shortfall(rule) for x in known.outside for rule in rules)), "")
+    # A service signer has nobody to ask, and does not protect against the coordinator (R1).
+    if shortfall or known.card.kind == "service" or not any(rule.outside_approvals for rule in rules):
+        return shortfall
+    if request.intent.not_before <= known.restored_at:
+        return "the request is older than your node's restore, so your node may have forgotten a veto of it"
+    # Any other key may be the coordinator's own.
+    listed = {key for rule in known.rules.rules for key in rule.requesters or ()}
+    if repeated := [each.intent.request_id for each in known.repetitions if each.api_key not in listed]:
+        return f"request {repeated[0]} has the same payment, and no Main holder has approved both of them"
+    return ""
 
 
 def _uses_unread_entries(known: NodeSnapshot, rule: LocalRule) -> bool:
@@ -252,12 +264,12 @@ def _uses_unread_entries(known: NodeSnapshot, rule: LocalRule) -> bool:
 
 
 def _lacks_overlap(request: CheckedRequest, known: NodeSnapshot, rules: Sequence[LocalRule]) -> bool:
-    """Return whether a rule trusts external ids, although the signers may not know of an earlier payment."""
+    """Return whether a rule relies on the node's record of payments, which other signers may have made."""
     roster = request.manifest
     if request.intent.sign is None or known.rules.allows_disjoint_quorums or known.card.kind == "service":
         return False
     is_disjoint = overlap_warning(roster.threshold, roster.participants, roster.count_service_signers())
-    return bool(is_disjoint) and any(rule.lists_api_keys for rule in rules)
+    return bool(is_disjoint) and any(rule.pays_once for rule in rules)
 
 
 def _gives_share_without_proof(intent: Intent, known: NodeSnapshot) -> bool:

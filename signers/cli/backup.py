@@ -9,13 +9,14 @@ from signers.backups import backup_restore, file_format, rotation
 from signers.backups.file_format import BackupFile
 from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import ROOM_DOMAINS
+from signers.cli.arguments import optional_vault_argument, require_vault_or_all
 from signers.cli.context import CliContext, ask_password, pass_context
 from signers.coordinator.transport import TransportError
-from signers.errors import NodeError, format_utc
+from signers.errors import NodeError, format_utc, sanitize
 from signers.store.engine import encryption
 from signers.store.engine.encryption import UnlockSecret
 from signers.store.identity import Fingerprint
-from signers.workflow import repairs
+from signers.workflow import repairs, stated_payments
 from signers.workflow.history import governance_status
 from signers.workflow.node import SignerNode
 
@@ -189,7 +190,59 @@ def resume_rules(context: CliContext, yes: bool) -> None:
         if shown != repairs.describe_suspended_rules(node):
             raise NodeError("rules_changed", "the rules or pins have just changed: run the command again")
         node.resume_rules()
+        unknown = stated_payments.list_unknown(node.store, node.policy())
     click.echo("The rules approve new requests again. Requests that already wait for you still do.")
+    if unknown:
+        click.echo(f"{stated_payments.QUESTION} `backup state-payments` takes your statement.")
+
+
+@backup.command("state-payments")
+@optional_vault_argument
+@click.option("--all", "all_vaults", is_flag=True, help="State the same for each vault with unknown totals.")
+@click.option(
+    "--paid", multiple=True, metavar="AMOUNT", help='An amount that the node lacks, such as "0.8 ETH".'
+)
+@click.option(
+    "--paid-after-approvals",
+    "approved",
+    multiple=True,
+    metavar="AMOUNT",
+    help="The same for the payments of rules with `outside_approvals`, which have a total of their own.",
+)
+@click.option("--nothing", is_flag=True, help="State that the node lacks no payment of the last 24 hours.")
+@pass_context
+def state_payments(
+    context: CliContext,
+    vault: str | None,
+    all_vaults: bool,
+    paid: tuple[str, ...],
+    approved: tuple[str, ...],
+    nothing: bool,
+) -> None:
+    """State what a restored node has forgotten of the payments of VAULT.
+
+    For 24 hours after a restore, rules with `per_day` leave payments to you, unless you state the missing
+    amounts, with their fees. Repeat an option for each asset. You can state them only once.
+
+    Without an amount or --nothing, the command shows what the node still knows.
+    """
+    if nothing and (paid or approved):
+        raise click.UsageError("Give either amounts or --nothing.")
+    if (is_stated := nothing or bool(paid or approved)) or (vault and all_vaults):
+        require_vault_or_all(vault, all_vaults)
+    with context.unlock_node() as node:
+        store, rules = node.store, node.policy()
+        unknown = stated_payments.list_unknown(store, rules)
+        if not (vault_ids := [x for x in unknown if not vault or x == node.anchor(vault).vault_id]):
+            raise NodeError("totals_known", "no rule of this node waits for a statement of payments there")
+        if is_stated:
+            amounts = [stated_payments.parse_amounts(each, rules) for each in (paid, approved)]
+            click.echo(stated_payments.state(store, vault_ids, *amounts))
+            return
+        click.echo(f"{stated_payments.QUESTION} Give a vault, with --paid or --nothing.")
+        for each in vault_ids:
+            known = stated_payments.describe_known(store, each)
+            click.echo(sanitize(f"Vault {store.vault_names.with_id(each)}: {known}", None))
 
 
 @click.command()

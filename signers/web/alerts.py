@@ -1,5 +1,6 @@
 """The banners at the top of every page: frozen vaults, and states that only the holder can end."""
 
+from contextlib import suppress
 from urllib.parse import quote
 
 from signers.backups.saved_copy import SavedCopy
@@ -10,6 +11,7 @@ from signers.checks.request_warnings import is_restored
 from signers.checks.share_sets.retired_shares import list_retired, map_alerts
 from signers.errors import NodeError
 from signers.store.store import NodeStore, clock
+from signers.workflow import stated_payments
 from signers.workflow.node import SignerNode
 
 _MAX_ALIKE = 3
@@ -44,6 +46,10 @@ def list_alerts(node: SignerNode) -> list[tuple[str, str, str]]:
     if is_restored(store, clock()):
         text = "Your node was restored, and approves nothing by itself until you resume its rules."
         alerts.append((text, "Repairs", "/repairs"))
+    with suppress(NodeError):  # The page of the rules reports a broken file.
+        if stated_payments.list_unknown(store, node.policy()):
+            text = "Your node was restored, and leaves payments to you while its daily totals are unknown."
+            alerts.append((text, "Repairs", "/repairs"))
     if node.has_paused_rules():
         text = "Your rules are outdated, so your node approves no payment by itself."
         alerts.append((text, "Review and update them", "/rules/upgrade"))

@@ -53,6 +53,7 @@ FORMS = {
     "/name/*": FormRoute("/vaults", lambda node, x: node.store.vault_names.get(x["*"])),
     "/names": FormRoute("/names"),
     "/policy/*": FormRoute("/policy/*"),
+    "/approver/*": FormRoute("/policy/*"),
     "/freeze/*": FormRoute("/freeze/*"),
     "/freeze-all": FormRoute("/freeze-all"),
     "/erasures/*": FormRoute("/erasures/*"),

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import asdict
 from urllib.parse import quote
 
-from signers.checks.node_snapshot import take_snapshot
 from signers.checks.rules.rule_advice import explain_waiting
 from signers.checks.verdict import DELAYED
 from signers.errors import NodeError, RefusalError, name_state, refuse_on_error
@@ -241,7 +240,7 @@ class RequestPages:
                         "Another group signs this payment, and the vault's policy requires people outside"
                         " that group to approve it. No rule can give such an approval for you."
                     ]
-                known = take_snapshot(node.store, node.data_key, checked, node.policy())
+                known = node.checks.take_snapshot(checked, node.policy())
                 return list(explain_waiting(checked, known)) or ["You have no automatic rule for this vault."]
         except NodeError as error:
             return [f"Your node now refuses the request: {error.message}"]

@@ -13,6 +13,7 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
+from signers.workflow import repairs
 from signers.workflow.history import governance_status
 from signers.workflow.history.policy_description import PolicyDescription, describe_policy, group_unread
 from signers.workflow.node import SignerNode
@@ -41,6 +42,7 @@ class VaultPages:
             ("GET", "vault"): lambda: self._join_page(vault_id),
             ("GET", "policy"): lambda: self._policy_page(vault_id),
             ("POST", "policy"): lambda: self._confirm_policy(vault_id, form),
+            ("POST", "approver"): lambda: self._change_approver(vault_id, form),
             ("GET", "freeze"): lambda: self._freeze_page(vault_id),
             ("POST", "freeze"): lambda: self._freeze(vault_id, form),
             ("GET", "freeze-all"): self._freeze_all_page,
@@ -98,6 +100,8 @@ class VaultPages:
             vault_name=self._node.store.vault_names.get(vault_id),
             sections=description.sections,
             is_read=description.is_read,
+            approvers=description.policy.approvers,
+            unpinned=self._node.store.pins.removed(),
             others=[self._node.store.vault_names.with_id(each.policy.vault_id) for each in others],
             shown=content_hash(*(each.key for each in equal)),
         )
@@ -114,6 +118,12 @@ class VaultPages:
             raise stale_page_error()
         for each in equal:
             seen_policies.record_read(self._node.store, each.policy, each.shown)
+        return self._renderer.redirect(f"/policy/{quote(vault_id, safe='')}")
+
+    def _change_approver(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
+        store, approver_id = self._node.store, form.get("approver", "")
+        if (approver_id in store.pins.removed()) == ("again" in form):
+            (repairs.count_approver_again if "again" in form else repairs.unpin)(store, approver_id)
         return self._renderer.redirect(f"/policy/{quote(vault_id, safe='')}")
 
     def _rename(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:

@@ -2,7 +2,7 @@
 
 import re
 
-from signers.checks.governance import acceptances
+from signers.checks.governance import acceptances, seen_policies
 from signers.checks.request_warnings import is_restored
 from signers.errors import NodeError, sanitize
 from signers.input_files import read_file
@@ -11,24 +11,52 @@ from signers.store.tables.pins import RUN_BY
 from signers.workflow.node import SignerNode
 from signers.workflow.requests import request_status
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
+from wire.typed_input import normalize_text
 
 _CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)
 RESUMING_RISK = (
     "A restore brings back the rules, API keys and pins that you have removed since the backup, and forgets"
-    " later rules, freezes and spending. Correct these first."
+    " later rules, freezes, unpinned approvers and spending. Correct these first."
 )
 _NOTHING_TO_ACCEPT = (
     "Nothing to accept: so far, this node has no refusal of the request that you can override."
 )
 
 
-def unpin(store: NodeStore, node_id: str) -> None:
+def unpin(store: NodeStore, typed: str) -> None:
+    """Stop trusting the node with this id, or the listed approver with this id or name, in all vaults."""
     # An introduced node has no pin, but its card is stored from a roster that this node accepted.
-    is_known = node_id in {pin.node_id for pin in store.pins.all()} or store.cards.newest(node_id)
-    if not is_known or node_id in store.pins.removed():
-        raise NodeError("not_pinned", f"{node_id} is not pinned on this node")
-    store.pins.remove(node_id)
-    store.log("unpinned", node_id)
+    is_node = typed in {pin.node_id for pin in store.pins.all()} or bool(store.cards.newest(typed))
+    # A signer counts Main holders of whom it knows only from the vault's history.
+    sets = (each.certificate_hash for each in store.anchors.newest_of_all().values())
+    is_node = is_node or any(typed in store.anchors.list_set_holders(each) for each in sets)
+    if not (voter_id := typed if is_node else _find_approver(store, typed)):
+        raise NodeError("not_pinned", f"{typed} is not pinned on this node, and no vault lists that approver")
+    if voter_id in store.pins.removed():
+        raise NodeError("not_pinned", f"{typed} is not pinned on this node")
+    store.pins.remove(voter_id)
+    store.log("unpinned", voter_id)
+
+
+def count_approver_again(store: NodeStore, typed: str) -> None:
+    """Undo `unpin` for the listed approver with this id or name."""
+    if (voter_id := _find_approver(store, typed)) not in store.pins.removed():
+        raise NodeError(
+            "not_unpinned", f"{typed} is not an approver whom you have unpinned; to trust a node, use `pin`"
+        )
+    store.pins.forget_removal(voter_id)
+    store.log("approver_counted", voter_id)
+
+
+def _find_approver(store: NodeStore, typed: str) -> str:
+    """Return the id of the approver whom a vault lists with this id or name, or "" if there is none."""
+    policies = (seen_policies.find_policy(store, each.anchor) for each in store.anchors.all())
+    listed = (each for policy in policies if policy for each in policy.approvers)
+    name = normalize_text(typed).casefold()
+    ids = sorted({each.id for each in listed if name in (each.id, each.name.casefold())})
+    if len(ids) > 1:
+        raise NodeError("ambiguous_name", f"several approvers have this name: give one of {', '.join(ids)}")
+    return next(iter(ids), "")
 
 
 def lift_quarantine(store: NodeStore, vault_id: str) -> None:
@@ -57,11 +85,13 @@ def describe_acceptance(store: NodeStore, request: str) -> tuple[str, str, list[
     if len(digests) != 1:
         raise NodeError("unknown_request", f"{request} does not identify a request: give the whole digest")
     (digest,) = digests
-    if store.history.has(digest):
-        raise NodeError("already_applied", f"this node has already applied request {request}")
     refusals = acceptances.list_open_refusals(store, digest)
     description = "This node has not stored a request with this digest, and cannot show what it changes."
-    if record := store.requests.get(digest):
+    if store.history.has(digest):
+        if not (refusals and Intent.parse(store.history.get([digest])[0].intent.encode()).is_switch):
+            raise NodeError("already_applied", f"this node has already applied request {request}")
+        description = "This node follows this switch to a proved history, but not all of its share sets."
+    elif record := store.requests.get(digest):
         if not refusals and not (
             record.intent and Intent.parse(record.intent.encode()).type in _CHANGE_TYPES
         ):

@@ -148,3 +148,15 @@ def test_r42_the_documents_of_a_vault_with_outside_approvals_verify(company) -> 
     assert (fault, "epoch 2, gave outside approvals" in str(report.notes)) == (None, True)
     people = [line.split()[0] for line in report.receipt if line.endswith(("Main holder", "in the policy"))]
     assert people == ['"Alice"', "Olga"]
+    assert "1 Main holders have proved" in dict(report.passed)["share proofs"]
+    assert "NO SHARE PROOF" not in str(report.notes)
+    receipt = verification_documents.build_receipt(reload_request(large))
+    (alices,) = (each for each in receipt["approvals"] if "proof" in each)
+    proof = alices.pop("proof")
+    report, fault = verify(json.dumps(receipt), anchor)
+    assert (fault, "NO SHARE PROOF" in str(report.notes)) == (None, True), "a receipt of 0.8.0 has no proof"
+    alices["proof"] = proof[:-2] + ("00" if proof[-2:] != "00" else "01")
+    assert "is not a proof of the holder's key share" in str(verify(json.dumps(receipt), anchor)[1])
+    servers = next(each for each in receipt["approvals"] if each["node_id"] in large.manifest)
+    alices["proof"] = servers["proof"] = proof
+    assert "is not allowed in this decision" in str(verify(json.dumps(receipt), anchor)[1])

@@ -95,7 +95,8 @@ def test_a_receipt_names_the_people_who_approved_and_what_it_cannot_show():
     ) in words
     assert "above 1 ETH\n    2 approvals for amounts above 10 ETH, and 2 from outside the group\n" in words
     assert f"{node_id('alice')}, Olga ({OFFICERS[0].id})" in dict(report.passed)["outside vote"]
-    (note,) = report.notes
+    unproved, note = report.notes
+    assert unproved.startswith(f"NO SHARE PROOF: the outside approvals of {node_id('alice')} are signed")
     assert f"group {GROUPS['main']}, epoch 1" in note
     assert "cannot show whether they were still Main holders" in note
 

@@ -23,7 +23,7 @@ from tss.requests.locking import lock_and_retry
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.writes import defer_insert, defer_update
 from tss.sync import notify_nodes, push_events
-from tss.vote_tally import list_awaited, tally_votes
+from tss.vote_tally import has_approved_otherwise, list_awaited, tally_votes
 from vaults.actors import Actor
 from vaults.models import Holder, HolderStatus
 from wire.intents.intent import GOVERNANCE_TYPES
@@ -153,6 +153,15 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
         raise ItemRefused(
             "own_request", "the requester's own approval does not count for this request"
         )  # R14
+    if (
+        ballot.decision == Decision.APPROVE
+        and voter.outside
+        and has_approved_otherwise(request, voter.node_id)
+    ):
+        raise ItemRefused(
+            "already_decided",
+            "you have already approved with another node or passkey, and you count only once",
+        )
     if ballot.decision == Decision.REJECT and has_lost_veto(request, voter):
         raise ItemRefused("no_vote", "this node is being replaced, so it cannot reject this change")
     _store_decision(request, voter, ballot, earlier)

@@ -23,6 +23,7 @@ from tss.models import (
     TssRequest,
     Voter,
 )
+from tss.outside_voters import needs_proved_approvals, parse_asked
 from tss.requests import expiry
 from tss.requests.lifecycle import record_event
 from tss.requests.locking import retry_on_conflict
@@ -34,10 +35,11 @@ from vaults.actors import Actor
 from vaults.models import Holder, Node
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
-from wire.history.proofs import has_proofs, needs_target_proof, needs_vote_proof
+from wire.history.proofs import has_proofs, is_vote_proved, needs_target_proof, needs_vote_proof
 from wire.holders.holder_card import HolderCard
 from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, NO_CODE, WRONG_CODE
 from wire.votes import approval as wire_approval
+from wire.votes.outside_votes import PROVED_APPROVALS_SINCE
 
 # A node may change its refusal while its operator fixes the problem, but it must not fill the log.
 _MAX_REFUSALS = 20
@@ -124,6 +126,8 @@ def _verify_decision(
         _check_needs_proofs(voter, approval)
     if timezone.now() >= voter.request.expires_at:
         expiry.expire_request(voter.request_id)
+    elif approval.decision == wire_approval.APPROVE and voter.outside:
+        _check_outside_proof(voter, approval)
     elif approval.decision == wire_approval.APPROVE:
         _check_counts_in_entry(voter, approval)
     return voter, VerifiedDecision(
@@ -142,10 +146,32 @@ def _check_needs_proofs(voter: Voter, decision: wire_approval.NodeApproval) -> N
     intent, target = parse_intent(voter.request.intent), parse_manifest(voter.request.manifest)
     if (
         decision.decision != wire_approval.APPROVE
-        or (decision.proof and not needs_vote_proof(intent, decision.node_id))
+        or (decision.proof and not (voter.outside or needs_vote_proof(intent, decision.node_id)))
         or (decision.target_proof and not needs_target_proof(intent, target, decision.node_id))
     ):
         raise ItemRefused("bad_share_proof", "the decision has a share proof that it does not need")
+
+
+def _check_outside_proof(voter: Voter, approval: wire_approval.NodeApproval) -> None:
+    """Raise ItemRefused if the payment's signers would not count a Main holder's approval (R42)."""
+    if approval.proof:
+        main = load_certificate(parse_asked(voter.request.outside_voters).main_set)
+        if not is_vote_proved(main.statement, approval):
+            raise _report_bad_proof(voter)
+        return
+    paying = parse_manifest(voter.request.manifest)
+    if needs_proved_approvals(Node.objects.filter(pk__in=paying.node_ids), paying.threshold):
+        raise ItemRefused(
+            "bad_share_proof",
+            "the nodes that sign count an approval only with a proof of the holder's key share: upgrade this"
+            f" node to {PROVED_APPROVALS_SINCE} or newer",
+        )
+
+
+def _report_bad_proof(voter: Voter) -> ItemRefused:
+    if throttle.should_record((voter.node_id, "share proof")):
+        record_voter_audit_event(voter, "denied", "the approval has no valid proof of the key share")
+    return ItemRefused("bad_share_proof", "the approval needs a valid proof of the holder's key share")
 
 
 def _check_counts_in_entry(voter: Voter, approval: wire_approval.NodeApproval) -> None:
@@ -159,9 +185,7 @@ def _check_counts_in_entry(voter: Voter, approval: wire_approval.NodeApproval) -
         raise ItemRefused("bad_time", "the approval is dated outside the request's lifetime; check the clock")
     target = parse_manifest(voter.request.manifest)
     if not has_proofs(approval, intent, target, lambda set_hash: load_certificate(set_hash.hex())):
-        if throttle.should_record((voter.node_id, "share proof")):
-            record_voter_audit_event(voter, "denied", "the approval has no valid proof of the key share")
-        raise ItemRefused("bad_share_proof", "the approval needs a valid proof of the holder's key share")
+        raise _report_bad_proof(voter)
 
 
 def accept_refusal(*, node: Node, value: Json) -> None:

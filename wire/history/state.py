@@ -338,6 +338,20 @@ def find_dealings(entries: Mapping[bytes, Entry]) -> dict[bytes, Entry]:
     return dealings
 
 
+def list_proved_sets(entries: Iterable[Entry]) -> set[NamedSet]:
+    """Return the share sets for which these entries have the proofs of t holders, whether or not they count.
+
+    Former holders can have invented any other set, including one that a switch names.
+    """
+    proved = set()
+    for entry in entries:
+        intent = entry.intent
+        proved |= {intent.source.named_set} if intent.source else set()
+        proved |= {intent.target.named_set} if intent.type == ROLE_CHANGE else set()
+        proved |= {entry.created_set} if entry.set_hash else set()
+    return proved
+
+
 def is_outside(entries: Iterable[Entry], set_hash: bytes, dropped: Collection[bytes]) -> bool:
     """Return whether a set has no entry or was dropped, and no entry has ended it.
 

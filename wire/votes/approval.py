@@ -22,7 +22,8 @@ class NodeApproval(SignedRecord):
 
     `time` is in Unix milliseconds. `reason` is the holder's free text about a rejection or withdrawal, and
     the Ed25519 signature covers it too. `proof` and `target_proof` are the share proofs for the request's
-    source and target, if the approval needs them (`wire/history/proofs.py`).
+    source and target, if the approval needs them (`wire/history/proofs.py`). In an outside approval, `proof`
+    is for the Main group's share set, and `reason` may name other requests (`wire/votes/outside_votes.py`).
     """
 
     NAME, VERSION = "approval", 1

@@ -3,14 +3,21 @@
 The coordinator and the nodes count with this class.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import islice
 from typing import Self
 
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.policy.approvers import Approver
 from wire.policy.vault_policy import VaultPolicy
+from wire.votes.approval import NodeApproval
+
+# Nodes of this release and later ones give and demand a share proof with a Main holder's outside approval.
+PROVED_APPROVALS_SINCE = "0.9.0"
+# An approval names a request by this many bytes of its digest, and its `reason` has room for eleven requests.
+_NAME_SIZE, _MAX_NAMES = 20, 11
 
 
 @dataclass(frozen=True)
@@ -41,6 +48,17 @@ class OutsideVoters:
         used = set().union(*map(_list_keys, holders.values()))
         listed = (each for each in self.approvers.values() if each.id in approved)
         return (*holders, *(each.id for each in listed if used.isdisjoint(_list_keys(each))))
+
+
+def state_warnings(digests: Iterable[bytes]) -> str:
+    """Return the signed `reason` of an approval whose holder was warned that it repeats these requests."""
+    names = " ".join(each[:_NAME_SIZE].hex() for each in islice(digests, _MAX_NAMES))
+    return names and f"Warned of the same payment in: {names}"
+
+
+def was_warned_of(approval: NodeApproval, digest: bytes) -> bool:
+    """Return whether the approval's holder has also approved this request, and was warned of it."""
+    return digest[:_NAME_SIZE].hex() in approval.reason.split()
 
 
 def _list_keys(owner: HolderCard | Approver) -> set[bytes]:

@@ -18,6 +18,7 @@ from tss.documents import get_holder_cards, get_outside_voters, parse_intent
 from tss.errors import ItemRefused
 from tss.models import Approval, Decision, SignedBy, TssRequest
 from tss.nodes import confirmation_codes
+from tss.vote_tally import has_approved_otherwise
 from tss.voting import passkey_votes
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -287,7 +288,8 @@ def _voting_holders(user: User, request_id: str, node_id: str) -> list[VotingHol
         raise AccountError(404, "The request does not exist, or you do not have access to it.")
     nodes = Node.objects.filter(owner=member, votes__request=request).order_by("votes__pk")
     # A listed approver's passkey counts by itself, so that vote comes first.
-    listed = [None] if str(member.pk) in get_outside_voters(request).approvers else []
+    is_listed = str(member.pk) in get_outside_voters(request).approvers
+    listed = [None] if is_listed and not has_approved_otherwise(request, str(member.pk)) else []
     holders = [VotingHolder(request, member, node) for node in (*listed, *nodes)]
     holders = [each for each in holders if node_id in ("", each.voter_id)]
     if not holders:

@@ -16,7 +16,7 @@ from tss.models import Decision, Refusal, SignedBy, State, TssRequest, Voter
 from tss.reports.advice import load_current_refusals
 from tss.reports.advice_table import NO_ANCHOR, UNPINNED
 from tss.requests.replaced_nodes import REFRESH_NEEDED
-from tss.vote_tally import find_missing_signatures, get_holder_decisions
+from tss.vote_tally import find_missing_signatures, get_holder_decisions, has_approved_otherwise
 from vaults.models import Member
 from vaults.scopes import VOTING_ROLES
 from wire.intents.intent import SHARING_TYPES
@@ -68,7 +68,8 @@ def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None
     if request.state != State.AWAITING_APPROVAL:
         return None
     for voter_id in viewer.member_ids.intersection(get_outside_voters(request).approvers):
-        if (decision := get_holder_decisions(request).get(voter_id)) in (None, Decision.APPROVE):
+        decision = get_holder_decisions(request).get(voter_id)
+        if decision in (None, Decision.APPROVE) and not has_approved_otherwise(request, voter_id):
             urls = account_urls.vote_urls(request)
             return VoteOptions(passkey=urls, is_approver=True, has_approved=decision is not None)
     voters = selectors.own_open_votes(viewer, request)

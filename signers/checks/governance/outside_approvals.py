@@ -4,7 +4,7 @@ The node stores each validly signed vote when it arrives. Every verdict verifies
 because the policy or the Main group may have changed since.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -13,18 +13,18 @@ from signers.checks.governance import approvals, vote_counting
 from signers.checks.governance.pending_restrictions import PendingState
 from signers.checks.governance.seen_policies import list_unread_approvers
 from signers.checks.governance.vote_counting import PresentedDecisions
+from signers.checks.history.main_set import MainSet
+from signers.checks.payments.repetition_rules import Repetition
 from signers.checks.rules.local_policy import LocalRule
 from signers.errors import RefusalError
-from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.pending_changes import PendingChange
 from signers.store.tables.requests import PEER
-from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
 from wire.policy.required_approvals import outside_approvals_needed
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE
-from wire.votes.outside_votes import OutsideVoters
+from wire.votes.outside_votes import OutsideVoters, was_warned_of
 from wire.votes.vote_checks import verify_passkey_for_intent
 from wire.votes.webauthn_assertion import PasskeyError
 
@@ -34,7 +34,8 @@ class OutsideCount:
     """A payment's outside approvals under the current policy, or under that of a pending `change`.
 
     The policy's tiers need `needed` of them. `approved` has the ids that count, and `unread` those of the
-    listed approvers whom this node's holder has not seen.
+    listed approvers whom this node's holder has not seen. `threshold` is that of the Main group, or 0 if the
+    node does not know that group's roster.
     """
 
     voters: OutsideVoters
@@ -42,6 +43,7 @@ class OutsideCount:
     approved: tuple[str, ...]
     unread: frozenset[str]
     change: PendingChange | None
+    threshold: int
 
     @property
     def is_met(self) -> bool:
@@ -58,21 +60,26 @@ class OutsideCount:
 
     def explain_shortfall(self, rule: LocalRule) -> str:
         """Return why a rule has too few approvals, or "" if it has enough."""
+        if not (number := rule.outside_approvals):
+            return ""
+        # Fewer than t holders do not have the key, and must not get its power from a rule.
+        needed = number if rule.names_recipients else max(number, self.threshold)
         listed = {*self.approved} - self.voters.holders.keys()
         ignored = listed & self.unread if rule.counts_passkeys else listed
-        if (counted := len(self.approved) - len(ignored)) >= (rule.outside_approvals or 0):
+        if (counted := len(self.approved) - len(ignored)) >= needed:
             return ""
+        text = f"your rule needs {needed} outside approvals and has {counted}"
+        if needed > number:
+            text += ". It names no recipients, so it needs as many Main holders as their threshold"
         why = "you have not read their entries in the vault's policy"
         if not rule.counts_passkeys:
             why = "a passkey counts only in a rule with named recipients, `most` and `per_day`"
         names = ", ".join(sorted(self.voters.approvers[each].name for each in ignored))
-        return f"your rule needs {rule.outside_approvals} outside approvals and has {counted}" + (
-            names and f". It does not count {names}, because {why}"
-        )
+        return text + (names and f". It does not count {names}, because {why}")
 
 
 def count_stored(
-    store: NodeStore, data_key: DataKey, request: CheckedRequest, pending: Sequence[PendingState]
+    store: NodeStore, request: CheckedRequest, pending: Sequence[PendingState], main: MainSet | None
 ) -> list[OutsideCount]:
     """Return a payment's count under its own policy, and then under each pending one.
 
@@ -83,31 +90,52 @@ def count_stored(
     if not any(numbers := [outside_approvals_needed(intent, policy) for _, policy in policies]):
         return []
     # A RoleChange that this node has approved may have ended the Main group.
-    main = _load_main(store, data_key, intent) if all(policy for _, policy in pending) else None
-    stored = _load_stored(store, request)
-    gone = store.anchors.revoked(intent.vault_id) | {veto.node_id for veto in store.vetoes(digest)}
+    main = main if all(policy for _, policy in pending) else None
+    stored = _load_stored(store, digest)
+    vetoed = {veto.node_id for veto in store.vetoes(digest)}
+    gone = store.anchors.revoked(intent.vault_id) | store.pins.removed() | vetoed
 
     def count(change: PendingChange | None, policy: VaultPolicy, needed: int) -> OutsideCount:
-        voters = OutsideVoters.of(policy, request.manifest, main)
-        valid = _keep_valid_approvals(stored, intent, voters)
+        voters = OutsideVoters.of(policy, request.manifest, main.roster if main else None)
+        valid = _keep_valid_approvals(stored, intent, voters, main)
         holders = vote_counting.find_valid_approvers(valid, intent, request.digest, voters.holders)
+        holders = holders if main and main.accepts(holders) else frozenset()
         listed = {vote.node_id for vote in valid.by_passkey} & voters.approvers.keys()
         unread = frozenset(each.id for each in list_unread_approvers(store, policy))
-        return OutsideCount(voters, needed, voters.count((holders | listed) - gone), unread, change)
+        approved = voters.count((holders | listed) - gone)
+        return OutsideCount(voters, needed, approved, unread, change, main.roster.threshold if main else 0)
 
     return [count(*each, needed) for each, needed in zip(policies, numbers, strict=True)]
 
 
+def keep_unconfirmed(
+    store: NodeStore, request: CheckedRequest, count: OutsideCount, repeated: Iterable[Repetition]
+) -> list[Repetition]:
+    """Return those of the equal payments that no Main holder has approved beside this one, after a warning.
+
+    A holder's node warns at the second of the two approvals, which can be that of either request.
+    """
+
+    def was_warned(of: bytes, approving: bytes) -> bool:
+        decisions = (each for each in store.requests.decisions(approving.hex()) if each.decision == APPROVE)
+        return any(each.node_id in count.approved and was_warned_of(each, of) for each in decisions)
+
+    def is_confirmed(other: bytes) -> bool:
+        return was_warned(other, request.digest) or was_warned(request.digest, other)
+
+    return [each for each in repeated if not is_confirmed(each.intent.digest())]
+
+
 def store_votes(
-    store: NodeStore, data_key: DataKey, request: CheckedRequest, presented: PresentedDecisions
+    store: NodeStore, request: CheckedRequest, presented: PresentedDecisions, main: MainSet | None
 ) -> bool:
     """Store the decisions that outside voters have validly signed, and return whether any was new."""
-    intent = request.intent
+    intent, digest = request.intent, request.digest.hex()
     if not outside_approvals_needed(intent, request.policy):
         return False
-    before = _load_stored(store, request)
-    voters = OutsideVoters.of(request.policy, request.manifest, _load_main(store, data_key, intent))
-    valid = _keep_valid_approvals(presented, intent, voters)
+    before = _load_stored(store, digest)
+    voters = OutsideVoters.of(request.policy, request.manifest, main.roster if main else None)
+    valid = _keep_valid_approvals(presented, intent, voters, main)
     for decision in valid.by_node:
         store.requests.add_decision(decision, PEER)
     for vote in valid.by_passkey:
@@ -118,16 +146,15 @@ def store_votes(
     approvals.record_vetoes(
         store, holders, request.digest, presented.by_node, presented.by_passkey, voters.approvers
     )
-    return _load_stored(store, request) != before
+    return _load_stored(store, digest) != before
 
 
-def _load_stored(store: NodeStore, request: CheckedRequest) -> PresentedDecisions:
-    digest = request.digest.hex()
+def _load_stored(store: NodeStore, digest: str) -> PresentedDecisions:
     return PresentedDecisions(tuple(store.requests.decisions(digest)), tuple(store.passkeys.accepted(digest)))
 
 
 def _keep_valid_approvals(
-    presented: PresentedDecisions, intent: Intent, voters: OutsideVoters
+    presented: PresentedDecisions, intent: Intent, voters: OutsideVoters, main: MainSet | None
 ) -> PresentedDecisions:
     by_node, by_passkey = [], []
     for decision in (each for each in presented.by_node if each.decision == APPROVE):
@@ -138,20 +165,4 @@ def _keep_valid_approvals(
         with suppress(PasskeyError):
             verify_passkey_for_intent(vote, intent, intent.digest(), voters.everybody)
             by_passkey.append(vote)
-    return PresentedDecisions(tuple(by_node), tuple(by_passkey))
-
-
-def _load_main(store: NodeStore, data_key: DataKey, intent: Intent) -> Manifest | None:
-    """Return the roster of the Main group's newest share set, or None unless the history proves one."""
-    anchors, vault_id = store.anchors, intent.vault_id
-    status, group_id = (
-        store.history.status(vault_id),
-        anchors.require(vault_id, data_key).anchor.main_group_id,
-    )
-    newest = anchors.newest(group_id) if status and not status.conflict else None
-    if not (certificate := newest and anchors.certificate(newest.certificate_hash, data_key, vault_id)):
-        return None
-    entries = (each for digest in store.history.digests(vault_id) for each in store.history.get([digest]))
-    rosters = (Manifest.parse(each.manifest.encode()) for each in entries)
-    certified = (certificate.statement.context.manifest_hash, group_id)
-    return next((each for each in rosters if (each.hash(), each.group_id) == certified), None)
+    return PresentedDecisions(main.keep_proved(by_node) if main else (), tuple(by_passkey))

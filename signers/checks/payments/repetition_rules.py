@@ -83,19 +83,30 @@ class PaymentMemory:
         return bool(self.binding and self.binding.paid)
 
 
+class Repetition(NamedTuple):
+    """Another request with the same payment, which can be executed beside the one that is being checked.
+
+    `api_key` is the key that has signed different external ids for the two, or else "".
+    """
+
+    intent: Intent
+    api_key: str
+
+
 class PaymentAssessment(NamedTuple):
     """The answer for one request.
 
     `requester` is the API client, unless the node's records contradict its order. `doubt` says why a rule
     that trusts the external id must leave a verified order to the holder, or is "". `warnings` are for a
     holder who reads the request. `unintended_repetition` is the first warning about an equal payment that no
-    API client has meant, or "".
+    API client has meant, or "". `repetitions` has the requests that those warnings are about.
     """
 
     requester: VerifiedRequester
     doubt: str
     warnings: tuple[str, ...]
     unintended_repetition: str
+    repetitions: tuple[Repetition, ...]
 
 
 def assess_payment(intent: Intent, memory: PaymentMemory) -> PaymentAssessment:
@@ -116,11 +127,13 @@ def assess_payment(intent: Intent, memory: PaymentMemory) -> PaymentAssessment:
     # Both can be about the same earlier approval.
     if doubt and all(each.partition(":")[0] != doubt.partition(":")[0] for each in warnings):
         warnings.append(doubt)
-    unintended = (
-        text for each, text in repeated if not (requester.api_key and _is_another_order(order, each.order))
+    repetitions = tuple(
+        Repetition(each.intent, requester.api_key if _is_another_order(order, each.order) else "")
+        for each, _ in repeated
     )
+    unintended = (text for (_, text), each in zip(repeated, repetitions, strict=True) if not each.api_key)
     return PaymentAssessment(
-        requester, doubt if requester.api_key else "", (*warnings,), next(unintended, "")
+        requester, doubt if requester.api_key else "", (*warnings,), next(unintended, ""), repetitions
     )
 
 

@@ -13,8 +13,8 @@ The file has these entries (signers/checks/policy.example.toml is a full example
   operator has not pinned (R5, `signers/checks/holders/introduced_nodes.py`). The default is none.
 * `allow_old_ecdsa`, `allow_unproved_keys`: obsolete. They still parse, because an unknown entry would make
   the node refuse everything.
-* `allow_disjoint_quorums`: whether a rule that lists API keys pays in a group whose quorums need not overlap.
-  The default is true only in a demo.
+* `allow_disjoint_quorums`: whether a rule that lists API keys or has `outside_approvals` pays in a group
+  whose quorums need not overlap. The default is true only in a demo.
 * `keep_requests_days`: for how many days after its expiry the node keeps a closed Sign request in full
   (`signers/workflow/compaction.py`). The default is 30, and the minimum is 7.
 * `[[rule]]`: the rules. The first rule that matches a request decides.

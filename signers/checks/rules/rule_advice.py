@@ -6,6 +6,7 @@ from dataclasses import replace
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance.seen_policies import find_policy
 from signers.checks.node_snapshot import NodeSnapshot
+from signers.checks.payments import lost_totals
 from signers.checks.request_warnings import is_restored
 from signers.checks.rules.call_rules import list_call_warnings
 from signers.checks.rules.local_policy import (
@@ -16,7 +17,7 @@ from signers.checks.rules.local_policy import (
 )
 from signers.checks.rules.rule_input import add_up, keep_approved
 from signers.checks.rules.rule_refusals import RuleRefusalError
-from signers.errors import RefusalError
+from signers.errors import RefusalError, format_utc
 from signers.store.store import NodeStore, clock
 from signers.store.tables.anchors import holders_of, parse_certificate
 from wire.holders.quorum_overlap import overlap_warning
@@ -86,7 +87,13 @@ def describe_daily_use(store: NodeStore, rule: LocalRule) -> Iterator[str]:
             payments = store.payments.sum_last_24_hours(anchor.vault_id, clock(), "", ())
             payments = keep_approved(payments) if rule.outside_approvals else payments
             used = rule.describe_use(add_up(payments, find_address_book(store, anchor) or AddressBook()))
-            yield f"In vault {store.vault_names.label(anchor.vault_id)}, {used}."
+            text = f"In vault {store.vault_names.label(anchor.vault_id)}, {used}"
+            if until := lost_totals.find_unknown_until(store, anchor.vault_id, clock()):
+                text += (
+                    ", and an unknown amount that its backup lacks. The rule leaves payments to you until"
+                    f" {format_utc(until)}, or until you state that amount"
+                )
+            yield f"{text}."
 
 
 def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
@@ -99,9 +106,9 @@ def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
         if getattr(policy, name) is not None:
             yield f"`{name}` is obsolete: remove it from policy.toml"
     paying = (rule for rule in policy.rules if rule.pays_unattended and not policy.demo)
-    if policy.allows_disjoint_quorums and any(rule.lists_api_keys for rule in paying):
+    if policy.allows_disjoint_quorums and any(rule.pays_once for rule in paying):
         yield (
-            "one `external_id` can be paid twice in a group whose quorums need not overlap: remove"
+            "one order or invoice can be paid twice in a group whose quorums need not overlap: remove"
             " `allow_disjoint_quorums`"
         )
 
@@ -113,7 +120,7 @@ def describe_upgrade(policy: LocalPolicy) -> list[str]:
 
 
 def list_overlap_warnings(store: NodeStore, policy: LocalPolicy, rule: LocalRule) -> Iterator[str]:
-    """Yield a warning for each group of this node whose quorums overlap too little for a rule's API keys."""
+    """Yield a warning for each group of this node whose quorums overlap too little for a rule."""
     own_card = store.card()
     kinds = {pin.node_id: pin.kind for pin in store.pins.all()} | {own_card.node_id: own_card.kind}
     asks = rule.pays_unattended and not policy.allows_disjoint_quorums and own_card.kind != "service"
@@ -121,7 +128,7 @@ def list_overlap_warnings(store: NodeStore, policy: LocalPolicy, rule: LocalRule
         " Your node therefore asks you about each payment of this group. To accept the risk, write"
         " `allow_disjoint_quorums = true` at the top of policy.toml."
     )
-    for share in store.shares.active() if rule.lists_api_keys else ():
+    for share in store.shares.active() if rule.pays_once else ():
         if share.role == "recovery" or not {"*", share.vault_id} & {*rule.vaults}:
             continue
         certificate = parse_certificate(share.certificate)

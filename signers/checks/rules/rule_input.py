@@ -259,11 +259,7 @@ class RuleInput:
 
     def list_approved_entries(self) -> Sequence[SignedPayment]:
         """Return `payments` for the spending log, if a rule with `outside_approvals` has matched."""
-        entries = []
-        for payment in self.payments:
-            paid = ((Asset(_APPROVED, json.dumps(astuple(x))), amount) for x, amount in payment.paid)
-            entries.append(replace(payment, paid=tuple(paid)))
-        return entries
+        return [*map(mark_approved, self.payments)]
 
     def _list_spending(self, effects: Iterable[Effect]) -> Iterator[tuple[Asset, int]]:
         for effect in effects:
@@ -285,8 +281,14 @@ def _keep_overhead(payments: Iterable[SignedPayment]) -> list[SignedPayment]:
     return entries
 
 
+def mark_approved(payment: SignedPayment) -> SignedPayment:
+    """Return an entry of the spending log that only the rules with `outside_approvals` count."""
+    paid = ((Asset(_APPROVED, json.dumps(astuple(asset))), amount) for asset, amount in payment.paid)
+    return replace(payment, paid=tuple(paid))
+
+
 def keep_approved(payments: Iterable[SignedPayment]) -> list[SignedPayment]:
-    """Return entries of the spending log with only what `list_approved_entries` has written."""
+    """Return entries of the spending log with only what `mark_approved` has marked."""
     entries = []
     for payment in payments:
         paid = (

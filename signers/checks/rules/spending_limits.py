@@ -92,19 +92,21 @@ class SpendingLimits(TomlTable):
     """The spending limits of one rule. A limit that is None does not apply.
 
     `to` lists names of recipients and contracts in the vault's address book. `most` is the maximum of one
-    request, and `per_day` is the maximum of everything that this node signs for a vault in 24 hours; an asset
-    that such a limit does not name may not be paid. `fee` is the maximum fee of one transaction, for the
-    coins in which it differs from `DEFAULT_FEES`. `requesters` lists API public keys (R35). `texts_only`
-    allows only plain text messages. `fill_gaps` allows gap fillers, whatever `to` and `requesters` say.
-    `cobo_api` extends `requesters` to the bodies of Cobo's API, which need not name the group.
+    request, and `per_day` is the maximum of everything that this node signs for a vault in 24 hours, or
+    releases with an outside approval; an asset that such a limit does not name may not be paid. `fee` is the
+    maximum fee of one transaction, for the coins in which it differs from `DEFAULT_FEES`. `requesters` lists
+    API public keys (R35). `texts_only` allows only plain text messages. `fill_gaps` allows gap fillers,
+    whatever `to` and `requesters` say. `cobo_api` extends `requesters` to the bodies of Cobo's API, which
+    need not name the group.
 
     `calls` allows contract calls; without `to`, it allows nothing else. `logins` allows only logins to these
     domains. `collect_to` allows only moves to the vault's EVM addresses with these indexes, which count with
     their fees alone, and gas top-ups of at most `gas_per_address` in 24 hours, which count in full.
     `fees_per_day` is the maximum of a vault's fees for sweeps and gap fillers in 24 hours.
 
-    `outside_approvals` is the number of people outside the group who must approve first (R42). `per_day` then
-    counts only what rules with that entry have signed, and no other rule counts those payments.
+    `outside_approvals` is the number of people outside the group who must approve first (R42). Without
+    named recipients, at least the Main group's threshold is needed. `per_day` then counts only what rules
+    with that entry have signed, and no other rule counts those payments.
     """
 
     to: Annotated[tuple[str, ...] | None, Codec(_parse_names, list)] = None
@@ -143,9 +145,14 @@ class SpendingLimits(TomlTable):
         return replace(request, fees_only=True) if self.collects(request) else request.with_calls(self.calls)
 
     @property
+    def names_recipients(self) -> bool:
+        """Return whether the rule pays only entries of the address book."""
+        return self.to is not None and ANYBODY not in self.to
+
+    @property
     def counts_passkeys(self) -> bool:
         """Return whether the rule bounds what the coordinator could get with planted passkeys (R42)."""
-        return None not in (self.to, self.most, self.per_day) and ANYBODY not in (self.to or ())
+        return self.names_recipients and None not in (self.most, self.per_day)
 
     @property
     def pays_nothing(self) -> bool:
@@ -174,6 +181,11 @@ class SpendingLimits(TomlTable):
     def lists_api_keys(self) -> bool:
         """Return whether the rule is only for certain API clients, and so relies on their external ids."""
         return bool(self.requesters) and not self.for_any_requester
+
+    @property
+    def pays_once(self) -> bool:
+        """Return whether the rule promises not to repeat an order, or a payment that people have approved."""
+        return self.lists_api_keys or bool(self.outside_approvals)
 
     def accepts_requester(self, request: RuleInput) -> bool:
         """Return whether the rule accepts the API client that is verified to have signed the request."""
@@ -210,9 +222,10 @@ class SpendingLimits(TomlTable):
         parts = ["plain text messages only"] if self.texts_only else []
         if self.outside_approvals:
             people = "Main holders or listed approvers" if self.counts_passkeys else "Main holders"
+            floor = "" if self.names_recipients else " (and at least their threshold)"
             parts.append(
-                f"only payments for which the vault requires outside approvals, after"
-                f" {self.outside_approvals} of the {people} have approved, with their own daily total"
+                "only payments for which the vault requires outside approvals, after"
+                f" {self.outside_approvals} of the {people} have approved{floor}, with their own daily total"
             )
         if self.logins is not None:
             parts.append(f"logins to {', '.join(self.logins)} only")

@@ -80,12 +80,15 @@ class PinStore(Table):
 
         A label that looks like that of another pin gets the date of this pin.
         """
-        sql = "DELETE FROM revoked WHERE vault_id = ? AND node_id = ?"
         with self._database.transaction():
             pin = replace(pin, label=self.taken_labels(pin.node_id).take(pin.label, pin.pinned_at))
             upsert(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
-            self._execute(sql, _UNPINNED, pin.node_id)
-            self._changes.add(pin.node_id)
+            self.forget_removal(pin.node_id)
+
+    def forget_removal(self, node_id: str) -> None:
+        with self._database.transaction():
+            self._execute("DELETE FROM revoked WHERE vault_id = ? AND node_id = ?", _UNPINNED, node_id)
+            self._changes.add(node_id)
 
     def rename(self, node_id: str, typed: str, data_key: DataKey) -> None:
         """Give a pin a label that no other pin has. Raises NodeError: not_pinned, bad_label."""
@@ -116,7 +119,7 @@ class PinStore(Table):
             self._changes.add(node_id)
 
     def removed(self) -> frozenset[str]:
-        """Return the ids of the nodes that the operator has unpinned."""
+        """Return the ids of the nodes and of the listed approvers that the operator has unpinned."""
         return frozenset(self._column("SELECT node_id FROM revoked WHERE vault_id = ?", _UNPINNED))
 
     def replaced(self) -> frozenset[str]:

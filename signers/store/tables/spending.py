@@ -53,9 +53,13 @@ class _PaymentRow:
 class SpendingLog(Table):
     """The `payments` and `spending_totals` tables. Callers write in an exclusive transaction."""
 
-    def add(self, digest: str, vault_id: str, payments: Iterable[SignedPayment]) -> None:
+    def add(
+        self, digest: str, vault_id: str, payments: Iterable[SignedPayment], *, is_signed: bool = True
+    ) -> None:
         """Record the payments of a request, and delete expired ones. Further attempts of the request add
         nothing.
+
+        What this node has not signed stays out of the total, because no index has its conflict keys.
         """
         # No limit counts the others, and a commit would wait for the disk.
         counted = {position: each for position, each in enumerate(payments) if each.paid or each.slots}
@@ -79,7 +83,8 @@ class SpendingLog(Table):
             self._set_summed(row, _CONFLICTING)
         added = []
         for position, payment in counted.items():
-            summed = _CONFLICTING if any(uses[key] > 1 for key in payment.slots) else _IN_TOTAL
+            is_single = is_signed and all(uses[key] == 1 for key in payment.slots)
+            summed = _IN_TOTAL if is_single else _CONFLICTING
             slots, paid = json.dumps(sorted(payment.slots)), _encode(payment.paid)
             added.append(_PaymentRow(digest, position, vault_id, payment.time, slots, paid, summed))
             insert(self._database, "payments", vars(added[-1]))

@@ -51,11 +51,15 @@ def describe_policy(store: NodeStore, anchor: TrustAnchor) -> PolicyDescription:
     )
     unread = seen_policies.find_unread(store, anchor.vault_id, shown)
     strangers = seen_policies.list_unread_approvers(store, policy)
+    unpinned = [each for each in policy.approvers if each.id in store.pins.removed()]
     sections = {
         "Approvers that you have not read (compare each fingerprint with its owner)": [
             describe_approver(each) for each in strangers
         ],
-        "Approvers": [describe_approver(each) for each in policy.approvers if each not in strangers],
+        "Approvers": [describe_approver(x) for x in policy.approvers if x not in (*strangers, *unpinned)],
+        "Approvers whom you have unpinned, and whom your node does not count": [
+            describe_approver(each) for each in unpinned
+        ],
         "Address book entries that you have not read": _list_with_previews(store, unread),
         "Address book": _list_with_previews(store, shown, unread),
         "Contracts whose descriptors your node has not received, and which you cannot confirm yet": (

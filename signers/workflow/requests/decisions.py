@@ -12,6 +12,7 @@ from signers.checks.governance import acceptances, objections, seen_policies
 from signers.checks.governance.vote_counting import parse_decisions_leniently
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
+from signers.checks.payments import payment_memory
 from signers.checks.request_warnings import warn_of_silent_nodes
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.verdict import ALREADY_ENDED, NOT_AUTOMATIC, TEMPORARY_REFUSALS
@@ -47,6 +48,7 @@ from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
 from wire.policy.required_approvals import outside_approvals_needed
 from wire.policy.vault_policy import list_attachment_hashes
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
+from wire.votes.outside_votes import state_warnings
 
 log = logging.getLogger("quorate.node")
 
@@ -88,7 +90,7 @@ class RequestDecisions(NodePart):
         # The holder cannot have seen a request that this node fails to describe.
         with refuse_on_error():
             describe_request(request_status.load_shown_request(self._store, record))
-        with self._store.database.transaction():
+        with self._store.database.exclusive_transaction():
             # If the operator has fixed the cause of an earlier refusal, that refusal is no longer reported.
             self._store.requests.save(replace(record, verdict=ASK, code="", message=""))
             seen_policies.record_approved(self._store, checked)
@@ -118,7 +120,8 @@ class RequestDecisions(NodePart):
         # An address book may not have fitted into the notification.
         if checked.intent.source is None and not (checked.policy.book or checked.policy.approvers):
             seen_policies.record_approved(self._store, checked)
-        self._approve(checked, CODE)
+        with self._store.database.exclusive_transaction():
+            self._approve(checked, CODE)
 
     def reject(self, digest: str, reason: str) -> NodeApproval:
         """Sign and store the holder's rejection, and abort the request's ceremonies.
@@ -202,12 +205,13 @@ class RequestDecisions(NodePart):
             by_digest[str(vote.get("digest")) if isinstance(vote, dict) else ""].append(vote)
         for digest, votes in by_digest.items():
             record = store.requests.get(digest)
-            # Only a request that has passed its checks is known to have the vault's own policy.
-            if record is None or record.verdict not in (ASK, AUTO) or record.state != OPEN:
+            if record is None or not record.manifest or record.state != OPEN:
                 continue
             with store.database.transaction(), suppress(RefusalError):
+                # A refused request keeps its votes too, because a delay ends, and a rule can be changed.
                 is_new = self._checks.store_outside_votes(record, parse_decisions_leniently(votes))
                 is_open = store.requests.own_decision(digest, self._identity.node_id) is None
+                is_open &= record.verdict in (ASK, AUTO)
                 # Without a new vote, the holder may have read an approver's entry or changed a rule.
                 if is_open and (is_new or self.check(record, policy).automatic):
                     self._check_and_record(record.documents(), policy)
@@ -394,13 +398,21 @@ class RequestDecisions(NodePart):
                 self._store.requests.replace_rule_origin(checked.digest.hex(), self._identity.node_id, origin)
                 decision_facts.record_approval(self._store, checked.intent, origin, self._store.now())
             return existing
+        is_outside, repeated = checked.is_outside(self._identity.node_id), list[bytes]()
+        if is_outside:
+            payment = payment_memory.examine(self._store, checked.intent, in_full=True)
+            repeated = [each.intent.digest() for each in payment.repetitions]
         approval = NodeApproval(
             digest=checked.digest,
             decision=APPROVE,
             node_id=self._identity.node_id,
             # A slow clock must not make an approval older than the request.
             time=max(self._store.now(), checked.intent.not_before),
+            reason=state_warnings(repeated),
         ).signed_by(self._identity.sign)
+        if is_outside:
+            share = self._checks.release(checked, self._load_rules())
+            approval = replace(approval, proof=prove_vote(share, checked.digest))
         if needs_vote_proof(checked.intent, approval.node_id):
             share = self._checks.open_source_share(checked.intent)
             approval = replace(approval, proof=prove_vote(share, checked.digest))

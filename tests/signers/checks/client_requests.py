@@ -53,8 +53,8 @@ def unsigned_request(world, batch, client=CLIENT, **changes):
     return world.ask.sign(batch, **fields | changes)
 
 
-def client_signed_request(world, message, client=CLIENT, age=0, **fields):
-    request = unsigned_request(world, evm_batch(message), client)
+def client_signed_request(world, message, client=CLIENT, age=0, group=GROUP, **fields):
+    request = unsigned_request(world, evm_batch(message), client, group_id=group)
     path = f"/vaults/{request.intent.vault_id}/requests"
     # Two equal bodies within one millisecond would be one signed request.
     body = evm_body(message, **_with_group(fields), padding=request.digest)

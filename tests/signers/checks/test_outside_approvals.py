@@ -12,11 +12,13 @@ from dataclasses import replace
 import pytest
 
 from signers.backups import backup_restore, file_format
+from signers.workflow import stated_payments
 from signers.workflow.node import open_store
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import ETH, PAYEE, USDC, abi_call, transaction
 from tests.signers import backup_files
 from tests.signers.holder_actions import PASSKEY_ALONE_POLICY
+from tests.signers.main_proofs import with_main_proof
 from tests.signers.world import ASK_POLICY, CHEAP, DEMO_POLICY, SECRET, now_ms
 from tests.tss.paying_servers import (
     BY_HOLDERS,
@@ -65,9 +67,10 @@ def signers(request, company):
 
 
 def node_vote(company, name, request, decision="approve", **changes):
-    """Return a decision that the node's identity key has signed, whatever the node itself would decide."""
+    """Return a decision that the node has signed and proved, whatever the node itself would decide."""
     vote = NodeApproval(bytes.fromhex(request.digest), decision, node_id(company, name), now_ms())
-    return replace(vote, **changes).signed_by(company.nodes[name].identity.sign)
+    node = company.nodes[name]
+    return with_main_proof(node, replace(vote, **changes).signed_by(node.identity.sign))
 
 
 def show(company, *votes):
@@ -305,6 +308,7 @@ def test_a_restored_server_learns_of_the_main_group_that_its_backup_lacks(compan
     sync(company)
     change(company, "Refresh", Group.objects.get(type="SigningGroup"))
     read_policy(company, "East")
+    stated_payments.state(company.nodes["East"].store, [str(company.vault.pk)], {}, {})
     request = pay(company, 50)
     show(company, *(node_vote(company, name, request) for name in ("Alice", "Carol")))
     assert not company.nodes["East"].check(record_on(company, "East", request)).automatic

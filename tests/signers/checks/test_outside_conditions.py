@@ -1,10 +1,5 @@
-"""Each condition under which a node counts an outside approval, without a coordinator or a ceremony (R42).
+"""Each condition under which a node counts an outside approval, without a coordinator or a ceremony (R42)."""
 
-The Main group is a, b and c, and c's card needs a passkey. The Signing group is d and e. The policy lists
-Olga, Omar and Eve, but Eve's passkey is also on the card of e. A payment above 10 ETH needs two approvals.
-"""
-
-from contextlib import closing
 from dataclasses import replace
 
 import pytest
@@ -15,143 +10,47 @@ from signers.checks.governance.vote_counting import PresentedDecisions
 from signers.checks.rules.local_policy import parse_policy
 from signers.checks.rules.rule_advice import describe_daily_use
 from signers.checks.rules.rule_input import RuleInput
-from signers.coordinator.responses import StartOrder
 from signers.errors import NodeError, RefusalError
 from signers.store.store import RESTORED_UNTIL
 from signers.workflow.history.policy_description import describe_policy
 from tests.chains.evm_builders import BOOK, ETH, PAYEE, transaction
 from tests.signers.builders import vault_policy
 from tests.signers.checks.bitcoin_transfers import PAID, psbt_batch, root_key, transfer_psbt
+from tests.signers.checks.outside_world import (
+    APPROVERS,
+    BY_HOLDERS,
+    LARGE,
+    POLICY,
+    RULE,
+    SIGNING,
+    SMALL,
+    add_pending,
+    by_holder,
+    pay,
+    present,
+    read_policy,
+    record_of,
+    refusal,
+    set_rules,
+    show,
+    sign,
+    start,
+    status,
+    unread,
+    verdict_on,
+    vote,
+    world,
+)
 from tests.signers.holder_actions import change_policy, write_policies
-from tests.signers.world import ASK_POLICY, DEMO_POLICY, GROUP, VAULT, World, now_ms
+from tests.signers.world import ASK_POLICY, DEMO_POLICY, GROUP, VAULT, now_ms
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
-from tests.wire.outside_builders import approver, approver_vote, tier
+from tests.wire.outside_builders import approver, tier
 from tests.wire.passkey_builders import authenticator
 from wire.policy.default_policy import default_policy
-from wire.votes.approval import NodeApproval
 
+__all__ = ["unread", "world"]
 pytestmark = [pytest.mark.security, pytest.mark.paired]
-SIGNING = "signing"
-APPROVERS = tuple(map(approver, ("Olga", "Omar", "Eve")))
-POLICY = vault_policy(book=BOOK, spending=(tier(10, 2),), approvers=APPROVERS)
-RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nrequesters = ["*"]\naction = "auto"\n'
-SMALL = f'{RULE}per_day = {{ ETH = "5" }}\n'
-BY_HOLDERS = f'{RULE}outside_approvals = 2\nper_day = {{ ETH = "120", BTC = "1" }}\n'
-LARGE = f'{BY_HOLDERS}to = ["payroll"]\nmost = {{ ETH = "100" }}\n'
-
-
-@pytest.fixture(scope="module")
-def template(tmp_path_factory):
-    with closing(World(tmp_path_factory.mktemp("outside") / "world", "abcde")) as made:
-        made.nodes["e"].add_passkey(authenticator("Eve").credential())
-        made.nodes["c"].add_passkey(authenticator("C").credential())
-        made.nodes["c"].set_method("both")
-        made.ask.policy = POLICY
-        run(made, made.open_request(manifest=made.manifest("abc"), policy=POLICY))
-        for name in "de":
-            made.nodes[name].pin_anchor(made.nodes["a"].anchor(VAULT), checked_how="call", pinned_by="tester")
-        run(made, made.ask.share_to(SIGNING, "de"))
-        made.announce()
-        for node in made.nodes.values():
-            while node.signing.pairwise_setup.finish_one():
-                pass
-    return made
-
-
-def run(world, request):
-    world.mailbox.vote(request, vote(world, request, "C"))
-    world.run(request)
-
-
-@pytest.fixture
-def unread(template, tmp_path):
-    with closing(template.copied(tmp_path / "world")) as made:
-        made.ask.policy = POLICY
-        set_rules(made, SMALL, LARGE)
-        yield made
-
-
-@pytest.fixture
-def world(unread):
-    read_policy(unread)
-    return unread
-
-
-def read_policy(world, policy=POLICY):
-    seen_policies.record_read(world.store("d"), policy, BOOK)
-
-
-def set_rules(world, *rules, name="d"):
-    write_policies(world, "".join(("version = 7\n", *rules)), name)
-
-
-def vote(world, request, name, decision="approve", **changes):
-    """Return a vote by a node, by a listed approver, or by the passkey "C" of node c."""
-    digest, fields = request.intent.digest(), {"time": now_ms(), "decision": decision} | changes
-    if name in world.nodes:
-        unsigned = NodeApproval(digest=digest, node_id=world.node_id(name), **fields)
-        return unsigned.signed_by(world.nodes[name].identity.sign)
-    return approver_vote(name, digest, **fields, **({"node_id": world.node_id("c")} if name == "C" else {}))
-
-
-def present(world, request, name="d", on_approved=None):
-    node = world.nodes[name]
-    node.decisions.handle_presented(world.mailbox.shown(request), node.policy(), on_approved)
-    return request
-
-
-def pay(world, ether=50, group=SIGNING, name="d", on_approved=None):
-    batch = evm_batch(transaction(PAYEE, value=ether * ETH, nonce=len(world.mailbox.requests)))
-    return present(world, world.ask.sign(batch, group), name, on_approved)
-
-
-def show(world, request, *votes, name="d"):
-    """Show votes, or the approvals of these names, to a node. Return whether it reports progress."""
-    node, signed = world.nodes[name], (vote(world, request, x) if isinstance(x, str) else x for x in votes)
-    return node.decisions.receive_outside_votes([each.to_json() for each in signed], node.policy())
-
-
-def record_of(world, request, name="d"):
-    return world.store(name).requests.get(request.digest)
-
-
-def status(world, request, name="d"):
-    """Return "approved", the code of a refusal, "ask", or "auto" if a rule waits."""
-    record = record_of(world, request, name)
-    is_approved = world.store(name).requests.own_decision(request.digest, world.node_id(name))
-    return record.code or ("approved" if is_approved else record.verdict)
-
-
-def verdict_on(world, request, name="d"):
-    return world.nodes[name].check(record_of(world, request, name)).verdict
-
-
-def start(world, request, *votes, signers="de"):
-    """Run the first signer's checks of a start order with these votes, and return the checked request."""
-    node, names = world.nodes[signers[0]], (signers[1], *votes)
-    signed = (vote(world, request, x) if isinstance(x, str) else x for x in names)
-    documents = replace(world.mailbox.shown(request), decisions=tuple(each.to_json() for each in signed))
-    order = StartOrder("00" * 32, 1, tuple(map(world.node_id, signers)), documents)
-    return node.checks.check_start(record_of(world, request, signers[0]), order, node.policy())
-
-
-def by_holder(world, ether=50, **options):
-    """Return a payment that the signer's holder has approved, so that only the tier is left."""
-    name = options.get("name", "d")
-    write_policies(world, ASK_POLICY, name)
-    world.nodes[name].approve(record_of(world, request := pay(world, ether, **options), name))
-    return request
-
-
-def refusal(call, *arguments, **options):
-    with pytest.raises(RefusalError) as raised:
-        call(*arguments, **options)
-    return f"{raised.value.code}: {raised.value.message}"
-
-
-def sign(world, request):
-    world.nodes["d"].checks.confirm(start(world, request), world.nodes["d"].policy())
 
 
 @pytest.mark.parametrize("people", [("a", "b"), ("a", "Olga"), ("Olga", "Omar"), ("c", "C", "a")], ids=str)
@@ -200,10 +99,12 @@ def test_repeated_votes_are_no_progress(world):
     assert [show(world, request, each) for each in [vote(world, request, "a")] * 2] == [True, False]
 
 
-def test_no_vote_is_stored_for_a_small_a_refused_or_a_closed_request(world):
-    closed, small, refused = by_holder(world), pay(world, 1), pay(world)
-    world.store("d").requests.refuse(refused.digest, "unknown_policy", "")
+def test_no_vote_is_stored_for_a_small_or_a_closed_request_or_under_an_invented_policy(world):
+    closed, small = by_holder(world), pay(world, 1)
     world.store("d").requests.close(closed.digest, "Cancelled")
+    world.ask.policy = replace(POLICY, approvers=APPROVERS[:1])
+    refused = pay(world)
+    assert status(world, refused) == "unknown_policy"
     for request in (small, refused, closed):
         assert not show(world, request, vote(world, request, "a", "reject"), "Olga")
         assert not world.store("d").vetoes(request.digest)
@@ -256,11 +157,6 @@ def test_a_replaced_main_node_neither_counts_nor_rejects(world):
     start(world, request, "a", "Olga", *(vote(world, request, name, "reject") for name in "bC"))
 
 
-def add_pending(world, change, name="d"):
-    text = change.new_policy.encode().decode() if change.new_policy else ""
-    world.store(name).pending_changes.add(change.intent, text, GROUP)
-
-
 def test_a_pending_policy_change_restricts_but_allows_nothing(world):
     small, large = by_holder(world, 6), by_holder(world)
     start(world, large, "a", "Olga")
@@ -298,15 +194,10 @@ def test_no_main_holder_counts_during_a_conflict(world):
     start(world, request, "Olga", "Omar")
 
 
-@pytest.mark.parametrize("lost", ["history_status", "certificates", "history"])
-def test_no_main_holder_counts_unless_the_history_proves_the_roster(world, monkeypatch, lost):
-    request, store = by_holder(world), world.store("d")
-    started, newest = start(world, request, "a", "b"), store.anchors.newest
-    if lost == "certificates":
-        monkeypatch.setattr(store.anchors, "newest", lambda group: None if group == GROUP else newest(group))
-    else:
-        name, value = {"history_status": ("status", None), "history": ("digests", [])}[lost]
-        monkeypatch.setattr(store.history, name, lambda vault_id: value)
+@pytest.mark.parametrize("lost", ["history_status", f"certificates WHERE group_id = '{GROUP}'", "history"])
+def test_no_main_holder_counts_unless_the_history_proves_the_roster(world, lost):
+    started = start(world, by_holder(world), "a", "b")
+    world.store("d").database.execute(f"DELETE FROM {lost}")  # noqa: S608
     assert "verified only 0" in refusal(world.nodes["d"].checks.confirm, started, world.nodes["d"].policy())
 
 
@@ -390,7 +281,7 @@ def test_the_two_daily_totals_are_separate(world):
         return request
 
     sign(world, pay(world, 3))
-    first, second, third = approved(70), approved(49), approved(49)
+    first, second, third = approved(70), approved(49), approved(48)
     for request in (first, second, pay(world, 1)):
         sign(world, request)
     assert refusal(sign, world, third).startswith("not_now")

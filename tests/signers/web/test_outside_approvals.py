@@ -7,7 +7,16 @@ import pytest
 
 from tests.signers.web.page_client import LIMIT, Browser, buttons, words
 from tests.signers.world import ASK_POLICY
-from tests.tss.paying_servers import add_person, change, company, listing, pay, read_policy, write_rules
+from tests.tss.paying_servers import (
+    add_person,
+    change,
+    company,
+    listing,
+    member,
+    pay,
+    read_policy,
+    write_rules,
+)
 
 __all__ = ["company"]
 pytestmark = pytest.mark.paired
@@ -45,3 +54,18 @@ def test_the_rules_and_the_form_name_the_approvers_whom_a_rule_does_not_count_ye
         assert (is_warned(named), is_warned(form)) == (True, False)
         read_policy(company, "East")
         assert not is_warned(named)
+
+
+def test_a_holder_stops_counting_an_approver_on_the_policy_page_and_counts_them_again(company):
+    path, pins, olga = f"/policy/{company.vault.pk}", company.nodes["East"].store.pins, str(member("Olga").pk)
+    with open_page(company, "East") as east:
+
+        def press(**fields):
+            east.post(f"/approver/{company.vault.pk}", **east.hidden(path) | {"approver": olga} | fields)
+            return words(east.get(path)[1])
+
+        assert "Stop counting Olga" in words(east.get(path)[1])
+        assert ["Count Olga again" in press() for _ in range(2)] == [True, True]
+        assert pins.removed() == {olga}
+        assert "Stop counting Olga" in press(again="yes")
+        assert not pins.removed()

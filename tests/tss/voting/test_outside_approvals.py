@@ -1,16 +1,21 @@
 """The coordinator's part in outside approvals, with real nodes: who is asked, and who counts (R42)."""
 
+import re
 from contextlib import closing
 
 import pytest
 from django.contrib.auth.models import User
 
 from quorate.accounts.models import Passkey
+from quorate.status import vault_health
+from quorate.status.readiness import Survey
 from signers.workflow.requests import request_status
+from tests.chains.evm_builders import ETH, PAYEE, transaction
 from tests.refusals import refusal_code
-from tests.signers.world import ASK_POLICY, DEMO_POLICY
+from tests.signers.world import ASK_POLICY, DEMO_POLICY, now_ms
 from tests.tss.paying_servers import (
     BY_HOLDERS,
+    LARGE,
     OFFICERS,
     SERVERS,
     SMALL,
@@ -36,6 +41,7 @@ from tests.tss.paying_servers import (
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.real_vaults import current_main_group
 from tests.tss.simulation import SYSTEM, reload_request
+from tests.wire.batch_builders import evm_batch
 from tss.errors import ItemRefused
 from tss.reports.explanation import explain_request
 from tss.reports.review_flags import list_review_flags
@@ -43,10 +49,12 @@ from tss.reports.verification_documents import serialize_decisions
 from tss.representation import serialize_request
 from tss.selectors import open_votes
 from tss.services.guarded_group_changes import set_first_policy
+from tss.voting.node_decisions import accept_decisions
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import Group
+from vaults.models import Group, Node, Vault
 from vaults.services import HolderChoice
+from wire.votes.approval import NodeApproval
 
 __all__ = ["company"]
 pytestmark = pytest.mark.paired
@@ -179,9 +187,71 @@ def test_a_person_with_a_node_and_a_passkey_counts_once(company):
     request = pay(company, 50)
     approve_on_node(company, "Alice", request)
     assert missing(request) == ["Bob", "Carol", "Omar"]
-    touch("Olga", request)
+    assert refusal_code(ItemRefused, touch, "Olga", request) == "already_decided"
     assert outside_count(request) == ("outside", 1, 2)
     assert settle(company, request) == "AwaitingApproval"
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("has_withdrawn", [False, True])
+def test_the_servers_never_count_one_persons_passkey_and_node(company, has_withdrawn):
+    give_node(company, "Alice", "Olga")
+    set_server_rules(company, LARGE.replace("outside_approvals = 2", "outside_approvals = 3"))
+    request = pay(company, 50)
+    touch("Olga", request)
+    if has_withdrawn:
+        touch("Olga", request, "withdraw")
+    approve_on_node(company, "Alice", request)
+    touch("Omar", request)
+    assert request.approvals.filter(node=node_id(company, "Alice")).exists() == has_withdrawn
+    assert settle(company, request) == "AwaitingApproval"
+    approve_on_node(company, "Bob", request)
+    assert settle(company, request) == "Succeeded"
+
+
+def set_software(company, version, *names):
+    Node.objects.filter(pk__in=[node_id(company, name) for name in names]).update(software=version)
+
+
+def submit_approval(company, name, request, proof):
+    """Submit a Main holder's approval with this proof, and return the code of its refusal, or ""."""
+    identity = company.nodes[name].identity
+    vote = NodeApproval(bytes.fromhex(request.digest), "approve", identity.node_id, now_ms(), proof=proof)
+    errors = accept_decisions(
+        [(Node.objects.get(pk=identity.node_id), vote.signed_by(identity.sign).to_json())]
+    )
+    return errors[0].code if errors else ""
+
+
+@pytest.mark.security
+def test_the_coordinator_counts_an_approval_without_a_proof_only_if_the_servers_do(company):
+    request = pay(company, 50)
+    bobs = approve_on_node(company, "Bob", request).proof
+    assert [submit_approval(company, "Alice", request, x) for x in (b"", bobs)] == ["bad_share_proof"] * 2
+    set_software(company, "0.8.0", "East")
+    assert submit_approval(company, "Alice", request, b"") == "bad_share_proof"
+    set_software(company, "0.8.0", "West")
+    assert [submit_approval(company, "Alice", request, x) for x in (bobs, b"")] == ["bad_share_proof", ""]
+
+
+def test_a_main_holder_whose_node_gives_no_proof_is_not_asked_and_the_health_names_them(company):
+    def ask():
+        return company.ask("Sign", batch=evm_batch(transaction(PAYEE, value=50 * ETH)))
+
+    def describe_health():
+        vaults = list(Vault.objects.prefetch_related("root_keys"))
+        return vault_health.assess(Survey(vaults))[company.vault.pk].sentence
+
+    change(company, "PolicyChange", policy={"approvers": []})
+    assert "upgrade" not in describe_health()
+    set_software(company, "0.8.0", "Alice")
+    assert missing(ask()) == ["Bob", "Carol"]
+    set_software(company, "0.8.0", "Bob")
+    with pytest.raises(ServiceError, match=r"must be upgraded to 0\.9\.0 or newer, .*: Alice, Bob\."):
+        ask()
+    set_software(company, "0.8.0", "East", "West")
+    assert missing(ask()) == ["Alice", "Bob", "Carol"]
+    assert re.search(r"upgrade their nodes to 0\.9\.0 .*: Alice, Bob, East, West\.$", describe_health())
 
 
 def test_the_owner_of_a_server_is_not_asked(company):
