@@ -61,6 +61,7 @@ from signers.workflow.sync.sync_schedule import AwaitedEvents
 from signers.workflow.sync.update_handler import UpdateHandler
 from wire.holders.holder_card import HolderCard
 from wire.holders.passkey_credential import PasskeyCredential
+from wire.intents.intent import Intent
 from wire.node_api.node_api_limits import MAX_KNOWN_REQUESTS, MAX_PRESENTED_REQUESTS
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import NodeApproval
@@ -310,9 +311,12 @@ class SignerNode:
 
         The change still needs valid approvals from the share sets that it names.
         """
-        with self.store.database.transaction():
+        with self.store.database.exclusive_transaction():
             recorded = acceptances.list_open_refusals(self.store, digest)
             acceptances.waive(self.store, digest, recorded if refusals is None else refusals)
+            # A switch is stored without the share sets that the node disputes.
+            for stored in self.store.history.get([digest]) if self.store.history.has(digest) else ():
+                self.checks.history.enforce(self.anchor(Intent.parse(stored.intent.encode()).vault_id))
 
     def resume_rules(self) -> None:
         """Let the rules of a restored node approve requests again, at the holder's request (R30)."""

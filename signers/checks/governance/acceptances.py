@@ -9,6 +9,7 @@ from hashlib import sha256
 from signers.errors import RefusalError
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.store import NodeStore
+from signers.store.tables import NEVER
 from signers.store.tables.facts import Fact
 from wire.intents.intent import MAX_LIFETIME_MS, RECOVERY, Intent
 from wire.votes.approval import APPROVE
@@ -20,7 +21,12 @@ def is_waived(store: NodeStore, intent: Intent, refusal: str, old_name: str = ""
     An acceptance from before 0.6.0 keeps its meaning: it waives all but freezes, which have an `old_name`.
     """
     digest, now = intent.digest().hex(), store.now()
-    store.facts.add(Fact(f"refusal of {digest}", _hash(refusal), "", now, refusal, now + 4 * MAX_LIFETIME_MS))
+    # Nobody shows a stored entry again, so nothing would record its refusal a second time.
+    until = NEVER if store.history.has(digest) else now + 4 * MAX_LIFETIME_MS
+    fact = Fact(f"refusal of {digest}", _hash(refusal), "", now, refusal, until)
+    if until == NEVER:
+        store.facts.delete(fact)
+    store.facts.add(fact)
     accepted = store.facts.about(f"accepted {old_name or f'change {digest}'}")
     return bool(accepted) or refusal in _load_waived(store, digest)
 

@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 
+from signers.checks.governance.acceptances import advise_acceptance
 from signers.checks.history.removed_holders import record_removals
 from signers.checks.history.switch import open_switch_checks
 from signers.checks.payments.payment_memory import record_takeovers
@@ -32,6 +33,10 @@ _UNNAMED = (
     "the vault's proved history does not name your key share, so you may have been removed or have missed a"
     " Refresh. Your node keeps the share. Ask the other holders. Only if they confirm that nobody needs it,"
     " delete this node and its backups, provided that it has no other shares."
+)
+_DISPUTED = (
+    "the switch to a proved history names other key shares of group {} than your node knows, and nothing"
+    " proves that anybody has them. Your node keeps the holders that it knows."
 )
 _REPLACED = (
     "your key share has been replaced, and your node will erase it. Keep this node and its backups until"
@@ -161,7 +166,12 @@ def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Inte
     ):
         return
     switch = open_switch_checks(store, data_key, root.vault_id)
-    if not (switch and switch.keeps_own_set(root, live, certificate, proved)):
+    if switch and switch.keeps_known_set(state.entries.values(), root, live, certificate):
+        advice = advise_acceptance(root, "Only if that group's holders whom you know confirm the other set")
+        text = f"{_DISPUTED.format(live.group_id)} {advice}."
+        if _notify(store, root.vault_id, f"disputed {live.certificate_hash.hex()}", text):
+            store.log("disputed_set", text)
+    elif not (switch and switch.keeps_own_set(root, live, certificate, proved)):
         anchors.make_newest(certificate, root.vault_id, live.group_id, data_key)
 
 
@@ -179,7 +189,11 @@ def _find_needed_voters(store: NodeStore, data_key: DataKey, side: Side) -> set[
         # Unlike `side.retired`, this leaves in a Recovery group whose Erase came too late to act on.
         if store.anchors.is_out_of_use(tip.intent.vault_id, group_id):
             continue
-        if certificate := store.anchors.certificate(side.sets[group_id].certificate_hash, data_key):
+        live, known = side.sets[group_id].certificate_hash, store.anchors.newest(group_id)
+        # An invented set must not give a replaced node its vote back.
+        if known and store.anchors.is_unfiled(live, tip.intent.vault_id):
+            live = known.certificate_hash
+        if certificate := store.anchors.certificate(live, data_key):
             context, holders = certificate.statement.context, holders_of(certificate).keys()
             is_deciding = context.role == "recovery" or group_id == side.governance.main_group_id
             if is_deciding and len(holders - revoked) < max(context.threshold, approvals):

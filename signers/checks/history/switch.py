@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from mpc.certificate import Certificate
 from signers.checks.decision_facts import was_erased
-from signers.checks.governance.acceptances import has_approved, raise_unless_waived
+from signers.checks.governance.acceptances import has_approved, is_waived, raise_unless_waived
 from signers.checks.payments.payment_memory import record_takeovers
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
 from signers.checks.share_sets.lineage import descends
@@ -19,7 +19,7 @@ from signers.store.tables.anchors import holders_of, moves_main, parse_certifica
 from signers.store.tables.shares import ShareRecord
 from signers.store.tables.vault_kinds import UNPROVED
 from wire.history.entry import CompletedRequest
-from wire.history.state import Entry, Governance, list_chain
+from wire.history.state import Entry, Governance, list_chain, list_proved_sets
 from wire.holders.manifest import Manifest
 from wire.intents.intent import RECOVERY, RETIRED, ROLE_CHANGE, Intent, NamedSet
 from wire.policy.required_approvals import is_plain_switch
@@ -112,6 +112,11 @@ class SwitchChecks:
         # The coordinator decides when a ceremony ends, so a share that is on its way counts too.
         is_holder = store.shares.of_vault(anchor.vault_id) or store.sessions.running_in_vault(anchor.vault_id)
         if is_switch and is_holder:
+            # This records the refusals that follow once the entry is stored, so one acceptance covers all.
+            for named in Entry(intent).link.sets:
+                self.keeps_known_set(
+                    [completed.entry], intent, named, completed.named[named.certificate_hash]
+                )
             self._check_starts_here(anchor, intent, completed.manifest)
 
     def _check_starts_here(self, anchor: TrustAnchor, switch: Intent, main: Manifest) -> None:
@@ -139,15 +144,18 @@ class SwitchChecks:
     def find_hearsay(self, entries: Collection[Entry]) -> set[bytes]:
         """Return the sets that only a switch names, in groups of which this node has no share.
 
-        Former holders may have invented them, so they must not stop the true holders from dealing.
+        Former holders may have invented them, so they must not stop the true holders from dealing. The same
+        goes for a set from before the switch that the node has kept in place of such a set.
         """
-        named = {
-            each.certificate_hash
-            for root in entries
-            for each in root.link.sets
-            if not _has_decided(root.intent, each) and not self._store.shares.final_of_group(each.group_id)
-        }
-        return named - {each.set_hash for each in entries}
+        store, hashes = self._store, set[bytes]()
+        for root in entries:
+            for each in root.link.sets:
+                if not _has_decided(root.intent, each) and not store.shares.final_of_group(each.group_id):
+                    hashes.add(each.certificate_hash)
+                    known = store.anchors.newest(each.group_id)
+                    if known and store.anchors.is_unfiled(each.certificate_hash, root.intent.vault_id):
+                        hashes.add(known.certificate_hash)
+        return hashes - {each.set_hash for each in entries}
 
     def check_sets(self, entries: Collection[Entry], intent: Intent, source: Certificate) -> None:
         """Check a request's share sets that have no entry, on a node that holds a share of the source.
@@ -188,6 +196,30 @@ class SwitchChecks:
                 descends(self._store, self._data_key, certificate, each.certificate_hash) for each in named
             ):
                 yield share
+
+    def keeps_known_set(
+        self, entries: Collection[Entry], switch: Intent, named: NamedSet, certificate: Certificate
+    ) -> bool:
+        """Return whether the node keeps the set that it knows of a group, in place of the `named` one.
+
+        It does so if nothing but the switch speaks for that set, unless its holder has accepted the set.
+        """
+        store, known = self._store, self._store.anchors.newest(named.group_id)
+        if (
+            known is None
+            or named in list_proved_sets(entries)
+            or store.shares.final_of_group(named.group_id)
+            or descends(store, self._data_key, certificate, known.certificate_hash)
+            or has_approved(store, switch)
+        ):
+            return False
+        refusal = (
+            f"the switch to a proved history names the share set {named.certificate_hash.hex()[:16]} of group"
+            f" {named.group_id}, which does not follow from the set that this node knows, so former holders"
+            f" may have invented it. Its holders are {', '.join(holders_of(certificate))}. Only if that"
+            " group's holders whom you know confirm the set, accept it"
+        )
+        return not is_waived(store, switch, refusal)
 
     def keeps_own_set(
         self, root: Intent, live: NamedSet, certificate: Certificate, proved: Collection[bytes]
