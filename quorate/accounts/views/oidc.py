@@ -91,6 +91,7 @@ def start_linking(request: HttpRequest) -> HttpResponse:
 @_requires_provider
 def callback(request: HttpRequest) -> HttpResponse:
     """Complete the login when the identity provider redirects the user back."""
+    from quorate.accounts.services.oidc.linking import MustLinkError
     from quorate.accounts.services.oidc.login import complete_login, has_pending_login
 
     if not has_pending_login(request) and "again" not in request.GET:
@@ -102,7 +103,8 @@ def callback(request: HttpRequest) -> HttpResponse:
     except AccountError as error:
         if sessions.is_logged_in(request):
             return render_home(request, error)
-        return render_page(request, "login", error.status, error=error.message)
+        next_url = "/account/" if isinstance(error, MustLinkError) else ""
+        return render_page(request, "login", error.status, error=error.message, next=next_url)
     sessions.start_session(request, sso_session.account.user, provider_id=sso_session.pk)
     return HttpResponseRedirect(next_url)
 

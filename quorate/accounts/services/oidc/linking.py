@@ -1,7 +1,8 @@
 """The three ways to link an identity (issuer and subject) to a user.
 
-They are a verified e-mail address, an invitation or recovery code, and a recent login. An identity belongs to
-one user, and is never moved to another. Only a code or a login replaces a user's identity.
+They are an invitation or recovery code, a recent login, and a verified e-mail address for a user who has
+never logged in. An identity belongs to one user, and is never moved to another. Only a code or a login
+replaces a user's identity.
 """
 
 from django.conf import settings
@@ -18,6 +19,10 @@ from vaults.revocations import changes, kinds
 from wire.user_input import normalize
 
 
+class MustLinkError(AccountError):
+    """The account has been used, so only its logged-in user may link it."""
+
+
 def find_account(subject: str) -> ProviderAccount | None:
     """Return the link of the configured provider's `subject`, if it has been linked."""
     rows = ProviderAccount.objects.select_related("user")
@@ -25,7 +30,10 @@ def find_account(subject: str) -> ProviderAccount | None:
 
 
 def link_by_email(subject: str, email: str) -> ProviderAccount:
-    """Link `subject` to the only active user with the verified address `email`. Raises AccountError 403."""
+    """Link `subject` to the only active user with the verified address `email`, if they never logged in.
+
+    Raises AccountError 403.
+    """
     with transaction.atomic():
         candidates = User.objects.select_for_update().filter(email__iexact=email, is_active=True)
         # The database also equates different letters, such as "i" and the dotless "i". Bytes fold only ASCII.
@@ -50,8 +58,17 @@ def link_by_email(subject: str, email: str) -> ProviderAccount:
                 f"The account with the address {quoted(email)} is linked to another user of the identity "
                 "provider. If the account is yours, ask an administrator for an account recovery link.",
             )
+        if user.last_login is not None:
+            # Whoever controls the address at the provider would bypass the user's passkey or second factor.
+            name = settings.OIDC["NAME"]
+            raise MustLinkError(
+                403,
+                f"The account with the address {quoted(email)} is not linked to {name} yet. Log in with your "
+                f"passkey or password, and then press “Link to {name}”. If you cannot log in, ask an "
+                "administrator for an account recovery link.",
+            )
         revoked = Invitation.objects.filter(member__user=user, code__used_at__isnull=False)
-        if user.last_login is None and revoked.exists():
+        if revoked.exists():
             raise AccountError(403, "Your invitation was revoked. Ask an administrator for a new one.")
         return _create_link(user, subject, "email")
 

@@ -4,6 +4,7 @@ import pytest
 from django.db import connection
 from playwright.sync_api import expect
 
+from quorate.accounts.models import ProviderAccount
 from quorate.accounts.services import recovery
 from tests.quorate.accounts.oidc.steps import invite
 from tests.quorate.console.live_server import serve
@@ -45,4 +46,12 @@ def test_an_invited_user_whose_address_is_not_verified_links_the_account(provide
         log_in_with("button", "Link another user", "Your account")
         page.get_by_role("button", name="Log out ben").click()
         log_in_with("link", "Log in with Acme", "Your account")
+
+        page.get_by_role("button", name="Log out ben").click()
+        ProviderAccount.objects.all().delete()
+        provider.token_claims = {}
+        log_in_with("link", "Log in with Acme", "Log in")
+        expect(page.get_by_role("status")).to_contain_text("is not linked to Acme yet")
+        at.keep_all("sso-not-linked")
+        at.expect_fault("status of 403")
         at.check()

@@ -94,6 +94,20 @@ def test_an_email_address_links_only_if_it_matches_exactly_one_active_user(provi
     assert links() == set()
 
 
+@pytest.mark.security
+def test_an_account_that_has_logged_in_is_linked_only_by_its_logged_in_user(provider, alice):
+    User.objects.filter(username="alice").update(email="alice@example.com")
+    browser = Visitor()
+    assert "Log in with your passkey or password, and then press “Link to Acme”" in browser.log_in(
+        provider, "alice"
+    )
+    assert (browser.username, links()) == (None, set())
+    assert 'name="next" value="/account/"' in browser.last.text
+    browser.cookies = alice.client.cookies
+    assert browser.follow(browser.post("/account/provider/link"), provider, "alice") == ""
+    assert (Visitor().log_in(provider, "alice"), links()) == ("", {("alice", "alice")})
+
+
 def test_the_new_owner_of_an_address_does_not_get_the_linked_account(provider, visitor):
     provider.token_claims = {"email": "alice@example.com"}
     assert "is linked to another user" in Visitor().log_in(provider, "mallory")
