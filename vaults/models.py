@@ -32,6 +32,8 @@ class Organisation(models.Model):
     remind_after_hours = models.PositiveSmallIntegerField(default=4, db_default=4)
     remind_every_hours = models.PositiveSmallIntegerField(default=24, db_default=24)
     escalate_after_hours = models.PositiveSmallIntegerField(default=24, db_default=24)
+    # The first organisation's key is the coordinator's response key itself (`vaults.signing_keys`).
+    has_coordinator_key = models.BooleanField(default=False, db_default=False, editable=False)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     def __str__(self) -> str:
@@ -87,8 +89,10 @@ class ApiKey(VaultLimited):
     expires_at = models.DateTimeField(null=True, blank=True)
     revoked_at = models.DateTimeField(null=True, blank=True)
     # This is the public key, in hex, with which the client verifies responses during a key rotation. If it is
-    # empty, the client uses the coordinator's current key.
+    # empty, the client uses the current key.
     response_key = models.CharField(max_length=64, blank=True, default="")
+    # This says whether the client verifies with its organisation's key, instead of the coordinator's.
+    uses_organisation_key = models.BooleanField(default=False, db_default=False)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
     updated_at = models.DateTimeField(default=timezone.now)
 

@@ -8,9 +8,12 @@ is exempt, because each of its events carries its own signature.
 import logging
 import time
 import uuid
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
+from django.apps import apps
+from django.db import DatabaseError
 from nacl.signing import SigningKey
 
 from config.middleware.asgi_types import (
@@ -25,6 +28,7 @@ from config.middleware.asgi_types import (
 )
 from foundation.app_settings import app_settings
 from foundation.runtime.thread_pool import run_in_thread
+from vaults.api.callers import SCOPE_KEY, NamedCaller, look_up
 from vaults.api.signatures import sign_response
 
 logger = logging.getLogger("quorate.api")
@@ -39,36 +43,27 @@ def signing_key() -> SigningKey:
 
 
 def public_key() -> str:
-    """Return the public key, in hex, with which clients verify responses."""
+    """Return the coordinator's public key, in hex."""
     return bytes(signing_key().verify_key).hex()
 
 
-def next_public_key() -> str:
-    """Return the next public key, in hex, during a key rotation, or "" if no rotation is in progress."""
-    seed = app_settings.NEXT_RESPONSE_SIGNING_KEY
-    return bytes(_key_from_seed(seed).verify_key).hex() if seed else ""
-
-
-def signing_key_for_client(client_key: str) -> SigningKey:
-    """Return the next signing key if the client has already switched to it, and otherwise the current key.
-
-    `client_key` is the public key that the client verifies with (`ApiKey.response_key`).
-    """
-    has_switched = client_key and client_key == next_public_key()
-    return _key_from_seed(app_settings.NEXT_RESPONSE_SIGNING_KEY) if has_switched else signing_key()
-
-
-async def _signing_key_for_request(scope: Scope) -> SigningKey:
-    """Return the signing key whose public key the request's client verifies with."""
-    if not next_public_key():
+async def _choose_key(scope: Scope, body: bytes) -> SigningKey:
+    """Return the key that signs this response to the request's client."""
+    caller: NamedCaller = scope[SCOPE_KEY]
+    named = next((value for name, value in scope.get("headers", ()) if name == b"biz-api-key"), b"")
+    if not (caller.row or named) or not apps.is_installed("vaults"):
         return signing_key()
-    # The import is local because a standalone relay signs nothing and does not have this table.
-    from vaults.models import ApiKey
+    # The imports are local because a standalone relay does not have these tables.
+    from vaults import signing_keys
+    from vaults.api.authentication import find_api_key
 
-    api_public_key = next((value for name, value in scope["headers"] if name == b"biz-api-key"), b"")
-    keys = ApiKey.objects.filter(public_key=api_public_key.decode("latin-1").lower())
-    response_keys = keys.values_list("response_key", flat=True)
-    return signing_key_for_client(await run_in_thread(lambda: response_keys.first() or ""))
+    if not caller.is_looked_up:
+        # The request was refused before its authentication. Its client must still be able to verify that.
+        with suppress(DatabaseError):
+            await run_in_thread(lambda: look_up(scope, lambda: find_api_key(named.decode("latin-1").lower())))
+    if (row := caller.row) and signing_keys.could_impersonate(row, body):
+        return await run_in_thread(lambda: signing_keys.find_response_key(row, body))
+    return signing_keys.find_client_key(row)
 
 
 @lru_cache(maxsize=4)
@@ -86,8 +81,8 @@ class ResponseSigningMiddleware:
         if scope["type"] != "http" or not is_under(scope, SIGNED_PREFIX):
             await self._app(scope, receive, send)
             return
-        key = await _signing_key_for_request(scope)
-        sender = _SigningSender(scope["method"], send, key)
+        scope[SCOPE_KEY] = NamedCaller()
+        sender = _SigningSender(scope, send)
         try:
             await self._app(scope, receive, sender.send)
         except Exception as error:
@@ -97,7 +92,7 @@ class ResponseSigningMiddleware:
             # The client controls the path, so ascii() escapes it to prevent forged log lines.
             path = ascii(scope["path"])
             logger.exception("%s %s %s: %s", error_id, scope["method"], path, type(error).__name__)
-            sender = _SigningSender(scope["method"], send, key)
+            sender = _SigningSender(scope, send)
             message = "An internal error occurred. Search the coordinator's log for the error_id."
             for part in json_messages(500, error_body(2000, message, error_id)):
                 await sender.send(part)
@@ -106,9 +101,8 @@ class ResponseSigningMiddleware:
 class _SigningSender:
     """A wrapper of ASGI's `send` that buffers a response until it is complete, then signs and sends it."""
 
-    def __init__(self, method: str, send: Send, key: SigningKey) -> None:
-        self._method = method
-        self._key = key
+    def __init__(self, scope: Scope, send: Send) -> None:
+        self._scope = scope
         self._send = send
         self._start: Message = {}
         self._body = bytearray()
@@ -135,7 +129,8 @@ class _SigningSender:
         status: int = self._start["status"]
         full_body = bytes(self._body)
         # The signature must cover what the client receives, and HTTP sends no body in these cases.
-        body = b"" if self._method == "HEAD" or status in _NO_BODY else full_body
+        body = b"" if self._scope["method"] == "HEAD" or status in _NO_BODY else full_body
+        key = await _choose_key(self._scope, body)
         timestamp = str(time.time_ns() // 1_000_000)
         headers: list[Any] = [
             (name, value) for name, value in self._start["headers"] if name.lower() != b"content-length"
@@ -143,6 +138,6 @@ class _SigningSender:
         if status not in _NO_BODY:
             headers.append((b"content-length", str(len(full_body)).encode()))
         headers.append((b"biz-timestamp", timestamp.encode()))
-        headers.append((b"biz-resp-signature", sign_response(self._key, body, timestamp).encode()))
+        headers.append((b"biz-resp-signature", sign_response(key, body, timestamp).encode()))
         await self._send({**self._start, "headers": headers})
         await self._send({"type": "http.response.body", "body": body, "more_body": False})

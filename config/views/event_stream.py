@@ -15,14 +15,13 @@ from django.core.handlers.asgi import ASGIRequest
 from django.http import StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from config.middleware.response_signing import signing_key_for_client
 from foundation.app_settings import app_settings
 from foundation.events import event_feed, subscriptions
 from foundation.events.models import OutboxEvent
 from foundation.runtime import pubsub, shutdown
 from foundation.runtime.thread_pool import run_in_thread
 from quorate.webhooks.representation import event_fields
-from vaults import limits
+from vaults import limits, signing_keys
 from vaults.api import authentication, denial_audit, rate_limit
 from vaults.api.async_view import AsyncApiView
 from vaults.api.operations import ApiOperation, QueryParameter
@@ -145,7 +144,7 @@ class EventStreamReader:
         return limits.find_visible(current) == self._vault_ids
 
     def _format_event(self, event: OutboxEvent) -> str:
-        message = format_signed_event(event, previous=self._last_sent, client=self.api_key.response_key)
+        message = format_signed_event(event, previous=self._last_sent, api_key=self.api_key)
         self._last_sent = event.sequence
         return message
 
@@ -187,15 +186,16 @@ async def _stream_events(reader: EventStreamReader, slot: StreamSlot) -> AsyncIt
         slot.release()
 
 
-def format_signed_event(event: OutboxEvent, *, previous: int, client: str) -> str:
+def format_signed_event(event: OutboxEvent, *, previous: int, api_key: ApiKey) -> str:
     """Return the event as a signed SSE message.
 
     `previous` is the sequence number of the preceding event in this stream, or the position at which the
-    stream began. `client` is the public key that the client verifies with (see `signing_key_for_client`).
+    stream began.
     """
     body = json.dumps({**event_fields(event), "previous": previous}, separators=(",", ":"))
     timestamp = str(time.time_ns() // 1_000_000)
-    signature = sign_response(signing_key_for_client(client), body.encode(), timestamp)
+    key = signing_keys.find_response_key(api_key, body.encode())
+    signature = sign_response(key, body.encode(), timestamp)
     data = json.dumps({"body": body, "timestamp": timestamp, "signature": signature}, separators=(",", ":"))
     return f"id: {event.sequence}\nevent: {event.type}\ndata: {data}\n\n"
 

@@ -3,26 +3,36 @@
 import hmac
 from ipaddress import ip_address
 
+from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_safe
 
-from config.middleware.response_signing import next_public_key, public_key
+from config.middleware.response_signing import public_key
 from config.views import metrics as app_metrics
 from config.views.readiness import check_readiness
 from foundation.app_settings import app_settings
+from vaults import signing_keys
+from vaults.models import Organisation
 
 
 @require_safe
 def response_key(request: HttpRequest) -> JsonResponse:
-    """Return the public key that verifies the coordinator's responses.
+    """Return the coordinator's public key, or with `?organisation=ID` that of an organisation.
 
     This is only the coordinator's own claim. Clients must compare it with the key that they got from the
     operator.
     """
-    next_key = {"next_public_key": next_public_key()} if next_public_key() else {}
-    return JsonResponse({"algorithm": "Ed25519", "public_key": public_key(), **next_key})
+    organisation = None
+    if "organisation" in request.GET:
+        try:
+            organisation = Organisation.objects.get(pk=request.GET["organisation"])
+        except Organisation.DoesNotExist, ValidationError:
+            return JsonResponse({"error": "No organisation has this id."}, status=404)
+    keys = (signing_keys.derive_key(organisation, seed) for seed in signing_keys.list_seeds())
+    named = zip(("public_key", "next_public_key"), map(signing_keys.format_public_key, keys), strict=False)
+    return JsonResponse({"algorithm": "Ed25519", **dict(named)})
 
 
 @require_safe

@@ -5,7 +5,6 @@ from contextlib import closing
 
 from django.db import transaction
 from django.utils import timezone
-from nacl.signing import SigningKey
 
 from foundation.app_settings import app_settings
 from foundation.runtime.thread_pool import release_connection
@@ -20,6 +19,7 @@ from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey, Organisation
 from vaults.revocations import changes, kinds
 from vaults.scopes import PAY_SCOPE, describe_scope, has_scope
+from vaults.signing_keys import find_event_key
 
 _LOST = (
     "A restore of the database has lost a change of the callback. The operator must set or remove it with"
@@ -80,7 +80,7 @@ def ask(order: Order) -> str:
     if Callback.objects.filter(organisation=order.organisation_id, url="").exists():
         raise NoDecision(_LOST)
     body = json.dumps(serialize_entry(order.entry), ensure_ascii=False, separators=(",", ":")).encode()
-    headers = cobo_headers(SigningKey(app_settings.RESPONSE_SIGNING_KEY), body, timezone.now())
+    headers = cobo_headers(find_event_key(order.organisation), body, timezone.now())
     try:
         target = ssrf.parse_target(order.callback_url)
     except ssrf.ForbiddenUrlError as error:

@@ -85,8 +85,9 @@ def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
         if not batch or endpoint.status != EndpointStatus.ACTIVE:
             return
         payloads = _build_payloads(endpoint, [each.event for each in batch])
+        signer = build_signer(endpoint, timezone.now())
         connection.close()
-        attempts = _send_batch(endpoint, batch, payloads)
+        attempts = _send_batch(endpoint, signer, batch, payloads)
         if endpoint.gets_both_spellings and attempts[-1].response.status and not attempts[-1].success:
             lease.fenced_row().update(gets_both_spellings=False)
         record_attempts(lease, attempts)
@@ -112,10 +113,9 @@ def _build_payloads(endpoint: WebhookEndpoint, events: list[OutboxEvent]) -> Ite
 
 
 def _send_batch(
-    endpoint: WebhookEndpoint, batch: list[Delivery], payloads: Iterable[object]
+    endpoint: WebhookEndpoint, signer: WebhookSigner, batch: list[Delivery], payloads: Iterable[object]
 ) -> list[AttemptResult]:
     """Send deliveries in order until one fails or the batch's time is up, and return the attempts."""
-    signer = build_signer(endpoint, timezone.now())
     end = time.monotonic() + _BATCH_S
     attempts: list[AttemptResult] = []
     try:

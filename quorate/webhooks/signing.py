@@ -17,6 +17,8 @@ from foundation.app_settings import app_settings
 from foundation.events.models import WebhookEndpoint
 from mpc.encoding import tagged_hash
 from vaults.api.signatures import sign_response
+from vaults.models import Organisation
+from vaults.signing_keys import find_event_key
 
 _TAG = "quorate/webhook-secret/v1"
 _PREFIX = "whsec_"
@@ -62,7 +64,7 @@ def derive_secrets(endpoint: WebhookEndpoint, generation: int, seed: bytes | Non
 class WebhookSigner:
     """A signer for the deliveries to one endpoint, with the secrets that were valid when it was created."""
 
-    response_key: SigningKey
+    organisation_key: SigningKey
     secrets: tuple[EndpointSecrets, ...]
 
     def headers(self, *, event_id: str, body: bytes, now: datetime) -> dict[str, str]:
@@ -70,7 +72,7 @@ class WebhookSigner:
         seconds = str(int(now.timestamp()))
         message = b".".join((event_id.encode(), seconds.encode(), body))
         return {
-            **cobo_headers(self.response_key, body, now),
+            **cobo_headers(self.organisation_key, body, now),
             "webhook-id": event_id,
             "webhook-timestamp": seconds,
             "webhook-signature": " ".join(generation.sign(message) for generation in self.secrets),
@@ -84,10 +86,10 @@ class WebhookSigner:
         return text
 
 
-def cobo_headers(response_key: SigningKey, body: bytes, now: datetime) -> dict[str, str]:
+def cobo_headers(key: SigningKey, body: bytes, now: datetime) -> dict[str, str]:
     """Return the signature headers in Cobo's format, which webhooks and callbacks share."""
     timestamp = str(int(now.timestamp() * 1000))
-    return {"BIZ-TIMESTAMP": timestamp, "BIZ-RESP-SIGNATURE": sign_response(response_key, body, timestamp)}
+    return {"BIZ-TIMESTAMP": timestamp, "BIZ-RESP-SIGNATURE": sign_response(key, body, timestamp)}
 
 
 def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[EndpointSecrets, ...]:
@@ -110,6 +112,6 @@ def upcoming_secrets(endpoint: WebhookEndpoint) -> EndpointSecrets | None:
 
 def build_signer(endpoint: WebhookEndpoint, now: datetime) -> WebhookSigner:
     """Return a signer with every secret that the receiver may be using: current, previous and upcoming."""
-    response_key = SigningKey(app_settings.RESPONSE_SIGNING_KEY)
+    key = find_event_key(Organisation.objects.get(pk=endpoint.organisation_id))
     upcoming = upcoming_secrets(endpoint)
-    return WebhookSigner(response_key, (*valid_secrets(endpoint, now), *((upcoming,) if upcoming else ())))
+    return WebhookSigner(key, (*valid_secrets(endpoint, now), *((upcoming,) if upcoming else ())))

@@ -15,8 +15,8 @@ _NEVER_DELETED = {
     *(f"payments.{name}" for name in ("account", "transfer", "attempt")),
     "tss.tssrequest",
 }
-# These functions of RunPython write only rows that the previous release does not read.
-_FILL_NEW_TABLES = {"begin_upgrade"}
+# These functions of RunPython write only rows and columns that the previous release does not read.
+_FILL_NEW_TABLES = {"begin_upgrade", "mark_oldest_organisation"}
 
 
 def find_breaking(steps, released_steps=()):

@@ -19,7 +19,7 @@ from rest_framework.request import Request
 from foundation.app_settings import app_settings
 from foundation.db import Batched, CompiledQuery, run_batched
 from vaults.actors import Actor
-from vaults.api import denial_audit, read_tokens
+from vaults.api import callers, denial_audit, read_tokens
 from vaults.api.signatures import SignedRequestParts, find_signed_message
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey, ReadToken
@@ -89,7 +89,7 @@ def authenticate(request: ASGIRequest) -> ApiCredential:
     parts = _signed_parts(request, nonce)
     message = b"" if parts.is_ambiguous() else find_signed_message(bytes.fromhex(key), signature, parts)
     signature_valid = bool(message)
-    api_key = next(iter(_API_KEY_QUERY(public_key=key)), None)
+    api_key = callers.look_up(request.scope, lambda: find_api_key(key))
     try:
         _check_request(request, signature_valid, nonce, api_key)
     except ServiceError as error:
@@ -99,6 +99,13 @@ def authenticate(request: ASGIRequest) -> ApiCredential:
     if api_key is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "The API key is not registered.")
     return ApiCredential(api_key, sha256(signature).hexdigest(), SignedHttpRequest(message, signature))
+
+
+def find_api_key(public_key: str) -> ApiKey | None:
+    """Return the API key that a header names, whether or not it is usable."""
+    if not _PUBLIC_KEY.fullmatch(public_key):
+        return None
+    return next(iter(_API_KEY_QUERY(public_key=public_key)), None)
 
 
 def reload_api_key(api_key: ApiKey, request: ASGIRequest) -> ApiKey:

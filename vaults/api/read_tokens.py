@@ -6,7 +6,7 @@ from typing import Any
 from django.core.handlers.asgi import ASGIRequest
 
 from foundation.runtime import rate_limiter
-from vaults.api import denial_audit
+from vaults.api import callers, denial_audit
 from vaults.errors import ErrorCode, RateLimitError, ServiceError
 from vaults.models import ReadToken
 from vaults.services.read_tokens import hash_secret
@@ -70,7 +70,7 @@ def is_open_to_tokens(method: str, route: str) -> bool:
 def authenticate(request: ASGIRequest, secret: str) -> ReadToken:
     """Return the token with this secret, if it may make the request. Raises ServiceError 2024, 2025, 2026."""
     rows = ReadToken.objects.select_related("member__organisation", "member__user")
-    token = rows.filter(secret_hash=hash_secret(secret)).first()
+    token = callers.look_up(request.scope, rows.filter(secret_hash=hash_secret(secret)).first)
     if token is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "The Bearer token is not a known read-only token.")
     if token.revoked_at is not None:

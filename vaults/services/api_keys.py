@@ -11,8 +11,7 @@ from django.utils import timezone
 from nacl.bindings import crypto_core_ed25519_is_valid_point
 from nacl.signing import SigningKey
 
-from foundation.app_settings import app_settings
-from vaults import limits
+from vaults import limits, signing_keys, upgrades
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
@@ -44,6 +43,7 @@ def generate_api_key(
     expires_at: datetime | None = None,
     vault_ids: Sequence[str] = (),
     vault_labels: Sequence[str] = (),
+    uses_organisation_key: bool = False,
 ) -> GeneratedKey:
     """Generate a key pair and register its public key, for clients that do not generate their own."""
     if curve == KeyCurve.SECP256K1:
@@ -65,6 +65,7 @@ def generate_api_key(
         expires_at=expires_at,
         vault_ids=vault_ids,
         vault_labels=vault_labels,
+        uses_organisation_key=uses_organisation_key,
     )
     return GeneratedKey(api_key, secret.hex())
 
@@ -81,12 +82,14 @@ def register_api_key(
     expires_at: datetime | None = None,
     vault_ids: Sequence[str] = (),
     vault_labels: Sequence[str] = (),
+    uses_organisation_key: bool = False,
 ) -> ApiKey:
     """Register a public key as an API key: 64 hex digits for Ed25519, or 66 for compressed SECP256K1.
 
     `member` owns the key, and None makes it a service account's key. `valid_ips` lists the allowed IP
-    addresses and CIDR ranges, and allows all if it is empty. Raises ServiceError 2006 with the invalid field,
-    or 2040 if the key is already registered.
+    addresses and CIDR ranges, and allows all if it is empty. Pass `uses_organisation_key` only if the client
+    is then told its response key. Raises ServiceError 2006 with the invalid field, or 2040 if the key is
+    already registered.
     """
     name = validate_name(name, field="name", max_length=30)
     curve, key = _parse_public_key(public_key)
@@ -109,6 +112,8 @@ def register_api_key(
         scopes=sorted(set(scopes)),
         valid_ips=parse_networks(valid_ips),
         expires_at=expires_at,
+        # Processes of 0.8.0 sign every response with the coordinator's key.
+        uses_organisation_key=uses_organisation_key and upgrades.is_finished("0.9.0"),
     )
     limits.set_limit(api_key, actor, organisation.pk, vault_ids, vault_labels)
     with transaction.atomic():
@@ -135,33 +140,28 @@ def revoke_api_key(*, actor: Actor, api_key: ApiKey) -> ApiKey:
     return api_key
 
 
-def find_response_key(api_key: ApiKey) -> str:
-    """Return the public key, in hex, that verifies the responses to this client."""
-    keys = _list_response_keys()
-    return api_key.response_key if api_key.response_key in keys else keys[0]
-
-
-def _list_response_keys() -> list[str]:
-    """Return the coordinator's current public key, and the next key during a rotation."""
-    seeds = (app_settings.RESPONSE_SIGNING_KEY, app_settings.NEXT_RESPONSE_SIGNING_KEY)
-    return [bytes(SigningKey(seed).verify_key).hex() for seed in seeds if seed]
-
-
 def set_response_key(*, actor: Actor, api_key: ApiKey, response_key: str) -> ApiKey:
-    """Choose the key that signs the responses to this client, during a rotation of the response key.
+    """Choose the key that signs the responses to this client.
 
-    `response_key` is the public key in hex. Raises ServiceError 2006 unless it is the coordinator's current
-    or next key.
+    `response_key` is the public key in hex. Raises ServiceError 2006 unless it is the current or next key of
+    the coordinator or of the client's organisation.
     """
-    if response_key not in _list_response_keys():
+    choices = {
+        signing_keys.format_public_key(signing_keys.derive_key(owner, seed)): owner is not None
+        for owner in (None, api_key.organisation)
+        for seed in signing_keys.list_seeds()
+    }
+    if response_key not in choices:
         raise invalid(
             "response_key",
-            "is not the coordinator's current or next public key; see /.well-known/quorate-response-key",
+            "is not the coordinator's current or next public key, nor that of the API key's organisation;"
+            f" see /.well-known/quorate-response-key?organisation={api_key.organisation_id}",
         )
+    api_key.response_key, api_key.uses_organisation_key = response_key, choices[response_key]
+    api_key.updated_at = timezone.now()
     with transaction.atomic():
-        ApiKey.objects.filter(pk=api_key.pk).update(response_key=response_key, updated_at=timezone.now())
+        api_key.save(update_fields=["response_key", "uses_organisation_key", "updated_at"])
         _record_audit_event(actor, "api_key.response_key_set", api_key, {"response_key": response_key})
-    api_key.response_key = response_key
     return api_key
 
 

@@ -11,7 +11,7 @@ from django.contrib.auth.models import AbstractBaseUser, User
 from django.contrib.sessions.models import Session
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
-from django.db import IntegrityError, transaction
+from django.db import IntegrityError, connection, transaction
 from django.utils import timezone
 
 from vaults.actors import Actor
@@ -22,6 +22,9 @@ from vaults.services.nodes import expire_enrolment_codes
 from vaults.signals import superuser_granted, user_disabled
 from vaults.text_validation import validate_name
 from vaults.time_zones import check_time_zone
+
+# This advisory lock lets only one organisation be the first. Its id is "org" in ASCII.
+_CREATION_LOCK = 0x6F7267
 
 
 class GeneratedPassword:
@@ -50,7 +53,12 @@ def create_organisation(*, actor: Actor, name: str, id: UUID | None = None) -> O
     if id and Organisation.objects.filter(pk=id).exists():
         raise wrong_state(f"The organisation {id} exists already.")
     with transaction.atomic():
-        organisation = Organisation.objects.create(id=id or uuid4(), name=name)
+        if connection.vendor == "postgresql":
+            with connection.cursor() as cursor:
+                cursor.execute("SELECT pg_advisory_xact_lock(%s)", [_CREATION_LOCK])
+        # A lost organisation need not have been the first, even if the restored database has no other.
+        is_first = id is None and not Organisation.objects.exists()
+        organisation = Organisation.objects.create(id=id or uuid4(), name=name, has_coordinator_key=is_first)
         actor.record_change("organisation.created", organisation, {"name": name})
     return organisation
 

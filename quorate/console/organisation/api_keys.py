@@ -33,8 +33,8 @@ from vaults.scopes import (
     WALLET_SCOPES,
     has_scope,
 )
-from vaults.services.api_keys import find_response_key
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
+from vaults.signing_keys import derive_key, find_client_key, format_public_key
 from vaults.text_validation import split_commas
 
 _SCOPES = {
@@ -136,6 +136,7 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             "expires_at": values["expires_at"] and end_of_day(values["expires_at"]),
             "vault_ids": values["vault_ids"],
             "vault_labels": values["vault_labels"],
+            "uses_organisation_key": True,
         }
         with as_form_errors(form):
             if values["public_key"]:
@@ -165,7 +166,13 @@ def _render_key(ctx: MemberContext, key: ApiKey, secret: str = "") -> HttpRespon
     title = f"API key {key.name}"
     blocked = [scope for scope in key.scopes if not has_scope(key, scope)]
     return ctx.render(
-        "api_key", title=title, key=key, secret=secret, response_key=find_response_key(key), blocked=blocked
+        "api_key",
+        title=title,
+        key=key,
+        secret=secret,
+        response_key=format_public_key(find_client_key(key)),
+        organisation_key=format_public_key(derive_key(key.organisation)),
+        blocked=blocked,
     )
 
 

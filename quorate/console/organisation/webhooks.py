@@ -33,6 +33,7 @@ from quorate.console.organisation.webhook_forms import EndpointForm, ResendForm,
 from quorate.webhooks import representation, selectors, services, signing
 from vaults import limits
 from vaults.errors import ServiceError, wrong_state
+from vaults.signing_keys import derive_key, format_public_key
 
 _PAGE_SIZE = 20
 _UNDELIVERED = (DeliveryStatus.RETRYING, DeliveryStatus.FAILED)
@@ -148,6 +149,7 @@ def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
         may_edit=may_edit,
         may_resend=ctx.has_scope("webhook.resend"),
         keys=signing.valid_secrets(endpoint, timezone.now())[0] if may_edit else None,
+        organisation_key=format_public_key(derive_key(ctx.organisation)),
         types=subscriptions.expand(endpoint.subscribed_events),
         period=period,
         zone=timezone.get_current_timezone_name(),

@@ -191,7 +191,7 @@ def test_without_the_record_a_rotation_hands_out_no_retired_secret(world, monkey
 def test_no_webhook_is_delivered_while_the_gate_is_closed(world, monkeypatch):
     sent = []
     monkeypatch.setattr(
-        delivery_worker, "_send_batch", lambda _, batch, payloads: sent.append(batch) or 1 / 0
+        delivery_worker, "_send_batch", lambda _, signer, batch, payloads: sent.append(batch) or 1 / 0
     )
     webhooks.send_test_event(**world.own, type=EVENTS[0])
     access.close_gate()

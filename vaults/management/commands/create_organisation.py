@@ -8,6 +8,7 @@ from django.db import transaction
 
 from vaults import services
 from vaults.management.command_helpers import ServiceCommand, print_json, shell_actor
+from vaults.signing_keys import derive_key, format_public_key
 
 
 class Command(ServiceCommand):
@@ -39,6 +40,7 @@ class Command(ServiceCommand):
         print_json(
             self.stdout,
             organisation_id=str(organisation.id),
+            organisation_key=format_public_key(derive_key(organisation)),
             admin_username=username,
             admin_password=admin.password,
             member_id=str(admin.member.id),

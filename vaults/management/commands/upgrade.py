@@ -9,6 +9,8 @@ from product import VERSION
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.management.commands.migrate import list_unapplied
+from vaults.models import Organisation
+from vaults.signing_keys import derive_key, format_public_key
 
 
 class Command(QuorateCommand):
@@ -30,6 +32,7 @@ class Command(QuorateCommand):
         if list_unapplied():
             raise CommandError(f"The database is not migrated to {VERSION}. Run `quorate manage migrate`.")
         others = upgrades.describe_other_releases()
+        has_shared_key = not upgrades.is_finished("0.9.0")
         if options["act"] == "finish":
             if others and not options["ignore_sessions"] and not upgrades.is_finished(VERSION):
                 raise CommandError(
@@ -39,3 +42,9 @@ class Command(QuorateCommand):
             upgrades.finish(Actor.system("upgrade"))
         state = "finished" if upgrades.is_finished(VERSION) else "not finished"
         self.stdout.write(f"The upgrade to {VERSION} is {state}. {others}".strip())
+        if has_shared_key:
+            for each in Organisation.objects.filter(has_coordinator_key=False).order_by("created_at"):
+                self.stdout.write(
+                    f"Once it is finished, the events and callbacks of {each.name} ({each.pk}) have the"
+                    f" public key {format_public_key(derive_key(each))}."
+                )

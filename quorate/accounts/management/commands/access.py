@@ -9,7 +9,7 @@ from django.contrib.auth.models import User
 from django.core.management.base import CommandError, CommandParser
 
 from quorate.accounts.services import login_methods
-from vaults import services
+from vaults import services, signing_keys
 from vaults.management.command_helpers import (
     ServiceCommand,
     add_limit_options,
@@ -86,7 +86,7 @@ class Command(ServiceCommand):
         revoke = actions.add_parser("revoke-key", help="revoke an API key")
         revoke.add_argument("--public-key", required=True, help="the API key's public key, in hex")
         response = actions.add_parser(
-            "response-key", help="choose the key that signs responses to an API client during a key rotation"
+            "response-key", help="choose the key that signs the responses to an API client"
         )
         response.add_argument("--public-key", required=True, help="the API key's public key, in hex")
         response.add_argument(
@@ -221,12 +221,18 @@ def _set_response_key(options: dict[str, Any]) -> dict[str, Any]:
         api_key=_find_api_key(options["public_key"]),
         response_key=normalize_key_hex(options["response_key"]),
     )
-    usable = ApiKey.objects.filter(revoked_at__isnull=True)
-    others = usable.exclude(response_key=api_key.response_key).order_by("name")
+    usable = ApiKey.objects.filter(revoked_at=None).select_related("organisation").order_by("name")
+    chosen = signing_keys.find_client_key(api_key)
+    others = [
+        each.name
+        for each in usable
+        if signing_keys.uses_next_key(each) != signing_keys.uses_next_key(api_key)
+        or (each.organisation_id == api_key.organisation_id and signing_keys.find_client_key(each) != chosen)
+    ]
     return {
         "api_key_id": str(api_key.id),
         "response_key": api_key.response_key,
-        "not_moved_yet": list(others.values_list("name", flat=True)),
+        "not_moved_yet": others,
     }
 
 

@@ -109,7 +109,7 @@ def _read_settings(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _secret(options: dict[str, Any]) -> dict[str, Any]:
-    secrets = signing.build_signer(_get_endpoint(options), timezone.now()).secrets[0]
+    secrets = signing.valid_secrets(_get_endpoint(options), timezone.now())[0]
     return {"secret": secrets.secret, "public_key": secrets.public_key}
 
 

@@ -175,7 +175,7 @@ def test_what_was_typed_survives_a_new_login(coordinator, ada):
 def test_a_submission_that_was_interrupted_is_not_repeated(coordinator, ada, monkeypatch):
     form = new_key_form(coordinator, ada)
     with monkeypatch.context() as patch:
-        patch.setattr("quorate.console.organisation.api_keys.find_response_key", lambda key: 1 / 0)
+        patch.setattr("quorate.console.organisation.api_keys.find_client_key", lambda key: 1 / 0)
         with pytest.raises(ZeroDivisionError):
             form.send()
     assert "Check whether your change was saved" in words(form.send(), 409)

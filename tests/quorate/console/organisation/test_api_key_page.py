@@ -9,15 +9,16 @@ from coincurve import PrivateKey
 from django.urls import reverse
 
 import client
-from config.middleware.response_signing import next_public_key
 from tests.quorate.console.browsing import submit_form, words
 from tests.quorate.console.live_server import serve
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client, send
+from tests.vaults.signatures import published_key
 from vaults import services as vaults
 from vaults.errors import ServiceError
-from vaults.models import ApiKey, Member
+from vaults.models import ApiKey, Member, Organisation
+from vaults.signing_keys import derive_key, format_public_key
 
 
 @pytest.mark.django_db(transaction=True)
@@ -37,7 +38,7 @@ def test_a_client_works_with_what_the_page_shows(coordinator, ada, settings):
     ):
         assert text in page
     assert call(page) == 200
-    ApiKey.objects.update(response_key=next_public_key())
+    ApiKey.objects.update(response_key=format_public_key(derive_key(None, b"\7" * 32)))
     later = words(ada.get(reverse("desk:api_key", args=[key.pk])))
     assert (call(later), secret in later) == (200, False)
 
@@ -98,3 +99,16 @@ def test_members_with_one_name_are_told_apart_and_usernames_differ_by_more_than_
         assert ("Kim (ada)" in page, "Kim (ann)" in page) == (True, True), name
     with pytest.raises(ServiceError, match="ADA is already taken"):
         vaults.create_user(actor=SYSTEM, username="ADA", password=None)
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_later_organisation_finds_its_own_key_and_new_api_keys_use_it(coordinator, ada):
+    Organisation.objects.update(has_coordinator_key=False)
+    own_key = published_key(coordinator.organisation)
+    page = words(submit_form(ada, "new_key", coordinator.organisation.pk, name="billing", scopes="read"))
+    assert (f"Response key {own_key}" in page, "Organisation key" in page) == (True, False)
+    client = Client(re.search("[0-9a-f]{64}", page)[0])
+    assert send(client.sign("GET", "/vaults"), response_key=own_key).status == 200
+    ApiKey.objects.update(uses_organisation_key=False)
+    page = words(ada.get(reverse("desk:api_key", args=[ApiKey.objects.get(name="billing").pk])))
+    assert f"Response key {format_public_key(derive_key(None))} Organisation key {own_key}" in page
