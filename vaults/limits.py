@@ -100,7 +100,7 @@ def is_within(right: VaultLimited, actor: Actor) -> bool:
 def set_limit(
     right: VaultLimited, actor: Actor, organisation_id: UUID, vault_ids: Iterable[str], labels: Iterable[str]
 ) -> None:
-    """Give an instance a limit, without saving it. Raises ServiceError 2006 or 2029.
+    """Give an instance a limit, without saving it. Raises ServiceError 2006.
 
     Without vaults and labels, the right gets the actor's own limit, so that it is never wider.
     """

@@ -59,8 +59,7 @@ def create_endpoint(
 ) -> WebhookEndpoint:
     """Create an active endpoint.
 
-    Raises ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints, or
-    if a limit or the format must wait for the upgrade.
+    Raises ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints.
     """
     host = ssrf.check_url(url)
     _check_events(subscribed_events)

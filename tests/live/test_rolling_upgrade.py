@@ -59,7 +59,7 @@ def test_an_older_release_is_stopped_and_migrated_and_its_nodes_can_only_say_no(
 
 
 def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_a_rollback(tmp_path):
-    previous, addresses = released(PREVIOUS_VERSION), []
+    previous, addresses, holders = released(PREVIOUS_VERSION), [], (*HOLDERS, "carol")
 
     def confirmed():
         return [each["to"] for each in at.api.get("/deposits", state="Confirmed", limit="50")["data"]]
@@ -86,10 +86,11 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
         at.environment |= {"ETHEREUM_NODES": f"1={chain.url}", "ETHEREUM_CONFIRMATIONS": "1=1"}
         at.make_coordinator(previous)
         at.start_coordinator(previous)
-        at.make_nodes(previous, HOLDERS)
-        at.start_nodes(previous, *HOLDERS)
+        at.make_nodes(previous, holders)
+        at.start_nodes(previous, *holders)
         migrate_behind_a_long_transaction(at)
-        vault_id, _ = at.key_gen("Treasury", HOLDERS, 2)
+        # A key that needs all its holders would have no deposit address before their backups.
+        vault_id, _ = at.key_gen("Treasury", holders, 2)
         at.sign(vault_id, schemes=("ed25519",))
         receive_deposit()
         # The previous release's command must not finish this release's upgrade.
