@@ -4,7 +4,7 @@ They are chosen when the request is created (`tss.builders.outside_approvals`), 
 holder votes under the id of a node, and a listed approver under the id of a member.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from functools import lru_cache
 
 import msgspec
@@ -13,8 +13,6 @@ from tss.models import ShareSet
 from vaults.models import Node
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
-from wire.software_version import parse_version
-from wire.votes.outside_votes import PROVED_APPROVALS_SINCE
 
 
 class AskedPeople(msgspec.Struct, frozen=True):
@@ -36,16 +34,6 @@ class AskedPeople(msgspec.Struct, frozen=True):
         for voter_id in voter_ids:
             by_person.setdefault(self.people[voter_id], voter_id)
         return tuple(by_person.values())
-
-
-def proves_approvals(software: str) -> bool:
-    """Return whether a node of this version gives and demands share proofs with outside approvals."""
-    return parse_version(software) >= parse_version(PROVED_APPROVALS_SINCE)
-
-
-def needs_proved_approvals(signers: Iterable[Node], threshold: int) -> bool:
-    """Return whether every quorum of a group has a node that counts no Main holder without a share proof."""
-    return sum(not proves_approvals(each.software) for each in signers) < threshold
 
 
 def person_behind(node: Node) -> str:

@@ -4,8 +4,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from tss.approval_cache import get_approvals, get_voters
-from tss.documents import get_holder_cards, get_outside_voters, get_required_votes
-from tss.models import Decision, SignedBy, TssRequest
+from tss.documents import get_holder_cards, get_outside_voters, get_required_votes, parse_manifest
+from tss.models import Decision, RequestType, SignedBy, TssRequest
 from tss.outside_voters import parse_asked
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -71,6 +71,19 @@ def find_missing_signatures(request: TssRequest) -> dict[str, str]:
         for node_id, kinds in approved_kinds.items()
         if len(kinds) == 1 and (node_id in by_passkey or kinds == {SignedBy.PASSKEY})
     }
+
+
+def list_unproved(request: TssRequest) -> set[str]:
+    """Return the nodes whose approvals of a Sign request count only if they are among its signers (R43).
+
+    Nodes of the previous release give no share proof.
+    """
+    if request.type != RequestType.SIGN:
+        return set()
+    if (vote := get_required_votes(request)[0]).needed <= parse_manifest(request.manifest).threshold:
+        return set()
+    rows = (x for x in get_approvals(request) if (x.kind, x.decision) == (SignedBy.NODE, Decision.APPROVE))
+    return {row.voter_id for row in rows if "proof" not in row.signed} & {*vote.node_ids}
 
 
 def has_approved_otherwise(request: TssRequest, voter_id: str) -> bool:

@@ -1706,14 +1706,11 @@ def check_main_group(
     if certificate is None:
         raise Fault("main_manifest", "is not the roster of any certificate in the file")
     check_holders(certificate, main)
-    giving = {each["node_id"] for each in approvals if "proof" in each} & {*vote.holders}
-    proved = check_share_proofs(approvals, "proof", certificate, [*{*newest_cards(main)} - giving])
+    proved = check_share_proofs(approvals, "proof", certificate, list_without_proof(approvals))
     if not (holders := [each for each in vote.count(decisions) if each in vote.holders]):
         return
     if proved:
-        report.add_passed(
-            "share proofs", f"{len(proved)} Main holders have proved that they hold a key share"
-        )
+        report.add_passed("main proofs", f"{len(proved)} Main holders have proved that they hold a key share")
     if unproved := ", ".join(each for each in holders if each not in proved):
         report.notes.append(
             f"NO SHARE PROOF: the outside approvals of {unproved} are signed with identity keys alone, which"
@@ -1735,6 +1732,11 @@ def check_main_group(
         " whether they were still Main holders when the payment was made. Each signer checked that against"
         " the history that it knew."
     )
+
+
+def list_without_proof(approvals: Sequence[Any]) -> list[str]:
+    """Return the nodes whose decisions have no share proof, as in all Sign requests before 0.9.0."""
+    return [each["node_id"] for each in approvals if "proof" not in each]
 
 
 def check_share_proofs(
@@ -2014,15 +2016,19 @@ def check_request(
     )
     check_sets_before(intent, target, source, by_hash)
     proved: set[str] = set()
-    # `check_main_group` verifies the proofs of outside approvals.
-    for key, side, types in (each for each in SHARE_PROOFS if not (outside.needed and each[0] == "proof")):
+    inside = [each for each in by_kind[0] if each["node_id"] not in outside.holders]
+    lacking = list_without_proof(inside) if kind == "Sign" else intent.get("history", {}).get("repairs", ())
+    for key, side, types in SHARE_PROOFS:
         is_needed = "history" in intent and kind in types
+        # The approvals of a Sign request may have proofs if it needs more of them than it has signers.
+        is_needed |= (kind, key) == ("Sign", "proof") and votes[0].needed > target["threshold"]
         share_set = by_hash[bytes.fromhex(intent[side]["certificate_hash"])] if is_needed else None
-        proved |= check_share_proofs(by_kind[0], key, share_set, intent.get("history", {}).get("repairs", ()))
+        proved |= check_share_proofs(inside if key == "proof" else by_kind[0], key, share_set, lacking)
     if proved:
         report.add_passed("share proofs", f"{len(proved)} approvers have proved that they hold a key share")
     if outside.needed:
-        check_main_group(outside, decisions, anchor, by_hash, by_kind[0], report)
+        by_main = [each for each in by_kind[0] if each["node_id"] in outside.holders]
+        check_main_group(outside, decisions, anchor, by_hash, by_main, report)
     if kind == "Sign":
         checked = Checked(document, intent, policy, target, decisions, votes[0].needed, outside)
         check_sign_request(checked, report)

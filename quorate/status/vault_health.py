@@ -17,13 +17,13 @@ from quorate.payments.models import OPEN_STATES, RestartWait, VaultRestore
 from quorate.status.readiness import GroupReadiness, Survey
 from tss.models import State, TssRequest
 from tss.nodes import backup_status, key_risk
-from tss.outside_voters import proves_approvals
 from tss.reports.labels import label_for
 from tss.reports.lockouts import Requesters, Roster, Team
+from tss.share_proofs import gives_proofs
 from vaults.models import GroupType, Holder, Vault
 from vaults.representation import exported_at
 from vaults.selectors import deleted_groups
-from wire.votes.outside_votes import PROVED_APPROVALS_SINCE
+from wire.history.proofs import STATEMENT_PROOFS_SINCE
 
 
 @dataclass(frozen=True)
@@ -254,11 +254,11 @@ def _add_outdated_rules(health: Health, holders: Iterable[Any], signers: Sequenc
 
 def _add_outdated_nodes(health: Health, holders: Iterable[Any]) -> Health:
     """Name the holders whose nodes trust identity keys too far, even if something else is more urgent."""
-    names = sorted({each.name for each in holders if each.software and not proves_approvals(each.software)})
+    names = sorted({each.name for each in holders if each.software and not gives_proofs(each.software)})
     if not names:
         return health
     sentence = (
-        f"These holders must upgrade their nodes to {PROVED_APPROVALS_SINCE} or newer, because older nodes"
+        f"These holders must upgrade their nodes to {STATEMENT_PROOFS_SINCE} or newer, because older nodes"
         " can take former holders for current ones, and can exceed a daily limit after a restore"
     )
     return _add_sentences(NODES_OUTDATED if health == READY else health, f"{sentence}: {', '.join(names)}.")

@@ -105,6 +105,7 @@ class RequestChecks:
         presented = vote_counting.parse_decisions(start.documents.decisions)
         outside_approvals.store_votes(self._store, request, presented, self._load_main_set(request))
         approvers = approvals.verify_approvers(self._store, request, presented)
+        approvers -= approvals.list_unproved(request, presented, start.dealers)
         checked = self.decide(replace(request, attempt=Attempt(approvers, start.dealers)), policy)
         # R20: attempt numbers only increase, up to five. In a Sign, attempt `EARLY` replaces attempt 1.
         if not (EARLY if intent.sign else 1) <= attempt <= MAX_ATTEMPTS:
@@ -326,7 +327,9 @@ class RequestChecks:
         if needs_target_proof(intent, manifest, self._own_id):
             self.open_target_share(intent)
         if voter:
-            introduced = membership.find_introduced(store, intent, manifest, source_manifest, policy)
+            introduced = membership.find_introduced(
+                store, intent, manifest, source_manifest, certificate, policy
+            )
             membership.check_share_receivers(
                 store, peers, intent, manifest, source_manifest, vault_policy, introduced
             )

@@ -14,6 +14,7 @@ from signers.backups.saved_copy import SavedCopy
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.party import RoomParty
 from signers.store.engine.encryption import UnlockSecret, parse_password, read_key_file
+from signers.workflow import stated_payments
 from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import make_context, signer
 from tests.signers.cli.running import run_ok
@@ -133,3 +134,9 @@ def restore_from(world: World, name: str, path: Path) -> SignerNode:
     )
     store.close()
     return world.reopen(name)
+
+
+def resume(node: SignerNode) -> None:
+    """Resume a restored node's rules, and state that its backup lacks no payment."""
+    node.resume_rules()
+    stated_payments.state(node.store, stated_payments.list_unknown(node.store, node.policy()), {}, {})

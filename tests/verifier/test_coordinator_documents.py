@@ -148,7 +148,7 @@ def test_r42_the_documents_of_a_vault_with_outside_approvals_verify(company) -> 
     assert (fault, "epoch 2, gave outside approvals" in str(report.notes)) == (None, True)
     people = [line.split()[0] for line in report.receipt if line.endswith(("Main holder", "in the policy"))]
     assert people == ['"Alice"', "Olga"]
-    assert "1 Main holders have proved" in dict(report.passed)["share proofs"]
+    assert "1 Main holders have proved" in dict(report.passed)["main proofs"]
     assert "NO SHARE PROOF" not in str(report.notes)
     receipt = verification_documents.build_receipt(reload_request(large))
     (alices,) = (each for each in receipt["approvals"] if "proof" in each)

@@ -7,14 +7,16 @@ from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.documents import parse_manifest, parse_policy
 from tss.models import ShareSet
-from tss.outside_voters import AskedPeople, needs_proved_approvals, person_behind, proves_approvals
+from tss.outside_voters import AskedPeople, person_behind
+from tss.share_proofs import gives_proofs, needs_proved_approvals
 from vaults.approvers import VotingPasskeys
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import GroupStatus, GroupType, Holder
+from wire.history.proofs import STATEMENT_PROOFS_SINCE
 from wire.holders.manifest import Manifest
 from wire.intents.intent import CONVERTED, KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP, RESHARE, ROLE_CHANGE
 from wire.policy.vault_policy import VaultPolicy
-from wire.votes.outside_votes import PROVED_APPROVALS_SINCE, OutsideVoters
+from wire.votes.outside_votes import OutsideVoters
 
 _WHO_COUNTS = (
     "Main holders and the policy's `approvers` count, but not a service signer, anybody who has a node in the"
@@ -45,13 +47,11 @@ def choose_outside_voters(context: CreationContext, paying: Manifest, needed: in
     message = f"The payment needs the approval of {needed} people outside the group that signs"
     advice = f"{_WHO_COUNTS}."
     if needs_proved_approvals(context.get_nodes(paying.node_ids).values(), paying.threshold):
-        old = {
-            x.node_id: x.name for x in rows if x.node_id in people and not proves_approvals(x.node.software)
-        }
+        old = {x.node_id: x.name for x in rows if x.node_id in people and not gives_proofs(x.node.software)}
         people = {voter: person for voter, person in people.items() if voter not in old}
         if old:
             advice = (
-                f"The nodes of these Main holders must be upgraded to {PROVED_APPROVALS_SINCE} or newer,"
+                f"The nodes of these Main holders must be upgraded to {STATEMENT_PROOFS_SINCE} or newer,"
                 f" because the nodes that sign demand a proof of their key shares: {', '.join(old.values())}."
             )
     if (count := len({*people.values()})) < needed:

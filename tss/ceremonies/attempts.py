@@ -12,7 +12,7 @@ from django.utils import timezone
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, Decision, TssRequest
 from tss.requests.preconditions import find_unsatisfiable_reason
-from tss.vote_tally import get_holder_decisions
+from tss.vote_tally import get_holder_decisions, list_unproved
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, choose_dealers
 
 # Further attempts need a manual retry, because an operator may know what is wrong with the nodes.
@@ -107,7 +107,8 @@ def choose_next_dealers(
         voter_id for voter_id, decision in decisions.items() if decision == Decision.APPROVE
     } - blamed.guilty
     ranked = [node_id for node_id in intent.eligible if node_id in willing]
-    ranked.sort(key=lambda node_id: (node_id in offline, node_id in blamed.unreliable))
+    unproved = list_unproved(request)
+    ranked.sort(key=lambda each: (each in offline, each in blamed.unreliable, each not in unproved))
     needed = intent.source.threshold
     if len(ranked) < needed:
         return None

@@ -19,7 +19,7 @@ from tss.documents import build_signing_context, parse_intent
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import Decision, TssRequest
 from tss.proofs import from_base64
-from tss.vote_tally import get_holder_decisions
+from tss.vote_tally import get_holder_decisions, list_unproved
 from wire.ceremonies.ceremony_context import early_signer_sets
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
@@ -43,7 +43,7 @@ def find_early_round(request: TssRequest) -> FirstRound | None:
     early_texts = {
         row.voter_id: row.early for row in get_approvals(request) if row.early and row.received_at > cutoff
     }
-    if not early_texts:
+    if not early_texts or list_unproved(request):
         return None
     decisions = get_holder_decisions(request)
     try:

@@ -11,6 +11,7 @@ from tss.models import OPEN_STATES, Introduction, TssRequest, Voter
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.requests.lifecycle import record_event
 from tss.requests.locking import retry_on_conflict
+from tss.share_proofs import fit_to_node
 from tss.voting.node_decisions import require_voter, require_voter_card
 from vaults.actors import Actor
 from vaults.models import Node
@@ -42,7 +43,8 @@ def handle_introductions(request: NodeRequest) -> dict[str, Json]:
             )
     hex_digests = {each.hex() for each in digests}
     rows = Introduction.objects.filter(request__digest__in=hex_digests, request__voters__node=node)
-    return {"introductions": list(rows.exclude(node=node).order_by("pk").values_list("word", flat=True))}
+    others = rows.exclude(node=node).order_by("pk").values_list("word", flat=True)
+    return {"introductions": fit_to_node(node, others)}
 
 
 def _accept_introduction(node: Node, statement: introduction.SignedIntroduction) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from foundation.runtime import pubsub
 from tss.models import NotFrozenMessage
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
+from tss.share_proofs import fit_to_node
 from vaults.errors import invalid
 from vaults.models import Holder, Node
 from vaults.selectors import parse_id
@@ -28,7 +29,7 @@ def handle_not_frozen(request: NodeRequest) -> dict[str, Json]:
     texts = list(inbox.order_by("pk").values_list("content", flat=True)[:MAX_MESSAGES])
     # A message that has just been replaced has another content, and stays.
     inbox.filter(content__in=texts).delete()
-    return {"items": [parse_json(text.encode()) for text in texts]}
+    return {"items": fit_to_node(node, (parse_json(text.encode()) for text in texts))}
 
 
 def _store_messages(node: Node, messages: Sequence[NotFrozen]) -> None:

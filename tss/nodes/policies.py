@@ -15,6 +15,7 @@ from tss.models import PolicyStatement, RequestType, ShareSet
 from tss.nodes import entries, erase_delivery, saved_shares
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
+from tss.share_proofs import fit_to_node
 from tss.sync import policy_updates, proof_cache
 from vaults import services as vaults
 from vaults.errors import invalid
@@ -67,7 +68,7 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         response["erasures"] = erasures
     response |= entries.list_page(vault, history_page)
     if relayed := saved_shares.list_statements(vault):
-        response["saved"] = relayed
+        response["saved"] = fit_to_node(node, relayed)
     return response
 
 

@@ -10,7 +10,7 @@ from foundation.db import CompiledQuery, execute_batch
 from tss.approval_cache import cache_voters, get_voters
 from tss.ceremonies import supervisor
 from tss.ceremonies.failure_reasons import CANNOT_DEAL, REFUSED, quote_node
-from tss.documents import get_holder_cards, load_certificate, parse_intent, parse_manifest
+from tss.documents import get_holder_cards, load_certificate, parse_intent, parse_manifest, parse_policy
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import (
     OPEN_STATES,
@@ -23,11 +23,12 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.outside_voters import needs_proved_approvals, parse_asked
+from tss.outside_voters import parse_asked
 from tss.requests import expiry
 from tss.requests.lifecycle import record_event
 from tss.requests.locking import retry_on_conflict
 from tss.requests.replaced_nodes import REFRESH_NEEDED
+from tss.share_proofs import needs_proved_approvals
 from tss.sync import proof_cache
 from tss.voting.apply_decision import VerifiedDecision, count_decisions, has_lost_veto
 from tss.voting.objections import record_objection
@@ -35,11 +36,17 @@ from vaults.actors import Actor
 from vaults.models import Holder, Node
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
-from wire.history.proofs import has_proofs, is_vote_proved, needs_target_proof, needs_vote_proof
+from wire.history.proofs import (
+    STATEMENT_PROOFS_SINCE,
+    has_proofs,
+    is_vote_proved,
+    needs_sign_proofs,
+    needs_target_proof,
+    needs_vote_proof,
+)
 from wire.holders.holder_card import HolderCard
 from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, NO_CODE, WRONG_CODE
 from wire.votes import approval as wire_approval
-from wire.votes.outside_votes import PROVED_APPROVALS_SINCE
 
 # A node may change its refusal while its operator fixes the problem, but it must not fill the log.
 _MAX_REFUSALS = 20
@@ -126,8 +133,8 @@ def _verify_decision(
         _check_needs_proofs(voter, approval)
     if timezone.now() >= voter.request.expires_at:
         expiry.expire_request(voter.request_id)
-    elif approval.decision == wire_approval.APPROVE and voter.outside:
-        _check_outside_proof(voter, approval)
+    elif approval.decision == wire_approval.APPROVE and voter.request.type == RequestType.SIGN:
+        _check_counts_for_signers(voter, approval)
     elif approval.decision == wire_approval.APPROVE:
         _check_counts_in_entry(voter, approval)
     return voter, VerifiedDecision(
@@ -144,27 +151,35 @@ def _verify_decision(
 def _check_needs_proofs(voter: Voter, decision: wire_approval.NodeApproval) -> None:
     """Raise ItemRefused for a needless share proof, which would make the request's export fail to verify."""
     intent, target = parse_intent(voter.request.intent), parse_manifest(voter.request.manifest)
+    is_for_signers = voter.outside or needs_sign_proofs(intent, target, parse_policy(voter.request.policy))
     if (
         decision.decision != wire_approval.APPROVE
-        or (decision.proof and not (voter.outside or needs_vote_proof(intent, decision.node_id)))
+        or (decision.proof and not (is_for_signers or needs_vote_proof(intent, decision.node_id)))
         or (decision.target_proof and not needs_target_proof(intent, target, decision.node_id))
     ):
         raise ItemRefused("bad_share_proof", "the decision has a share proof that it does not need")
 
 
-def _check_outside_proof(voter: Voter, approval: wire_approval.NodeApproval) -> None:
-    """Raise ItemRefused if the payment's signers would not count a Main holder's approval (R42)."""
+def _check_counts_for_signers(voter: Voter, approval: wire_approval.NodeApproval) -> None:
+    """Raise ItemRefused if the payment's signers would not count an approval (R42, R43).
+
+    A holder of the paying group counts without a proof if it signs (`tss.vote_tally.list_unproved`).
+    """
+    request, paying = voter.request, parse_manifest(voter.request.manifest)
     if approval.proof:
-        main = load_certificate(parse_asked(voter.request.outside_voters).main_set)
-        if not is_vote_proved(main.statement, approval):
+        own_set = parse_intent(request.intent).target.certificate_hash.hex()
+        share_set = load_certificate(
+            parse_asked(request.outside_voters).main_set if voter.outside else own_set
+        )
+        if not is_vote_proved(share_set.statement, approval):
             raise _report_bad_proof(voter)
-        return
-    paying = parse_manifest(voter.request.manifest)
-    if needs_proved_approvals(Node.objects.filter(pk__in=paying.node_ids), paying.threshold):
+    elif voter.outside and needs_proved_approvals(
+        Node.objects.filter(pk__in=paying.node_ids), paying.threshold
+    ):
         raise ItemRefused(
             "bad_share_proof",
             "the nodes that sign count an approval only with a proof of the holder's key share: upgrade this"
-            f" node to {PROVED_APPROVALS_SINCE} or newer",
+            f" node to {STATEMENT_PROOFS_SINCE} or newer",
         )
 
 
@@ -176,10 +191,7 @@ def _report_bad_proof(voter: Voter) -> ItemRefused:
 
 def _check_counts_in_entry(voter: Voter, approval: wire_approval.NodeApproval) -> None:
     """Raise ItemRefused if an approval of a proved request would not count in its entry (R38)."""
-    if (
-        voter.request.type == RequestType.SIGN
-        or (intent := parse_intent(voter.request.intent)).history is None
-    ):
+    if (intent := parse_intent(voter.request.intent)).history is None:
         return
     if not intent.not_before <= approval.time <= intent.expires:
         raise ItemRefused("bad_time", "the approval is dated outside the request's lifetime; check the clock")

@@ -10,7 +10,7 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.codec.record import Hash, Id, Signature, Time, integer, text
-from wire.codec.signed_record import SignedRecord
+from wire.codec.signed_record import ShareProof, SignedRecord
 
 ERASED, ABANDONED, SAVED = "erased", "abandoned", "saved"
 # A sync request carries these two, whereas `SAVED` travels with the policy statement.
@@ -22,7 +22,8 @@ _TAG = "quorate/set-statement/v1"
 class SignedSetStatement(SignedRecord):
     """A statement that a share set is `ERASED`, `ABANDONED` or `SAVED`, signed with the node's identity key.
 
-    `session_id` identifies the ceremony that created the set, and `time` is in Unix milliseconds.
+    `session_id` identifies the ceremony that created the set, and `time` is in Unix milliseconds. Only
+    `SAVED` can have a `proof` of the share (R43), because the other two say that there is no share.
     """
 
     NAME, VERSION = "statement", 1
@@ -35,6 +36,7 @@ class SignedSetStatement(SignedRecord):
     node_id: Id
     time: Time
     signature: Signature = b""
+    proof: ShareProof = b""
 
     def signed_bytes(self) -> bytes:
         texts = (self.state, self.vault_id, self.group_id, self.node_id)

@@ -2,12 +2,16 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Self
+from typing import Annotated, Self
 
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
-from wire.codec.record import Record
+from mpc import share_proof
+from wire.codec.record import Record, data
+
+# This is the type of a field that may have a share proof (`wire/history/proofs.py`). No signature covers it.
+ShareProof = Annotated[bytes, replace(data(high=share_proof.MAX_SIZE), sparse=True)]
 
 
 def verify_signature(verify_key: bytes, message: bytes, signature: bytes) -> bool:

@@ -1,4 +1,4 @@
-"""The share proofs of an entry: those of voters and dealers, which give authority, and of receivers (R38)."""
+"""The share proofs of voters and dealers, which give authority, and of receivers and statements (R38)."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -7,9 +7,15 @@ from mpc import share_proof
 from mpc.certificate import Certificate, Statement
 from mpc.encoding import tagged_hash
 from mpc.keyshare import KeyShare
+from wire.codec.signed_record import SignedRecord
 from wire.holders.manifest import Manifest
 from wire.intents.intent import EXPORT, GOVERNANCE_TYPES, ROLE_CHANGE, Intent, NamedSet
+from wire.policy.required_approvals import required_votes
+from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE, NodeApproval
+
+# Nodes of this release and later ones give and demand the proofs of R42 and R43.
+STATEMENT_PROOFS_SINCE = "0.9.0"
 
 
 def needs_vote_proof(intent: Intent, node_id: str) -> bool:
@@ -25,6 +31,11 @@ def needs_target_proof(intent: Intent, target: Manifest, node_id: str) -> bool:
     Without these proofs, the Main group could be retired in favour of a group that has erased its shares.
     """
     return intent.history is not None and intent.type == ROLE_CHANGE and node_id in target.node_ids
+
+
+def needs_sign_proofs(intent: Intent, group: Manifest, policy: VaultPolicy) -> bool:
+    """Return whether a Sign request needs more approvals than it has signers, whose shares prove theirs."""
+    return intent.sign is not None and required_votes(intent, group, policy)[0].needed > group.threshold
 
 
 def list_named_sets(intent: Intent) -> tuple[NamedSet, ...]:
@@ -56,6 +67,15 @@ def has_proofs(
     if needs_target_proof(intent, target, approval.node_id):
         needed.append((intent.target, replace(approval, proof=approval.target_proof)))
     return all(is_vote_proved(load(group.certificate_hash).statement, vote) for group, vote in needed)
+
+
+def prove_statement(share: KeyShare, signed: SignedRecord) -> bytes:
+    """Return the proof that the author of an introduction or of another statement has this share."""
+    return share_proof.prove(share, _statement_message(signed))
+
+
+def is_statement_proved(share_set: Statement, node_id: str, signed: SignedRecord, proof: bytes) -> bool:
+    return share_proof.is_valid(share_set, _index_in(share_set, node_id), _statement_message(signed), proof)
 
 
 def prove_dealing(share: KeyShare, dealt: Statement) -> bytes:
@@ -120,6 +140,10 @@ def _staying_message(session_id: bytes, keys: Sequence[bytes]) -> bytes:
 
 def _vote_message(digest: bytes, decision: str) -> bytes:
     return tagged_hash("quorate/vote-proof/v1", digest, decision.encode())
+
+
+def _statement_message(signed: SignedRecord) -> bytes:
+    return tagged_hash("quorate/statement-proof/v1", signed.signed_bytes())
 
 
 def _dealer_message(dealt: Statement) -> bytes:

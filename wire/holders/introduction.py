@@ -10,7 +10,7 @@ from typing import Annotated
 from mpc.encoding import tagged_hash
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Hash, Id, Signature, text
-from wire.codec.signed_record import SignedRecord
+from wire.codec.signed_record import ShareProof, SignedRecord
 from wire.holders import holder_card
 from wire.holders.holder_card import NODE_KINDS, HolderCard
 
@@ -22,6 +22,7 @@ class SignedIntroduction(SignedRecord):
     """An introduction of the node `node_id`, signed with the identity key of the node `introducer`.
 
     `digest` is the request's digest. The keys and `kind` are those that the introducer's operator pinned.
+    `proof` shows that the introducer has its share of the request's source set (R43).
     """
 
     NAME, VERSION = "introduction", 1
@@ -33,6 +34,7 @@ class SignedIntroduction(SignedRecord):
     kind: Annotated[str, text(choices=NODE_KINDS)]
     introducer: Id
     signature: Signature = b""
+    proof: ShareProof = b""
 
     def signed_bytes(self) -> bytes:
         texts = (self.node_id, self.kind, self.introducer)

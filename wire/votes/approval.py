@@ -1,19 +1,17 @@
 """A holder's decision about an intent, signed with the holder's node key (R9)."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Annotated
 
-from mpc import share_proof
 from mpc.encoding import tagged_hash
-from wire.codec.record import Hash, Signature, Time, data, text
-from wire.codec.signed_record import SignedRecord
+from wire.codec.record import Hash, Signature, Time, text
+from wire.codec.signed_record import ShareProof, SignedRecord
 
 # A rejection ends the request. A withdrawal takes back the holder's own approval. Both are binding for the
 # node that signed them (R13).
 APPROVE, REJECT, WITHDRAW = "approve", "reject", "withdraw"
 DECISIONS = (APPROVE, REJECT, WITHDRAW)
 _TAG = "quorate/approval/v1"
-_ShareProof = Annotated[bytes, replace(data(high=share_proof.MAX_SIZE), sparse=True)]
 
 
 @dataclass(frozen=True)
@@ -34,8 +32,8 @@ class NodeApproval(SignedRecord):
     time: Time
     reason: Annotated[str, text(max_length=500, empty=True)] = ""
     signature: Signature = b""
-    proof: _ShareProof = b""
-    target_proof: _ShareProof = b""
+    proof: ShareProof = b""
+    target_proof: ShareProof = b""
 
     def signed_bytes(self) -> bytes:
         texts = (self.decision.encode(), self.node_id.encode())

@@ -14,8 +14,6 @@ from wire.policy.approvers import Approver
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import NodeApproval
 
-# Nodes of this release and later ones give and demand a share proof with a Main holder's outside approval.
-PROVED_APPROVALS_SINCE = "0.9.0"
 # An approval names a request by this many bytes of its digest, and its `reason` has room for eleven requests.
 _NAME_SIZE, _MAX_NAMES = 20, 11
 

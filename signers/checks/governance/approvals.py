@@ -3,7 +3,7 @@
 `signers/checks/governance/vote_counting.py` verifies single signatures and counts quorums without the store.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from types import MappingProxyType
 
 from signers.checks import decision_facts
@@ -13,6 +13,7 @@ from signers.checks.governance.acceptances import is_waived
 from signers.checks.governance.vote_counting import Exclusions, PresentedDecisions
 from signers.store.store import NodeStore
 from signers.store.tables.requests import PEER
+from wire.history.proofs import is_vote_proved, needs_sign_proofs
 from wire.holders.holder_card import HolderCard
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 from wire.policy.approvers import Approver
@@ -52,6 +53,19 @@ def verify_approvers(
         {decision.node_id for decision in by_node if decision.decision == APPROVE},
         {vote.node_id for vote in presented.by_passkey if vote.decision == APPROVE},
     )
+
+
+def list_unproved(
+    request: CheckedRequest, presented: PresentedDecisions, signers: Collection[str]
+) -> set[str]:
+    """Return the holders whose approvals of a Sign request would add to its signers' without a share (R43).
+
+    They may be former holders, if the coordinator has withheld a Reshare from the signers.
+    """
+    if not (request.source and needs_sign_proofs(request.intent, request.manifest, request.policy)):
+        return set()
+    proved = {each.node_id for each in presented.by_node if is_vote_proved(request.source.statement, each)}
+    return {*request.manifest.node_ids} - proved - {*signers}
 
 
 def record_vetoes(

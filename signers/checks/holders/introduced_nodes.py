@@ -8,6 +8,8 @@ since.
 
 from collections.abc import Collection, Iterable
 
+from mpc.certificate import Certificate
+from wire.history.proofs import is_statement_proved
 from wire.holders.holder_card import HolderCard
 from wire.holders.introduction import SignedIntroduction
 from wire.holders.manifest import Manifest
@@ -37,6 +39,11 @@ def find_vouched_nodes(
         for card in manifest.holders
         if _is_holder(card, source) or len(find_introducers(card, valid)) >= source.threshold
     }
+
+
+def keep_proved(introductions: Iterable[SignedIntroduction], source: Certificate) -> list[SignedIntroduction]:
+    """Return the introductions whose authors prove their shares, which former holders cannot do (R43)."""
+    return [x for x in introductions if is_statement_proved(source.statement, x.introducer, x, x.proof)]
 
 
 def is_valid_introduction(

@@ -2,8 +2,9 @@
 
 from collections.abc import Collection
 
+from mpc.certificate import Certificate
 from signers.checks.holders import roster
-from signers.checks.holders.introduced_nodes import find_vouched_nodes
+from signers.checks.holders.introduced_nodes import find_vouched_nodes, keep_proved
 from signers.checks.holders.roster import TrustedPeers
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.errors import RefusalError
@@ -39,17 +40,21 @@ def check_is_affected(
 
 
 def find_introduced(
-    store: NodeStore, intent: Intent, manifest: Manifest, source: Manifest | None, policy: LocalPolicy
+    store: NodeStore,
+    intent: Intent,
+    manifest: Manifest,
+    source: Manifest | None,
+    certificate: Certificate | None,
+    policy: LocalPolicy,
 ) -> Collection[str]:
     """Return the ids of the roster's nodes that other holders vouch for, if policy.toml allows that (R5)."""
-    if source is None or not intent.makes_shares or not policy.allows_introductions(intent.vault_id):
+    if not (source and certificate and intent.makes_shares and policy.allows_introductions(intent.vault_id)):
         return ()
     digest = intent.digest()
     # A node that this request replaces may be stolen, so its introductions do not count either.
     revoked = store.anchors.revoked(intent.vault_id) | {replaced.old for replaced in intent.replaces}
-    return find_vouched_nodes(
-        manifest, source, digest, store.introductions.for_request(digest.hex()), revoked
-    )
+    proved = keep_proved(store.introductions.for_request(digest.hex()), certificate)
+    return find_vouched_nodes(manifest, source, digest, proved, revoked)
 
 
 def check_share_receivers(

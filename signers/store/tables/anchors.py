@@ -311,13 +311,17 @@ class AnchorStore(Table):
 
     def holder_keys(self, vault_id: str, data_key: DataKey) -> dict[str, bytes]:
         """Return the certified signing key of each of the `holders`."""
+        return {x: key for each in self.list_live(vault_id, data_key) for x, key in holders_of(each).items()}
+
+    def list_live(self, vault_id: str, data_key: DataKey) -> list[Certificate]:
+        """Return the certificate of each group's newest known share set, except retired sets."""
         newest = [(group_id, self.newest(group_id)) for group_id in self.groups(vault_id)]
         sets = (
             self.certificate(share_set.certificate_hash, data_key)
             for group_id, share_set in newest
             if share_set and not self.is_retired(vault_id, group_id, share_set.epoch)
         )
-        return {node_id: key for each in sets if each for node_id, key in holders_of(each).items()}
+        return [each for each in sets if each]
 
     def _load_certificate_row(
         self, certificate_hash: bytes, data_key: DataKey

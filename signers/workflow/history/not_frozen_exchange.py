@@ -12,7 +12,9 @@ from signers.checks.governance import freeze_checks
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
+from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.workflow.context import NodeContext, NodePart
+from wire.history.proofs import is_statement_proved
 from wire.votes.not_frozen import MAX_MESSAGES, NotFrozen
 
 log = logging.getLogger("quorate.node")
@@ -47,8 +49,7 @@ class NotFrozenExchange(NodePart):
                 if message.holder != self._identity.node_id:
                     stored |= self._accept(message)
                 elif freeze_checks.can_state_not_frozen(self._store, self._data_key, message.vault_id):
-                    keys = (card := self._store.card()).signing_key + card.encryption_key
-                    outgoing.append(replace(message, keys=keys).signed_by(self._identity.sign))
+                    outgoing += self._answer(message)
         return stored
 
     def _ask(self, policy: LocalPolicy) -> list[NotFrozen]:
@@ -65,10 +66,23 @@ class NotFrozenExchange(NodePart):
                         self._open[vault_id, holder] = questions[-1].nonce, now
         return questions
 
+    def _answer(self, question: NotFrozen) -> list[NotFrozen]:
+        """Return the answer, with a proof of the share whose set the asker most likely knows, or none."""
+        card, shares = self._store.card(), self._store.shares.active(question.vault_id)
+        shares.sort(
+            key=lambda x: (question.asker not in holders_of(parse_certificate(x.certificate)), x.role)
+        )
+        answer = replace(question, keys=card.signing_key + card.encryption_key)
+        return [self._sign_and_prove(answer, each) for each in shares[:1]]
+
     def _accept(self, answer: NotFrozen) -> bool:
         """Store the time of the open question that this message answers. Return whether there is one."""
         key = answer.vault_id, answer.holder
         if key not in self._open or answer.nonce != self._open[key][0] or not answer.is_signed_by_holder():
+            return False
+        # R43: a former holder could no longer freeze the vault, but still has its identity key.
+        sets = self._store.anchors.list_live(answer.vault_id, self._data_key)
+        if not any(is_statement_proved(each.statement, answer.holder, answer, answer.proof) for each in sets):
             return False
         self._store.freezes.set_not_frozen_at(*key, self._open.pop(key)[1])
         return True

@@ -8,12 +8,13 @@ its operator has pinned that peer. Received introductions count only where polic
 import logging
 import time
 
-from signers.checks.holders.introduced_nodes import is_valid_introduction
+from signers.checks.holders.introduced_nodes import is_valid_introduction, keep_proved
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.coordinator.responses import RequestDocuments
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
+from signers.store.tables.held_keys import find_certified_share
 from signers.store.tables.undelivered import INTRODUCTION
 from signers.workflow.context import NodeContext, NodePart
 from wire.holders.introduction import SignedIntroduction
@@ -39,14 +40,17 @@ class IntroductionExchange(NodePart):
         The documents must be well-formed.
         """
         intent = Intent.parse(documents.intent.encode())
-        if not intent.makes_shares or not documents.source_manifest:
+        if not intent.makes_shares or intent.source is None:
             return
         manifest, source = (
             Manifest.parse(text.encode()) for text in (documents.manifest, documents.source_manifest)
         )
         own_id = self._identity.node_id
         # Only the introductions of source holders count, and never those of service signers (R1).
-        if own_id not in source.node_ids or self._store.card().kind == "service":
+        share = find_certified_share(
+            self._store.shares, intent.source.group_id, intent.source.certificate_hash
+        )
+        if share is None or self._store.card().kind == "service":
             return
         not_new = {*source.node_ids, *self._store.anchors.revoked(intent.vault_id)}
         for card in manifest.holders:
@@ -54,7 +58,7 @@ class IntroductionExchange(NodePart):
             if pin is not None and pin.matches(card):
                 keys = card.signing_key, card.encryption_key
                 introduction = SignedIntroduction(intent.digest(), card.node_id, *keys, pin.kind, own_id)
-                self._store.introductions.add(introduction.signed_by(self._identity.sign), delivered=False)
+                self._store.introductions.add(self._sign_and_prove(introduction, share), delivered=False)
 
     def exchange(self, transport: CoordinatorTransport, policy: LocalPolicy) -> bool:
         """Send new introductions, and fetch those for requests that wait for a pin. Return whether any was
@@ -101,6 +105,12 @@ class IntroductionExchange(NodePart):
         if introduction.node_id not in manifest.node_ids or not is_valid_introduction(
             introduction, introduction.digest, source, ()
         ):
+            return False
+        named = Intent.parse(record.intent.encode()).source
+        certificate = (
+            self._store.anchors.certificate(named.certificate_hash, self._data_key) if named else None
+        )
+        if not (certificate and keep_proved([introduction], certificate)):
             return False
         if not self._store.introductions.add(introduction):
             return False

@@ -42,7 +42,7 @@ from signers.workflow.requests import request_status
 from signers.workflow.requests.request_capacity import RequestCapacity
 from signers.workflow.requests.request_description import describe_request
 from wire.codec.canonical_json import Json
-from wire.history.proofs import needs_target_proof, needs_vote_proof, prove_vote
+from wire.history.proofs import needs_sign_proofs, needs_target_proof, needs_vote_proof, prove_vote
 from wire.holders.manifest import Manifest
 from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
 from wire.policy.required_approvals import outside_approvals_needed
@@ -413,7 +413,9 @@ class RequestDecisions(NodePart):
         if is_outside:
             share = self._checks.release(checked, self._load_rules())
             approval = replace(approval, proof=prove_vote(share, checked.digest))
-        if needs_vote_proof(checked.intent, approval.node_id):
+        elif needs_vote_proof(checked.intent, approval.node_id) or needs_sign_proofs(
+            checked.intent, checked.manifest, checked.policy
+        ):
             share = self._checks.open_source_share(checked.intent)
             approval = replace(approval, proof=prove_vote(share, checked.digest))
         if needs_target_proof(checked.intent, checked.manifest, approval.node_id):

@@ -1,4 +1,4 @@
-"""The statements by which holders show that a new share set is safe, so that old shares can go (R26)."""
+"""The statements by which holders show that a new set is safe, so that old shares can go (R26, R43)."""
 
 from collections.abc import Iterable, Iterator
 
@@ -16,6 +16,7 @@ from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.shares import ShareRecord
 from signers.workflow.context import NodePart
 from wire.ceremonies.share_set_statement import SAVED, SignedSetStatement
+from wire.history.proofs import is_statement_proved
 from wire.policy.policy_statement import SignedPolicyStatement
 
 
@@ -36,15 +37,18 @@ class SuccessorStatements(NodePart):
     def sign(self, vault_id: str) -> list[SignedSetStatement]:
         """Return a statement for each saved share. It has no time, so that repeating it is no news."""
         return [
-            SignedSetStatement(
-                SAVED,
-                vault_id,
-                each.group_id,
-                each.epoch,
-                bytes.fromhex(each.session_id),
-                self._identity.node_id,
-                0,
-            ).signed_by(self._identity.sign)
+            self._sign_and_prove(
+                SignedSetStatement(
+                    SAVED,
+                    vault_id,
+                    each.group_id,
+                    each.epoch,
+                    bytes.fromhex(each.session_id),
+                    self._identity.node_id,
+                    0,
+                ),
+                each,
+            )
             for _, each, is_saved in self._list_shares(vault_id)
             if is_saved
         ]
@@ -58,7 +62,11 @@ class SuccessorStatements(NodePart):
             forget_saved(store, vault_id)
             for each in saved:
                 live = store.anchors.newest_certificate(each.group_id)
-                if live and (each.state, each.session_id) == (SAVED, live.statement.context.session_id()):
+                if (
+                    live
+                    and (each.state, each.session_id) == (SAVED, live.statement.context.session_id())
+                    and is_statement_proved(live.statement, each.node_id, each, each.proof)
+                ):
                     self._record_if_signed(SAVED, live, each)
         if any(Reason.UNCONFIRMED in each.reasons for each in list_retired(store, vault_id)):
             for statement in policies:

@@ -9,7 +9,7 @@ from signers.checks.payments.gap_fillers import load_nonce_history
 from signers.checks.request_warnings import is_restored
 from signers.store.store import RESTORED_UNTIL
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.backup_files import back_up, restore_from
+from tests.signers.backup_files import back_up, restore_from, resume
 from tests.signers.checks.client_requests import (
     ASK,
     AUTO,
@@ -60,6 +60,7 @@ def test_a_restored_node_signs_nothing_unattended_until_its_holder_says_so(keyed
     assert keyed.command("a", "backup", "resume-rules", input="n\n").exit_code == 1
     assert action(transfers, request) == after
     assert keyed.command("a", "backup", "resume-rules", "--yes").exit_code == 0
+    keyed.command("a", "backup", "state-payments", "--all", "--nothing")
     assert action(transfers, request) == before
     assert "RESTORED" not in description_after_sync(keyed, request)
     assert "not suspended" in keyed.command("a", "backup", "resume-rules", "--yes").output
@@ -147,7 +148,7 @@ def test_a_backup_keeps_spending_ids_nonces_vetoes_and_cancellations(keyed, monk
     reject(keyed, rejected)
     cancelled.state = "Cancelled"
     keyed.sync("a")
-    restore_from(keyed, "a", back_up(keyed)).resume_rules()
+    resume(restore_from(keyed, "a", back_up(keyed)))
 
     assert "already signed different payments" in description_after_sync(
         keyed, transfers.present(NEXT_NONCE, transfers.create())

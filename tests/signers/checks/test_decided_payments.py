@@ -12,7 +12,7 @@ from signers.workflow import compaction
 from signers.workflow.requests import request_status
 from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.backup_files import back_up, restore_from
+from tests.signers.backup_files import back_up, restore_from, resume
 from tests.signers.checks.client_requests import (
     ASK,
     AUTO,
@@ -222,7 +222,7 @@ def test_a_veto_survives_compaction_and_a_restore(transfers, monkeypatch, with_i
     move_clock(monkeypatch, days * DAY)
     compaction.compact_batch(world.store("a"), world.store("a").now(), keep_days=7)
     assert stored_record(world, rejected).is_compacted
-    restore_from(world, "a", back_up(world)).resume_rules()
+    resume(restore_from(world, "a", back_up(world)))
     assert transfers.verdict(present_later(transfers, PAYMENT, days * DAY)) == verdict
 
 
@@ -272,7 +272,7 @@ def test_a_veto_that_0_4_0_stored_covers_its_whole_id(transfers, from_backup):
     store.facts.add(replace(veto, subject=f"vetoed id {requester} {'ab' * 32} {vetoed_id}"))
     store.database.execute("DELETE FROM signed_requests")
     store.set_setting("facts_recorded", "1")
-    restore_from(world, "a", back_up(world)).resume_rules() if from_backup else world.restart("a")
+    resume(restore_from(world, "a", back_up(world))) if from_backup else world.restart("a")
     half = replace(PAYMENT, value=PAYMENT.value // 2)
     for external_id, verdict in (("inv-17", "ask"), ("inv-18", "auto")):
         call = order_after_restore(transfers, amount="0.5", external_id=external_id)

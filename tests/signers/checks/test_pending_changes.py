@@ -10,7 +10,7 @@ from signers.errors import RefusalError
 from signers.store import store as store_module
 from signers.store.tables.requests import ASK
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction
-from tests.signers.backup_files import back_up, restore_from
+from tests.signers.backup_files import back_up, restore_from, resume
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.holder_actions import approve_and_withhold, change_policy
@@ -165,7 +165,7 @@ def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(
     (notice,) = phone.news()
     assert "the coordinator reports it as Rejected" in notice
     assert f"changes lift {request_id}" in notice
-    restore_from(auto_paying_world, "a", back_up(auto_paying_world)).resume_rules()
+    resume(restore_from(auto_paying_world, "a", back_up(auto_paying_world)))
     write_rules(auto_paying_world, PAYROLL)
     request = pay(auto_paying_world)
     assert stored_record(auto_paying_world, request).code == "pending_change"

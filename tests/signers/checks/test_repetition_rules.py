@@ -18,6 +18,7 @@ from signers.checks.payments.repetition_rules import (
 from signers.store.tables.facts import Fact
 from signers.store.tables.signed_requests import ExternalIdBinding, SignedRequestRecord
 from signers.workflow.requests.approval_view import load_approval_view
+from tests.signers.backup_files import resume
 from tests.signers.checks import client_requests
 from tests.signers.checks.bitcoin_transfers import psbt_batch, transfer_psbt
 from tests.signers.checks.client_requests import NEXT_NONCE, PAYMENT, RULE, Transfers, move_clock
@@ -168,7 +169,7 @@ def test_r35_no_rule_pays_an_order_from_before_its_nodes_records(make_world, mon
     assert transfers.sign_by("ab", first)
     if successor == "b":
         lose_and_restore(world, "b", backup)
-        world.nodes["b"].resume_rules()
+        resume(world.nodes["b"])
     change_shares(world, world.ask.refresh() if successor == "b" else world.ask.reshare("acd"))
     write_policies(world, text)
     again = transfers.present(

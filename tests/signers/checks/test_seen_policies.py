@@ -13,6 +13,7 @@ from signers.workflow.notifications import event_notices
 from tests.chains import call_builders
 from tests.chains.erc7730 import builders as erc7730
 from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, abi_call, transaction
+from tests.signers.backup_files import resume
 from tests.signers.builders import vault_policy
 from tests.signers.checks.client_requests import CLIENT, PAYMENT, RULE, Transfers
 from tests.signers.checks.verdict_inputs import request
@@ -216,7 +217,7 @@ def test_the_node_asks_once_to_read_a_policy_that_it_has_never_shown(world):
         assert text in shown
     confirm(world)
     lose_and_restore(world, "a", save_backup(world, "a"))
-    world.nodes["a"].resume_rules()
+    resume(world.nodes["a"])
     assert [path for _, _, path in list_alerts(world.nodes["a"])] == ["/backup"]
     shown = world.command("a", "vault-policy", "show", VAULT).output
     assert PAYEE_TEXT in shown

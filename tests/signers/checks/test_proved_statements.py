@@ -1,0 +1,123 @@
+"""An identity key without a share vouches for no new node, backup, unfrozen vault or payment (R43)."""
+
+from dataclasses import replace
+
+import pytest
+
+from signers.checks.share_sets import retired_shares
+from signers.coordinator.responses import StartOrder
+from signers.errors import RefusalError
+from signers.workflow.shares.successor_statements import SuccessorStatements
+from tests.signers.builders import vault_policy
+from tests.signers.holder_actions import change_policy, relay_not_frozen, write_policies
+from tests.signers.node_records import code_after_sync, stored_record
+from tests.signers.proved_vaults import announce, complete, ids, world
+from tests.signers.sign_requests import text_to_sign
+from tests.signers.world import ASK_POLICY, GROUP, VAULT
+from wire.ceremonies.share_set_statement import SAVED
+from wire.history.proofs import needs_sign_proofs
+
+__all__ = ["world"]
+pytestmark = pytest.mark.security
+FORGERIES = ["none", "no proof", "another holder's proof"]
+
+
+def forge(forgery, own, other):
+    """Return a holder's statement as somebody could show it who has only that holder's identity key."""
+    return replace(own, proof={"none": own.proof, "no proof": b""}.get(forgery, other.proof))
+
+
+def name_in_rule(world, names):
+    rule = (
+        '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nrequesters = ["*"]\ntexts_only = true\naction = "auto"\n'
+    )
+    write_policies(world, f"version = 7\n{rule}not_frozen_by = {[*ids(world, names)]}\n", "s")
+
+
+@pytest.mark.parametrize("forgery", FORGERIES)
+def test_a_not_frozen_statement_needs_a_share(world, forgery):
+    name_in_rule(world, "cd")
+    questions = {each.holder: each for each in relay_not_frozen(world, "s")}
+    own, other = (relay_not_frozen(world, x, [questions[world.node_id(x)]])[0] for x in "cd")
+    relay_not_frozen(world, "s", [forge(forgery, own, other)])
+    assert bool(world.store("s").freezes.not_frozen_at(VAULT, world.node_id("c"))) == (forgery == "none")
+
+
+def test_a_removed_holder_states_nothing_with_its_old_share_once_the_node_knows_of_the_removal(world):
+    name_in_rule(world, "d")
+    world.names = list("abc")
+    world.run(world.ask.reshare("abc"))
+    announce(world, "s")
+    (answer,) = relay_not_frozen(world, "d", relay_not_frozen(world, "s"))
+    relay_not_frozen(world, "s", [answer])
+    assert not world.store("s").freezes.not_frozen_at(VAULT, world.node_id("d"))
+
+
+def test_a_holder_of_two_groups_proves_the_share_that_the_asker_has_too(world):
+    world.run(world.ask.share_to("signing-2", "as"))
+    name_in_rule(world, "a")
+    world.store("s").anchors.unfile(
+        [world.mailbox.groups[GROUP].certificate.hash()], VAULT, world.nodes["s"].data_key
+    )
+    relay_not_frozen(world, "s", relay_not_frozen(world, "a", relay_not_frozen(world, "s")))
+    assert world.store("s").freezes.not_frozen_at(VAULT, world.node_id("a"))
+
+
+@pytest.mark.parametrize("forgery", FORGERIES)
+def test_a_saved_statement_needs_the_share(world, forgery):
+    world.save_shares(*"bc")
+    (own,), (other,) = (world.nodes[name].policy_sync._successors.sign(VAULT) for name in "bc")
+    successors: SuccessorStatements = world.nodes["a"].policy_sync._successors
+    successors.record(VAULT, [forge(forgery, own, other)], ())
+    saved = retired_shares.list_stating_nodes(
+        world.store("a"), SAVED, world.mailbox.groups[GROUP].certificate.hash()
+    )
+    assert saved == ({world.node_id("b")} if forgery == "none" else set())
+
+
+@pytest.mark.parametrize("forgery", FORGERIES)
+@pytest.mark.parametrize("way", ["received", "stored by an earlier release"])
+def test_an_introduction_needs_a_share_of_the_set_that_deals(world, forgery, way):
+    node = world.nodes["a"]
+    node.store.database.execute("DELETE FROM pins WHERE node_id = ?", ids(world, "x"))
+    write_policies(world, f'introductions = ["*"]\n{ASK_POLICY}', "a")
+    request = world.ask.reshare("abx")
+    assert code_after_sync(world, request, "a") == "unpinned_node"
+    world.sync(*"bc")
+    own, other = (world.store(name).introductions.for_request(request.digest)[0] for name in "bc")
+    add = node.introduction_exchange._receive if way == "received" else node.store.introductions.add
+    added = [add(each) for each in (forge(forgery, own, other), other)]
+    assert added == [forgery == "none" or way != "received", True]
+    try:
+        is_accepted = node.check(stored_record(world, request)).voter
+    except RefusalError:
+        is_accepted = False
+    assert is_accepted == (forgery == "none")
+
+
+@pytest.mark.parametrize("forgery", FORGERIES)
+def test_an_approval_beyond_the_signers_needs_a_share(world, forgery):
+    assert not needs_sign_proofs(
+        text_to_sign(world).intent, world.mailbox.groups[GROUP].manifest, vault_policy()
+    )
+    complete(world, change_policy(world, required_approvals=3), "ab")
+    announce(world, "abcd")
+    write_policies(world, ASK_POLICY, *"abcd")
+    request = text_to_sign(world, "another")
+    world.sync(*"abcd")
+    a, b, c, d = (world.nodes[name].approve(stored_record(world, request, name)) for name in "abcd")
+    # The approval of b, who signs, is as a node of the previous release gives it.
+    decisions = tuple(each.to_json() for each in (a, replace(b, proof=b""), forge(forgery, c, d)))
+    order = StartOrder(
+        "00" * 32, 1, ids(world, "ab"), replace(world.mailbox.shown(request), decisions=decisions)
+    )
+    try:
+        refusal = (
+            world.nodes["a"].checks.check_start(
+                stored_record(world, request), order, world.nodes["a"].policy()
+            )
+            and ""
+        )
+    except RefusalError as error:
+        refusal = error.code
+    assert refusal == ("" if forgery == "none" else "missing_approval")
