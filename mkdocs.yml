@@ -88,6 +88,7 @@ nav:
   - Specification for auditors:
       - specification/reviewing.md
       - specification/trust-rules.md
+      - specification/authority.md
       - specification/protocol.md
       - specification/cryptography.md
       - specification/vault-history.md

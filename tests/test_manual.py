@@ -212,7 +212,7 @@ def test_the_previous_release_can_open_a_nodes_store_as_the_rollback_guide_says(
 def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists() -> None:
     rules = dict(re.findall(r"^\* \*\*(R\d+)\*\* (.*?)(?=^\* \*\*R|^#|\Z)", TRUST_RULES, re.M | re.S))
     cited = {rule for _, text in sources(*PRODUCT, "tests") for rule in re.findall(r"\bR\d+\b", text)}
-    assert cited <= set(rules) == {f"R{number}" for number in range(1, 43)}
+    assert cited <= set(rules) == {f"R{number}" for number in range(1, 44)}
     # The stand-alone verifier knows nothing of the project's rules.
     files = [
         (rule, name)
