@@ -258,13 +258,13 @@ class HolderNotifier(NodePart):
         try:
             with refuse_on_error():
                 checked, _ = self._check_and_describe(record, policy)
+            if node_only_reason := self._node_only_reason(checked):
+                notifications.set_code_feedback(record.digest, NO_CODE + node_only_reason)
+                return False
+            self._decisions.approve_by_code(checked)
         except RefusalError as refusal:
             self._decisions.refuse(record.digest, refusal)
             return False
-        if node_only_reason := self._node_only_reason(checked):
-            notifications.set_code_feedback(record.digest, NO_CODE + node_only_reason)
-            return False
-        self._decisions.approve_by_code(checked)
         return True
 
     def _has_passkey_vote(self, record: RequestRecord) -> bool:

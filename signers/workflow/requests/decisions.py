@@ -413,9 +413,12 @@ class RequestDecisions(NodePart):
         if is_outside:
             share = self._checks.release(checked, self._load_rules())
             approval = replace(approval, proof=prove_vote(share, checked.digest))
-        elif needs_vote_proof(checked.intent, approval.node_id) or needs_sign_proofs(
-            checked.intent, checked.manifest, checked.policy
-        ):
+        elif needs_sign_proofs(checked.intent, checked.manifest, checked.policy):
+            # A node that has no record of the vault's shares learns of that at the start (R30).
+            with suppress(RefusalError):
+                share = self._checks.open_source_share(checked.intent)
+                approval = replace(approval, proof=prove_vote(share, checked.digest))
+        if needs_vote_proof(checked.intent, approval.node_id):
             share = self._checks.open_source_share(checked.intent)
             approval = replace(approval, proof=prove_vote(share, checked.digest))
         if needs_target_proof(checked.intent, checked.manifest, approval.node_id):
