@@ -130,7 +130,11 @@ class Upgrade:
         at.start_coordinator(TODAY, client=self._before)
         self._use_everything("released nodes")
         self._pay_as_listed_requester(self._before)
+        tiered = self._add_vault_with_a_tier()
+        self._pay_after_alices_approval(tiered)
         self._start(TODAY, "alice")
+        self._pay_after_alices_approval(tiered)
+        self._sign_with_more_approvals_than_signers()
         # This uses the pairwise secrets that both nodes made before the upgrade.
         at.sign(self._vault_id, ("alice", "bob"))
         self._use_everything("mixed nodes")
@@ -242,6 +246,29 @@ class Upgrade:
             paid.replace().wait(120).replace(call_off=True).wait(120)
         for name in HOLDERS:
             at.write_policy(name, "PolicyChange")
+
+    def _add_vault_with_a_tier(self) -> str:
+        """Create a vault in which bob and carol pay, after an outside approval that only alice can give."""
+        at = self._at
+        vault_id, main = at.key_gen("with a tier", HOLDERS, 2)
+        signing = at.group(vault_id, "SigningGroup", HOLDERS[1:], 2)
+        at.succeed(vault_id, "KeyGenFromKeyGroup", source_group_id=main, target_group_id=signing)
+        tier = {"above": {"ETH": "0.001"}, "outside_approvals": 1}
+        at.succeed(vault_id, "PolicyChange", by=HOLDERS[:2], policy={"spending": [tier]})
+        return vault_id
+
+    def _pay_after_alices_approval(self, vault_id: str) -> None:
+        with self._at.client(self._before) as api:
+            request = api.vault(vault_id).sign(evm=_PAYMENT | {"nonce": next(self._nonces)})
+            self._at.approve("alice", request.id)
+            request.wait(120)
+
+    def _sign_with_more_approvals_than_signers(self) -> None:
+        """Sign where today's node counts the released nodes' approvals only if they sign (R43)."""
+        at = self._at
+        vault_id, _ = at.key_gen("with three approvals", HOLDERS, 2)
+        at.succeed(vault_id, "PolicyChange", by=HOLDERS[:2], policy={"required_approvals": 3})
+        at.sign(vault_id, schemes=("ed25519",))
 
     def _policy_with_erase(self) -> dict[str, Any]:
         return {"creators": {**self._creators, "Erase": ["robot"]}, "erase_grace": 0}
