@@ -18,6 +18,7 @@ class Verdict:
     the node has no vote. `node_only_reason` explains `ON_NODE` to the holder. `warnings` is empty if a rule
     approves unattended. `silent_nodes` has the ids in `not_frozen_by` that lack a recent statement.
     `awaits_people` means that the rule may approve when the tier's outside approvals have arrived (R42).
+    `lacks_totals` means that the node does not know how much of the rule's `per_day` is used (R30).
     """
 
     action: str = ON_NODE
@@ -26,6 +27,7 @@ class Verdict:
     warnings: tuple[str, ...] = ()
     silent_nodes: tuple[str, ...] = ()
     awaits_people: bool = False
+    lacks_totals: bool = False
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ client's signature, and can deliver an approval after it was withdrawn. The node
 * for ever, each Erase, Recovery, RoleChange and PolicyChange that it has approved;
 * for ever, the external id of each vetoed request;
 * for a day, each Refresh that a rule has approved;
-* each payment that its holder approved or that was vetoed (`signers/checks/payments/payment_memory.py`).
+* each payment that people approved or that was vetoed (`signers/checks/payments/payment_memory.py`).
 """
 
 from contextlib import suppress

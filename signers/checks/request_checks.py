@@ -156,6 +156,8 @@ class RequestChecks:
             if intent.sign is None:
                 return
             self._record_spending(request, policy, rule)
+            if rule and rule.outside_approvals:
+                payment_memory.record_approved(store, intent, store.now())
             sweeps.record_signed(store, intent)
             requesters.bind_external_id(store, intent)
             if keys := recorded_keys(intent):

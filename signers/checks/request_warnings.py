@@ -32,6 +32,10 @@ _UNPROVED_NONCE = (
     "Both name the same nonce account, so either can void the other. This node cannot check the nonce, so"
     " both may also take effect."
 )
+_UNKNOWN_TOTALS = (
+    "UNKNOWN DAILY TOTAL: when your node checked this request, it did not know what it had paid between its"
+    " backup and its restore. Check on the chain that the payment is within your daily limit."
+)
 _MAX_NAMES = 5
 
 
@@ -63,14 +67,15 @@ def is_restored(store: NodeStore, now: int) -> bool:
     return now < int(store.setting(RESTORED_UNTIL) or 0) and store.card().kind != "service"
 
 
-def warn_of_silent_nodes(store: NodeStore, verdict: Verdict) -> str:
-    """Return the warning about a verdict's missing "not frozen" statements, or "" if none is missing."""
+def warn_of_verdict(store: NodeStore, verdict: Verdict) -> str:
+    """Return the warning about what a verdict's rule lacks: "not frozen" statements or daily totals."""
     labels = {pin.node_id: sanitize(pin.label) for pin in store.pins.all()} if verdict.silent_nodes else {}
     names = ", ".join(labels.get(node_id) or node_id for node_id in verdict.silent_nodes)
-    return names and (
+    frozen = names and (
         f'POSSIBLY FROZEN: your rule needs a recent "not frozen" statement from the node of {names}. It is'
         " offline, or the coordinator is withholding a freeze. Call its holder before you approve."
     )
+    return " ".join(filter(None, (frozen, _UNKNOWN_TOTALS * verdict.lacks_totals)))
 
 
 def _warn_of_replacements(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:

@@ -203,6 +203,7 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         action, passkey_alone = max(action, ASK, key=BY_STRICTNESS.index), False
     unattended, awaits_people = action in (AUTO, BY_PASSKEY), False
     trusts_external_id = not all(rule.for_any_requester for rule in rules) and known.card.kind != "service"
+    lacks_totals = known.lacks_totals and any(rule.per_day is not None for rule in rules)
     if silent := _find_silent_nodes(known, rules) if request.intent.sign else ():
         reason = "a holder in `not_frozen_by` has not recently stated that the vault is not frozen"
     elif request.intent.sign and known.rules.is_outdated and (unattended or passkey_alone):
@@ -221,7 +222,7 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         reason = "the order is older than your node's records"
     elif known.restored and (unattended or passkey_alone):
         reason = "your node was restored from a backup, and you have not resumed its rules"
-    elif known.lacks_totals and (unattended or passkey_alone) and any(x.per_day is not None for x in rules):
+    elif lacks_totals:
         reason = "your node was restored, and does not know how much of the rule's `per_day` is used"
     elif shortfall := _explain_shortfall(request, known, rules) if unattended else "":
         reason, awaits_people = shortfall, not known.outside[0].is_met
@@ -235,7 +236,9 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         return Verdict(BY_PASSKEY, rules[0], "", warnings)
     if not reason and not known.fits_notification:
         reason = "the request is too long for a notification"
-    return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings, silent, awaits_people)
+    return Verdict(
+        ON_NODE if reason else ASK, rules[0], reason, warnings, silent, awaits_people, lacks_totals
+    )
 
 
 def _explain_shortfall(request: CheckedRequest, known: NodeSnapshot, rules: Sequence[LocalRule]) -> str:
@@ -248,7 +251,7 @@ def _explain_shortfall(request: CheckedRequest, known: NodeSnapshot, rules: Sequ
         return "the request is older than your node's restore, so your node may have forgotten a veto of it"
     # Any other key may be the coordinator's own.
     listed = {key for rule in known.rules.rules for key in rule.requesters or ()}
-    if repeated := [each.intent.request_id for each in known.repetitions if each.api_key not in listed]:
+    if repeated := [each.request_id for each in known.repetitions if each.api_key not in listed]:
         return f"request {repeated[0]} has the same payment, and no Main holder has approved both of them"
     return ""
 

@@ -191,7 +191,7 @@ def resume_rules(context: CliContext, yes: bool) -> None:
             raise NodeError("rules_changed", "the rules or pins have just changed: run the command again")
         node.resume_rules()
         unknown = stated_payments.list_unknown(node.store, node.policy())
-    click.echo("The rules approve new requests again. Requests that already wait for you still do.")
+    click.echo("The rules are resumed. Requests that already wait for you still do.")
     if unknown:
         click.echo(f"{stated_payments.QUESTION} `backup state-payments` takes your statement.")
 

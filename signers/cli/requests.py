@@ -33,11 +33,13 @@ def approve(context: CliContext, request: str | None, yes: bool) -> None:
         if not yes and node.store.setting("coordinator"):
             with suppress(TransportError):
                 node.fetch_requests()  # An objection may have arrived while the node was not running.
+        # R42: the holder confirms a repetition only after its warning, and not of one that arises meanwhile.
+        warned_of = [] if yes else request_status.list_repeated(node.store, record)
         click.echo(request_status.full_description(node.store, record))
         node.check(record)
         if not yes:
             click.confirm("Approve this request?", abort=True)
-        node.approve(record)
+        node.approve(record, warned_of)
         _deliver_decision(node, record, "You have approved the request.")
 
 

@@ -144,21 +144,19 @@ def _format_card_fingerprint(card: HolderCard) -> str:
 
 
 @click.command()
-@click.argument("node_id", help="The ID of the node, as `pins` lists it, or the name or ID of an approver.")
+@click.argument("name", help="The name or ID of a node, as `pins` lists it, or of an approver.")
 @click.option("--undo", is_flag=True, help="Count an approver again. To trust a node again, use `pin`.")
 @pass_context
-def unpin(context: CliContext, node_id: str, undo: bool) -> None:
-    """Stop trusting the node or approver NODE_ID.
+def unpin(context: CliContext, name: str, undo: bool) -> None:
+    """Stop trusting the node or approver NAME.
 
     Requests that include the node are refused, even if other holders introduce it. This node no longer counts
     the outside approvals of that node or approver, in any vault.
     """
-    node_id = node_id.strip()
     from signers.workflow import repairs
 
     with context.unlock_node() as node:
-        (repairs.count_approver_again if undo else repairs.unpin)(node.store, node_id)
-    click.echo(f"This node counts the approvals of {node_id} again." if undo else f"Unpinned {node_id}.")
+        click.echo((repairs.count_approver_again if undo else repairs.unpin)(node.store, name.strip()))
 
 
 @click.command()

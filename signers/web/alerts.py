@@ -47,7 +47,7 @@ def list_alerts(node: SignerNode) -> list[tuple[str, str, str]]:
         text = "Your node was restored, and approves nothing by itself until you resume its rules."
         alerts.append((text, "Repairs", "/repairs"))
     with suppress(NodeError):  # The page of the rules reports a broken file.
-        if stated_payments.list_unknown(store, node.policy()):
+        if not is_restored(store, clock()) and stated_payments.list_unknown(store, node.policy()):
             text = "Your node was restored, and leaves payments to you while its daily totals are unknown."
             alerts.append((text, "Repairs", "/repairs"))
     if node.has_paused_rules():

@@ -48,7 +48,7 @@ class RepairPages:
                 if form.get("shown") != content_hash(repairs.describe_suspended_rules(self._node)):
                     raise stale_page_error()
                 self._node.resume_rules()
-                return "Your rules approve new requests again."
+                return "Your rules are resumed."
             case "payments":
                 return self._state_payments(form)
             case "change":

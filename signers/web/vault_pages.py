@@ -122,6 +122,8 @@ class VaultPages:
 
     def _change_approver(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
         store, approver_id = self._node.store, form.get("approver", "")
+        if "again" in form and not form.get("confirmed"):
+            raise NodeError("step_required", "tick the box to confirm")
         if (approver_id in store.pins.removed()) == ("again" in form):
             (repairs.count_approver_again if "again" in form else repairs.unpin)(store, approver_id)
         return self._renderer.redirect(f"/policy/{quote(vault_id, safe='')}")

@@ -2,7 +2,7 @@
 
 import logging
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -285,9 +285,9 @@ class SignerNode:
         """Run all checks on a stored request again, with the current rules and time. Raises RefusalError."""
         return self.decisions.check(record, self.policy())
 
-    def approve(self, record: RequestRecord) -> NodeApproval:
+    def approve(self, record: RequestRecord, warned_of: Collection[bytes] | None = None) -> NodeApproval:
         """Sign and store the operator's approval. `deliver` or the running node sends it later."""
-        return self.decisions.approve(record, self.policy())
+        return self.decisions.approve(record, self.policy(), warned_of)
 
     def reject(self, record: RequestRecord, reason: str) -> NodeApproval:
         """Sign and store the operator's rejection, which binds this node for ever (R13)."""

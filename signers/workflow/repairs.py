@@ -23,29 +23,46 @@ _NOTHING_TO_ACCEPT = (
 )
 
 
-def unpin(store: NodeStore, typed: str) -> None:
-    """Stop trusting the node with this id, or the listed approver with this id or name, in all vaults."""
-    # An introduced node has no pin, but its card is stored from a roster that this node accepted.
-    is_node = typed in {pin.node_id for pin in store.pins.all()} or bool(store.cards.newest(typed))
-    # A signer counts Main holders of whom it knows only from the vault's history.
-    sets = (each.certificate_hash for each in store.anchors.newest_of_all().values())
-    is_node = is_node or any(typed in store.anchors.list_set_holders(each) for each in sets)
-    if not (voter_id := typed if is_node else _find_approver(store, typed)):
+def unpin(store: NodeStore, typed: str) -> str:
+    """Stop trusting the node and the listed approver with this id or name, in all vaults, and say so.
+
+    A Main holder who is also an approver may have one name for both.
+    """
+    found = {"node": _find_node(store, typed), "approver": _find_approver(store, typed)}
+    if not any(found.values()):
         raise NodeError("not_pinned", f"{typed} is not pinned on this node, and no vault lists that approver")
-    if voter_id in store.pins.removed():
-        raise NodeError("not_pinned", f"{typed} is not pinned on this node")
-    store.pins.remove(voter_id)
-    store.log("unpinned", voter_id)
+    if not (new := {kind: each for kind, each in found.items() if each and each not in store.pins.removed()}):
+        raise NodeError("not_pinned", f"{typed} is not pinned on this node, because you have unpinned it")
+    for each in new.values():
+        store.pins.remove(each)
+        store.log("unpinned", each)
+    text = f"Unpinned {' and '.join(f'{kind} {each}' for kind, each in new.items())}."
+    return text if found["node"] else f"{text} If this person also has a Main node, that node still counts."
 
 
-def count_approver_again(store: NodeStore, typed: str) -> None:
-    """Undo `unpin` for the listed approver with this id or name."""
+def _find_node(store: NodeStore, typed: str) -> str:
+    """Return the id of the known node with this id or label, or "" if there is none."""
+    labels, name = store.pins.labels(), normalize_text(typed).casefold()
+    # An introduced node has only a stored card, and a signer knows some Main holders only from certificates.
+    sets = (each.certificate_hash for each in store.anchors.newest_of_all().values())
+    if (
+        typed in labels
+        or store.cards.newest(typed)
+        or any(typed in store.anchors.list_set_holders(x) for x in sets)
+    ):
+        return typed
+    return next((node_id for node_id, label in labels.items() if label.casefold() == name), "")
+
+
+def count_approver_again(store: NodeStore, typed: str) -> str:
+    """Undo `unpin` for the listed approver with this id or name, and say so."""
     if (voter_id := _find_approver(store, typed)) not in store.pins.removed():
         raise NodeError(
             "not_unpinned", f"{typed} is not an approver whom you have unpinned; to trust a node, use `pin`"
         )
     store.pins.forget_removal(voter_id)
     store.log("approver_counted", voter_id)
+    return f"This node counts the approvals of {voter_id} again."
 
 
 def _find_approver(store: NodeStore, typed: str) -> str:

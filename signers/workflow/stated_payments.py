@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from chains.amounts import MAX_DECIMALS, Amounts, format_amounts
 from signers.checks.payments import lost_totals
+from signers.checks.request_warnings import is_restored
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.rule_advice import find_address_book
 from signers.checks.rules.rule_input import add_up, keep_approved
@@ -16,17 +17,16 @@ from wire.user_input import UserInputError
 QUESTION = (
     "Your node has forgotten what it signed after its backup was made, so your rules with a daily limit leave"
     " payments to you for 24 hours after the restore. To end that sooner, look up on the chain what else the"
-    " vault has paid in the last 24 hours, and state it with its fees."
+    " vault has paid in the last 24 hours, and state it with its fees. Only the assets of your limits matter."
 )
 
 
 def list_unknown(store: NodeStore, rules: LocalPolicy) -> list[str]:
-    """Return the ids of the vaults in which a rule would pay by itself if the node knew its totals."""
+    """Return the ids of the vaults in which a rule has a daily limit whose total is unknown."""
     now = clock()
     if not lost_totals.find_unknown_until(store, "", now):
         return []
-    alone = "Sign" in rules.passkey_alone
-    limited = [x for x in rules.rules if x.per_day is not None and (x.pays_unattended or alone)]
+    limited = [rule for rule in rules.rules if rule.per_day is not None]
     return [
         vault_id
         for vault_id in sorted(store.anchors.vault_ids())
@@ -76,7 +76,8 @@ def state(store: NodeStore, vault_ids: Sequence[str], ordinary: Amounts, approve
         for vault_id in vault_ids:
             lost_totals.state_missing(store, vault_id, ordinary, approved)
             store.log("payments_stated", f"the holder stated that vault {vault_id} had also paid {text}")
-    return f"Your node has added {text}. Your rules with a daily limit approve new requests again."
+    remains = " Your rules stay suspended until you resume them." * is_restored(store, clock())
+    return f"Your node has added {text}, and knows these totals again.{remains}"
 
 
 def _describe(ordinary: Amounts, approved: Amounts) -> str:

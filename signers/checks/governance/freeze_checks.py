@@ -9,6 +9,7 @@ from signers.checks.rules.local_policy import LocalPolicy
 from signers.errors import RefusalError, format_utc, sanitize
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
+from signers.store.tables.vault_kinds import UNPROVED
 from wire.codec.fields import WireError
 from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, Intent
 from wire.trust_anchor import TrustAnchor
@@ -48,11 +49,20 @@ def verify_and_store_freeze(store: NodeStore, data_key: DataKey, freeze: SignedF
 
 
 def _list_holders(store: NodeStore, data_key: DataKey, anchor: TrustAnchor) -> set[str]:
-    """Return the vault's current holders, including those of every side of a conflict."""
+    """Return the vault's current holders, including those of every side of a conflict.
+
+    The holders of a set that a switch names can freeze too, although the node may keep another set (R40).
+    """
     holders, status = store.anchors.holders(anchor.vault_id, data_key), store.history.status(anchor.vault_id)
-    state = ProvedHistory(store, data_key).compute(anchor) if status and status.conflict else None
+    has_conflict = bool(status and status.conflict)
+    is_disputed = has_conflict or store.vault_kinds.get(anchor.vault_id) == UNPROVED
+    state = ProvedHistory(store, data_key).compute(anchor) if is_disputed else None
     for side in state.sides if state else ():
-        live = (each.certificate_hash for each in side.sets.values() if each.group_id not in side.retired)
+        # Only a conflict puts this node's own share in doubt.
+        groups = (
+            x for x in side.sets.keys() - side.retired if has_conflict or not store.shares.final_of_group(x)
+        )
+        live = (side.sets[group_id].certificate_hash for group_id in groups)
         holders.update(*map(store.anchors.list_set_holders, (*live, *side.rivals)))
     return holders
 

@@ -123,7 +123,7 @@ def keep_unconfirmed(
     def is_confirmed(other: bytes) -> bool:
         return was_warned(other, request.digest) or was_warned(request.digest, other)
 
-    return [each for each in repeated if not is_confirmed(each.intent.digest())]
+    return [each for each in repeated if not is_confirmed(each.digest)]
 
 
 def store_votes(

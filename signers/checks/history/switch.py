@@ -16,6 +16,7 @@ from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of, moves_main, parse_certificate
+from signers.store.tables.held_keys import find_certified_share
 from signers.store.tables.shares import ShareRecord
 from signers.store.tables.vault_kinds import UNPROVED
 from wire.history.entry import CompletedRequest
@@ -156,6 +157,18 @@ class SwitchChecks:
                     if known and store.anchors.is_unfiled(each.certificate_hash, root.intent.vault_id):
                         hashes.add(known.certificate_hash)
         return hashes - {each.set_hash for each in entries}
+
+    def find_unproved(self, entries: Collection[Entry]) -> set[bytes]:
+        """Return the sets that only a switch names, of which no entry has proofs and this node no share.
+
+        Whoever has invented such a set can make the share proofs of t - 1 of its holders.
+        """
+        named = {each for root in entries for each in root.link.sets} - list_proved_sets(entries)
+        return {
+            each.certificate_hash
+            for each in named
+            if not find_certified_share(self._store.shares, each.group_id, each.certificate_hash)
+        }
 
     def check_sets(self, entries: Collection[Entry], intent: Intent, source: Certificate) -> None:
         """Check a request's share sets that have no entry, on a node that holds a share of the source.

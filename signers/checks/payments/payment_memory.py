@@ -16,6 +16,7 @@ from signers.errors import RefusalError, refuse_on_error
 from signers.store.store import RECORDS_LOST_AT, NodeStore, clock
 from signers.store.tables import NEVER
 from signers.store.tables.anchors import parse_certificate
+from signers.store.tables.approved_payments import RECENT_MS
 from signers.store.tables.facts import Fact
 from signers.store.tables.shares import ShareRecord
 from signers.store.tables.signed_requests import SignedRequestRecord
@@ -49,12 +50,16 @@ def examine(store: NodeStore, intent: Intent, now: int = 0, *, in_full: bool = F
         vetoes = [fact for key in keys for fact in store.facts.about(f"vetoed payment {key}", now)]
         memory = replace(memory, vetoed_payments=vetoes)
     if in_full:
-        memory = replace(memory, equal_requests=[*_load_equal_requests(store, intent, now)])
+        memory = replace(
+            memory,
+            equal_requests=[*_load_equal_requests(store, intent, now)],
+            restored_payments=_load_restored_payments(store, intent, now),
+        )
     return repetition_rules.assess_payment(intent, memory)
 
 
 def record_approved(store: NodeStore, intent: Intent, time: int) -> None:
-    """Remember the payments of a request that the holder has approved, with their requester."""
+    """Remember the payments of a request that people have approved, with their requester."""
     requester, digest = examine(store, intent).requester, intent.digest().hex()
     for key, transactions in repetition_rules.map_slots_by_payment(intent).items():
         value = json.dumps([requester.api_key, requester.external_id, sorted(set().union(*transactions))])
@@ -194,6 +199,20 @@ def _load_signed_coins(store: NodeStore, intent: Intent) -> Iterator[list[str]]:
         for payload in other.decoded_payloads:
             if isinstance(payload, BitcoinSpend) and payload.has_payment:
                 yield [*payload_conflict_keys(other, payload)]
+
+
+def _load_restored_payments(store: NodeStore, intent: Intent, now: int) -> dict[str, list[Fact]]:
+    """Return the recent approvals of the intent's payments that came with a backup, which has no requests."""
+    if (lost_at := int(store.setting(RECORDS_LOST_AT) or 0)) <= now - RECENT_MS:
+        return {}
+    return {
+        key: [
+            fact
+            for fact in store.facts.about(f"approved payment {key}")
+            if now - RECENT_MS < fact.time <= lost_at and fact.digest != intent.digest().hex()
+        ]
+        for key in repetition_rules.map_slots_by_payment(intent)
+    }
 
 
 def _load_equal_requests(store: NodeStore, intent: Intent, now: int) -> Iterator[EqualRequest]:

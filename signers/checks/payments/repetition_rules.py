@@ -60,6 +60,7 @@ class PaymentMemory:
     * `sweep_parts` are the signed parts of the order's sweep.
     * `vetoed_payments` and `approved_payments` are holders' decisions on equal payments.
       `approved_orders` are the orders of the approved ones, while those can still be signed.
+    * `restored_payments` are the recent approvals of equal payments from before a restore.
     """
 
     now: int
@@ -76,6 +77,7 @@ class PaymentMemory:
     approved_payments: Mapping[str, Sequence[Fact]] = field(default_factory=dict)
     approved_orders: Sequence[SignedRequestRecord] = ()
     equal_requests: Sequence[EqualRequest] = ()
+    restored_payments: Mapping[str, Sequence[Fact]] = field(default_factory=dict)
 
     @property
     def is_paid(self) -> bool:
@@ -89,7 +91,8 @@ class Repetition(NamedTuple):
     `api_key` is the key that has signed different external ids for the two, or else "".
     """
 
-    intent: Intent
+    digest: bytes
+    request_id: str
     api_key: str
 
 
@@ -112,11 +115,9 @@ class PaymentAssessment(NamedTuple):
 def assess_payment(intent: Intent, memory: PaymentMemory) -> PaymentAssessment:
     """Return whether a request may already have been paid or refused, and who has verifiably ordered it."""
     requester, order = _find_requester(intent, memory), memory.order
-    repeated = [
-        (each, text) for each in memory.equal_requests if (text := _explain_equal(intent, each, memory))
-    ]
-    warnings = [text for _, text in repeated[:_MAX_WARNINGS]]
-    if more := len(repeated[_MAX_WARNINGS:]):
+    repeated = dict(_list_repetitions(intent, requester, memory))
+    warnings = [*repeated.values()][:_MAX_WARNINGS]
+    if more := len(repeated) - len(warnings):
         warnings.append(f"POSSIBLE DOUBLE PAYMENT: {more} more requests contain the same payment.")
     doubt = _explain_veto(intent, requester, memory)
     if requester.api_key:
@@ -127,13 +128,9 @@ def assess_payment(intent: Intent, memory: PaymentMemory) -> PaymentAssessment:
     # Both can be about the same earlier approval.
     if doubt and all(each.partition(":")[0] != doubt.partition(":")[0] for each in warnings):
         warnings.append(doubt)
-    repetitions = tuple(
-        Repetition(each.intent, requester.api_key if _is_another_order(order, each.order) else "")
-        for each, _ in repeated
-    )
-    unintended = (text for (_, text), each in zip(repeated, repetitions, strict=True) if not each.api_key)
+    unintended = (text for each, text in repeated.items() if not each.api_key)
     return PaymentAssessment(
-        requester, doubt if requester.api_key else "", (*warnings,), next(unintended, ""), repetitions
+        requester, doubt if requester.api_key else "", (*warnings,), next(unintended, ""), (*repeated,)
     )
 
 
@@ -274,6 +271,26 @@ def _explain_gap(intent: Intent, memory: PaymentMemory) -> str:
 
 
 # Equal payments, whoever has requested them
+
+
+def _list_repetitions(
+    intent: Intent, requester: VerifiedRequester, memory: PaymentMemory
+) -> Iterator[tuple[Repetition, str]]:
+    """Yield each other request whose payment the intent may repeat, with the warning about it."""
+    for each in memory.equal_requests:
+        if text := _explain_equal(intent, each, memory):
+            api_key = requester.api_key if _is_another_order(memory.order, each.order) else ""
+            yield Repetition(each.intent.digest(), each.intent.request_id, api_key), text
+    for key, transactions in map_slots_by_payment(intent).items() if memory.restored_payments else ():
+        for fact in memory.restored_payments.get(key, ()):
+            api_key, external_id, earlier = json.loads(fact.value)
+            is_another = api_key == requester.api_key and external_id != requester.external_id
+            if any(slots.isdisjoint(earlier) for slots in transactions):
+                text = (
+                    f"POSSIBLE DOUBLE PAYMENT: before its restore, this node approved the same payment in"
+                    f" request {fact.request_id}. Check on the chain whether it was paid."
+                )
+                yield Repetition(bytes.fromhex(fact.digest), fact.request_id, api_key * is_another), text
 
 
 def _is_another_order(order: SignedRequestRecord | None, other: SignedRequestRecord | None) -> bool:

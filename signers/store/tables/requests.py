@@ -45,8 +45,8 @@ class RequestRecord:
     state in which the coordinator closed the request. `attempt` is the highest attempt that this node has
     entered. `result` is "" or `SUCCEEDED`. `received_at` is when the request was first presented, in Unix
     milliseconds. `retain_from` is the time from which the retention period counts: the request's expiry,
-    `NEVER`, or 0 if compaction has yet to read it from the intent. With `ASK`, `message` is the warning
-    about missing "not frozen" statements, if any. `note` is `RequestDocuments.note`.
+    `NEVER`, or 0 if compaction has yet to read it from the intent. With `ASK`, `message` is the result
+    of `warn_of_verdict`. `note` is `RequestDocuments.note`.
     """
 
     digest: str

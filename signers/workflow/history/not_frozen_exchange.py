@@ -8,7 +8,9 @@ import logging
 import secrets
 from dataclasses import replace
 
+from mpc.certificate import Certificate
 from signers.checks.governance import freeze_checks
+from signers.checks.history.switch import open_switch_checks
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
@@ -81,8 +83,16 @@ class NotFrozenExchange(NodePart):
         if key not in self._open or answer.nonce != self._open[key][0] or not answer.is_signed_by_holder():
             return False
         # R43: a former holder could no longer freeze the vault, but still has its identity key.
-        sets = self._store.anchors.list_live(answer.vault_id, self._data_key)
+        sets = self._list_trusted_sets(answer.vault_id)
         if not any(is_statement_proved(each.statement, answer.holder, answer, answer.proof) for each in sets):
             return False
         self._store.freezes.set_not_frozen_at(*key, self._open.pop(key)[1])
         return True
+
+    def _list_trusted_sets(self, vault_id: str) -> list[Certificate]:
+        """Return the newest known set of each group, except those that former holders may have invented."""
+        store, unproved = self._store, set[bytes]()
+        if switch := open_switch_checks(store, self._data_key, vault_id):
+            anchor = store.anchors.require(vault_id, self._data_key).anchor
+            unproved = switch.find_unproved(self._checks.history.list_entries(anchor))
+        return [x for x in store.anchors.list_live(vault_id, self._data_key) if x.hash() not in unproved]

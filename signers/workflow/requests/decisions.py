@@ -2,7 +2,7 @@
 
 import logging
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -12,8 +12,7 @@ from signers.checks.governance import acceptances, objections, seen_policies
 from signers.checks.governance.vote_counting import parse_decisions_leniently
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
-from signers.checks.payments import payment_memory
-from signers.checks.request_warnings import warn_of_silent_nodes
+from signers.checks.request_warnings import warn_of_verdict
 from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.verdict import ALREADY_ENDED, NOT_AUTOMATIC, TEMPORARY_REFUSALS
 from signers.coordinator.responses import RequestDocuments
@@ -80,8 +79,14 @@ class RequestDecisions(NodePart):
         self._bind_request_id(record.documents())
         return self._checks.check_request(record.documents(), policy)
 
-    def approve(self, record: RequestRecord, policy: LocalPolicy) -> NodeApproval:
-        """Check a request again, then sign and store the operator's approval. Raises RefusalError."""
+    def approve(
+        self, record: RequestRecord, policy: LocalPolicy, warned_of: Collection[bytes] | None = None
+    ) -> NodeApproval:
+        """Check a request again, then sign and store the operator's approval. Raises RefusalError.
+
+        `warned_of` has the digests of the equal payments of which the holder has been warned. It is None if
+        the caller has made sure that the holder has read the request's current warnings.
+        """
         checked = self.check(record, policy)
         if not checked.voter:
             raise RefusalError(
@@ -94,7 +99,9 @@ class RequestDecisions(NodePart):
             # If the operator has fixed the cause of an earlier refusal, that refusal is no longer reported.
             self._store.requests.save(replace(record, verdict=ASK, code="", message=""))
             seen_policies.record_approved(self._store, checked)
-            return self._approve(checked, OPERATOR)
+            if warned_of is None:
+                warned_of = request_status.list_repeated(self._store, record)
+            return self._approve(checked, OPERATOR, warned_of)
 
     def approve_by_passkey(self, record: RequestRecord, policy: LocalPolicy) -> bool:
         """Approve a request on the holder's passkey vote, if the rules accept that alone. Return whether they
@@ -303,7 +310,7 @@ class RequestDecisions(NodePart):
                 self._check_and_record(record.documents(), policy)
 
     def recheck_waiting(self, policy: LocalPolicy) -> None:
-        """Check the requests again that wait for the holder because a "not frozen" statement was missing."""
+        """Check the requests again that wait for the holder with a warning from their verdict."""
         for record in self._store.requests.all():
             if record.verdict == ASK and record.message:
                 self._check_and_record(record.documents(), policy)
@@ -338,7 +345,7 @@ class RequestDecisions(NodePart):
         verdict = NOTICE if not checked.voter else AUTO if is_for_rule else ASK
         approves = checked.automatic and own_decision is None
         with self._store.database.transaction():
-            self._save(digest, documents, verdict, note=warn_of_silent_nodes(self._store, checked.verdict))
+            self._save(digest, documents, verdict, note=warn_of_verdict(self._store, checked.verdict))
             decision_facts.record_veto(self._store, digest)
             # Without a source, no anchor vouches for the policy, and the coordinator may have invented it.
             if checked.intent.source is not None:
@@ -388,7 +395,9 @@ class RequestDecisions(NodePart):
     def _holds_share_of(self, vault_id: str) -> bool:
         return bool(self._store.shares.active(vault_id))
 
-    def _approve(self, checked: CheckedRequest, origin: str) -> NodeApproval:
+    def _approve(
+        self, checked: CheckedRequest, origin: str, warned_of: Collection[bytes] = ()
+    ) -> NodeApproval:
         """Sign and store this node's approval with its `origin`. If the node has already decided, return that
         decision.
         """
@@ -398,17 +407,14 @@ class RequestDecisions(NodePart):
                 self._store.requests.replace_rule_origin(checked.digest.hex(), self._identity.node_id, origin)
                 decision_facts.record_approval(self._store, checked.intent, origin, self._store.now())
             return existing
-        is_outside, repeated = checked.is_outside(self._identity.node_id), list[bytes]()
-        if is_outside:
-            payment = payment_memory.examine(self._store, checked.intent, in_full=True)
-            repeated = [each.intent.digest() for each in payment.repetitions]
+        is_outside = checked.is_outside(self._identity.node_id)
         approval = NodeApproval(
             digest=checked.digest,
             decision=APPROVE,
             node_id=self._identity.node_id,
             # A slow clock must not make an approval older than the request.
             time=max(self._store.now(), checked.intent.not_before),
-            reason=state_warnings(repeated),
+            reason=state_warnings(warned_of) if is_outside else "",
         ).signed_by(self._identity.sign)
         if is_outside:
             share = self._checks.release(checked, self._load_rules())

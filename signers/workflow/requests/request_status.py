@@ -78,6 +78,14 @@ def load_shown_request(store: NodeStore, record: RequestRecord, *, in_bulk: bool
     return replace(request, warnings=(*silence, *list_warnings(store, intent, documents.book), *of_roster))
 
 
+def list_repeated(store: NodeStore, record: RequestRecord) -> list[bytes]:
+    """Return the digests of the requests that a description now warns of as possible double payments."""
+    with suppress(RefusalError), refuse_on_error():
+        payment = payment_memory.examine(store, Intent.parse(record.intent.encode()), in_full=True)
+        return [each.digest for each in payment.repetitions]
+    return []
+
+
 def list_address_book_changes(
     store: NodeStore, record: RequestRecord, *, previews: bool = False
 ) -> list[ChangeRow]:

@@ -185,7 +185,7 @@ def move_to_a_new_laptop(team):
     laptop.field("I have read these rules and pins").check()
     keep_light_and_dark(laptop, "repairs")
     laptop.press("Resume the rules")
-    laptop.see("Your rules approve new requests again")
+    laptop.see("Your rules are resumed")
 
 
 def rotate_shares(team):

@@ -13,7 +13,7 @@ from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.backup_files import back_up, restore_from
 from tests.signers.checks.client_requests import RULE, move_clock
 from tests.signers.holder_actions import list_payroll, write_policies
-from tests.signers.node_records import stored_record
+from tests.signers.node_records import description_of, stored_record
 from tests.signers.web.page_client import Browser, words
 from tests.signers.world import DAY, VAULT, now_ms
 from tests.wire.batch_builders import evm_batch
@@ -59,7 +59,7 @@ def state(world, *arguments):
         (PASSKEY + LIMIT, "node"),
         (PASSKEY, "passkey"),
         (f'version = 7\npasskey_alone = ["Sign"]\n{RULE}{LIMIT}action = "ask"\n', "node"),
-        (f'version = 7\n{RULE}{LIMIT}action = "ask"\n', "ask"),
+        (f'version = 7\n{RULE}{LIMIT}action = "ask"\n', "node"),
     ],
     ids=["auto", "passkey", "passkey without a daily limit", "passkey alone", "ask"],
 )
@@ -69,6 +69,8 @@ def test_a_resumed_rule_with_a_daily_limit_leaves_payments_to_the_holder(keyed, 
     keyed.nodes["a"].set_method("passkey")
     restore(keyed, rules)
     assert outcome(keyed, 0.7) == action
+    description = description_of(keyed, "a", keyed.mailbox.requests[-1])
+    assert ("UNKNOWN DAILY TOTAL" in description) == (action == "node")
     assert bool(stated_payments.list_unknown(keyed.store("a"), keyed.nodes["a"].policy())) == (
         action == "node"
     )

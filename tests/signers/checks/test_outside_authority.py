@@ -10,7 +10,7 @@ from signers.store.store import RECORDS_LOST_AT
 from signers.workflow import repairs, stated_payments
 from signers.workflow.history.policy_description import describe_policy
 from tests.chains.evm_builders import ETH, PAYEE, transaction
-from tests.signers.checks.client_requests import CLIENT, client_signed_request
+from tests.signers.checks.client_requests import CLIENT, client_signed_request, move_clock
 from tests.signers.checks.outside_world import (
     APPROVERS,
     BY_HOLDERS,
@@ -36,6 +36,7 @@ from tests.signers.checks.outside_world import (
 from tests.signers.holder_actions import change_policy, write_policies
 from tests.signers.proved_vaults import announce, complete
 from tests.signers.world import DAY, DEMO_POLICY, GROUP, VAULT, now_ms
+from tests.wire.batch_builders import evm_batch
 from wire.votes.outside_votes import state_warnings, was_warned_of
 
 __all__ = ["unread", "world"]
@@ -151,6 +152,17 @@ def test_an_unpinned_node_or_approver_does_not_count_but_can_still_reject(world,
     assert status(world, request) == "rejected"
 
 
+def test_a_name_unpins_both_the_node_and_the_approver_that_have_it(world):
+    node = world.nodes["d"]
+    node.store.pins.rename(world.node_id("b"), "Olga", node.data_key)
+    assert (
+        repairs.unpin(node.store, "OLGA")
+        == f"Unpinned node {world.node_id('b')} and approver {APPROVERS[0].id}."
+    )
+    assert node.store.pins.removed() == {world.node_id("b"), APPROVERS[0].id}
+    assert repairs.unpin(node.store, "Omar").endswith("that node still counts.")
+
+
 def test_a_main_holder_whom_the_node_has_never_pinned_can_be_unpinned(world):
     store = world.store("d")
     for table in ("pins", "cards"):
@@ -242,6 +254,37 @@ def test_a_holder_whose_node_gave_no_warning_of_that_payment_confirms_no_repetit
     for reason in ("", of_another):
         show(world, copy := pay(world), vote(world, copy, "a", reason=reason), "Omar")
         assert status(world, copy) == "ask"
+
+
+@pytest.mark.parametrize("when", ["before the description", "during the question", "before --yes"])
+def test_the_command_states_only_a_warning_that_the_holder_could_read_and_heed(world, monkeypatch, when):
+    first, second = (pay(world, name="a") for _ in range(2))
+    monkeypatch.setattr("click.confirm", lambda *_, **__: approve(world, first, "a"))
+    if when != "during the question":
+        approve(world, first, "a")
+    world.store("a").set_setting("coordinator", "")
+    world.command("a", "approve", second.intent.request_id, *["--yes"] * (when == "before --yes"))
+    approval = world.store("a").requests.own_decision(second.digest, world.node_id("a"))
+    assert was_warned_of(approval, first.intent.digest()) == (when == "before the description")
+
+
+@pytest.mark.parametrize(
+    ("days", "nonce", "outcome"), [(2, 4, "ask"), (2, 3, "approved"), (8, 4, "approved")]
+)
+def test_a_backup_remembers_the_payments_that_people_have_released(world, monkeypatch, days, nonce, outcome):
+    first = paid_once(world, pay(world, nonce=3))
+    store = world.store("d")
+    # A backup has the node's facts, but neither its requests nor their index.
+    for table in ("requests", "decisions", "approved_payments"):
+        store.database.execute(f"DELETE FROM {table} WHERE digest = ?", (first.digest,))  # noqa: S608
+    present(world, first)
+    store.set_setting(RECORDS_LOST_AT, str(now_ms() + DAY // 2))
+    move_clock(monkeypatch, days * DAY)
+    start = now_ms() + days * DAY
+    batch = evm_batch(transaction(PAYEE, value=50 * ETH, nonce=nonce))
+    copy = present(world, world.ask.sign(batch, SIGNING, not_before=start, expires=start + DAY))
+    show(world, copy, *(vote(world, copy, name, time=start) for name in ("b", "Omar")))
+    assert status(world, copy) == outcome
 
 
 def test_a_withdrawals_reason_confirms_no_repetition(world):

@@ -4,6 +4,7 @@ The Main group was reshared from a, b, c and d to a and b, which the signers s a
 holders f and g do not, and approve a switch that names a set which c and d have invented for x and y.
 """
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -11,13 +12,15 @@ import pytest
 from signers.checks.governance import acceptances
 from signers.checks.governance.freeze_checks import verify_and_store_freeze
 from signers.checks.history.main_set import load_main_set
+from signers.errors import RefusalError
 from signers.store.tables import NEVER
 from tests.signers.earlier_release import learn_sets
 from tests.signers.forgeries import invent_set
-from tests.signers.holder_actions import change_policy_and_no_freeze, freeze
+from tests.signers.holder_actions import change_policy_and_no_freeze, freeze, relay_not_frozen, write_policies
 from tests.signers.node_records import code_after_sync, logged_codes
-from tests.signers.proved_vaults import SPARE, announce, complete, plain_switch, status, unproved
-from tests.signers.world import GROUP, VAULT
+from tests.signers.proved_vaults import SPARE, announce, complete, ids, plain_switch, status, unproved
+from tests.signers.world import GROUP, VAULT, now_ms
+from wire.votes.freeze import SignedFreeze
 
 __all__ = ["unproved"]
 pytestmark = [pytest.mark.security, pytest.mark.unproved]
@@ -168,3 +171,32 @@ def test_a_disputed_set_is_followed_once_an_entry_has_its_proofs(unproved):
     complete(unproved, change_policy_and_no_freeze(unproved, erase_grace=60_000), "ab")
     announce(unproved, "s")
     assert unproved.store("s").anchors.newest(GROUP).epoch == 3
+
+
+@pytest.mark.parametrize(("name", "is_accepted"), [("s", True), ("a", False)])
+def test_the_holders_of_a_disputed_set_can_freeze_unless_the_node_has_a_share_of_that_group(
+    unproved, name, is_accepted
+):
+    switch_to_invented_set(unproved)
+    unsigned = SignedFreeze(VAULT, unproved.card("x"), now_ms(), "")
+    frozen = replace(unsigned, signature=unproved.nodes["x"].identity.sign(unsigned.digest()))
+    with nullcontext() if is_accepted else pytest.raises(RefusalError, match="holds no share"):
+        verify_and_store_freeze(unproved.store(name), unproved.nodes[name].data_key, frozen)
+    assert bool(unproved.store(name).freezes.active(VAULT)) == is_accepted
+
+
+def test_a_set_that_only_a_switch_names_vouches_for_no_statement(unproved):
+    def is_vouched_for(holder):
+        rule = f'types = ["Sign"]\nvaults = ["*"]\naction = "ask"\nnot_frozen_by = {[*ids(unproved, holder)]}'
+        write_policies(unproved, f"version = 7\n[[rule]]\n{rule}\n", "s")
+        unproved.restart("s")
+        answers = relay_not_frozen(unproved, holder, relay_not_frozen(unproved, "s"))
+        relay_not_frozen(unproved, "s", answers)
+        return bool(unproved.store("s").freezes.not_frozen_at(VAULT, unproved.node_id(holder)))
+
+    switch_by_recovery_group(unproved, "abcdstfg")
+    assert [is_vouched_for(each) for each in "aft"] == [False, True, True]
+    unproved.names = list("abcd")
+    unproved.run(unproved.ask.refresh())
+    announce(unproved, "s")
+    assert is_vouched_for("a")

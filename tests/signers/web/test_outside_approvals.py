@@ -67,5 +67,6 @@ def test_a_holder_stops_counting_an_approver_on_the_policy_page_and_counts_them_
         assert "Stop counting Olga" in words(east.get(path)[1])
         assert ["Count Olga again" in press() for _ in range(2)] == [True, True]
         assert pins.removed() == {olga}
-        assert "Stop counting Olga" in press(again="yes")
+        assert "Count Olga again" in press(again="yes")
+        assert "Stop counting Olga" in press(again="yes", confirmed="yes")
         assert not pins.removed()
