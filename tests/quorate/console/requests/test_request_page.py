@@ -145,12 +145,12 @@ def test_the_request_page_warns_of_offline_nodes_and_mixed_software_versions(
 ) -> None:
     request = coordinator.request()
     Node.objects.filter(pk=coordinator.signers[0].node_id).update(
-        enrolled_at=timezone.now() - timedelta(days=2), software="0.9.0"
+        enrolled_at=timezone.now() - timedelta(days=2), software="99.0.0"
     )
     page = read_page(ann, "request", request.id)
     assert "newly enrolled" not in page
     assert page.count('q-tag-warn">offline<') == 3
-    assert f"The nodes run different software versions: {VERSION}, 0.9.0." in page
+    assert f"The nodes run different software versions: {VERSION}, 99.0.0." in page
     Node.objects.update(
         last_seen_at=timezone.now(), enrolled_at=timezone.now() - timedelta(days=2), software="1"
     )
