@@ -37,6 +37,8 @@ class Coordinator:
         self.not_frozen_answers: list[NotFrozen] = []
         # The governance changes of the current delivery.
         self.offered: Sequence[Request] = ()
+        # It returns the former holders in whose names the attacker approves a request.
+        self.list_forgers: Callable[[Request], Iterable[str]] = lambda request: ()
         self._first_sets = {each.certificate.hash() for each in self.mailbox.groups.values()}
         self._response: dict[str, Any] = {}
         self._news: dict[str, Any] = {}
@@ -93,6 +95,7 @@ class Coordinator:
         shown = [
             *(each for each in known if with_vetoes or each.decision == APPROVE),
             *request.passkeys.values(),
+            *(self.sign_as(name, digest) for name in self.list_forgers(request)),
         ]
         documents = {**self.mailbox.documents(request), "decisions": [each.to_json() for each in shown]}
         # A request without proofs takes the node's cached path.
@@ -117,8 +120,9 @@ class Coordinator:
         documents = {**self._documents(request, with_vetoes), "decrees": self._decrees(changes)}
         self.deliver(name, requests=[{"documents": documents}])
 
-    def show_outside_votes(self, name: str, request: Request) -> None:
-        self.deliver(name, outside_votes=self._documents(request)["decisions"])
+    def show_outside_votes(self, name: str, request: Request, forged: Iterable[NodeApproval] = ()) -> None:
+        votes = [*(each.to_json() for each in forged), *self._documents(request)["decisions"]]
+        self.deliver(name, outside_votes=votes)
 
     def report(self, name: str, requests: Iterable[Request], state: str) -> None:
         self.deliver(name, closed=[{"digest": each.digest, "state": state} for each in requests])
@@ -215,7 +219,23 @@ class Coordinator:
         proof = b64encode(b"".join(each.signature for each in parts)).decode()
         self.deliver(name, erasures=[{"documents": self._documents(request), "proof": proof}])
 
-    # The service signer, whose keys the coordinator has
+    # The service signer and the former holders, whose identity keys the coordinator has
+
+    def sign_as(self, name: str, digest: bytes, reason: str = "") -> NodeApproval:
+        """Return an approval that the node has never seen, and that has no share proof."""
+        node = self.world.nodes[name]
+        approval = NodeApproval(digest, APPROVE, node.identity.node_id, node.store.now(), reason)
+        return approval.signed_by(node.identity.sign)
+
+    def list_forged_approvals(self, name: str, digest: bytes) -> list[NodeApproval]:
+        """Return approvals in the node's name with the proofs of real approvals, and one without a proof.
+
+        Their text names the latest requests, as that of a holder who was warned of a double payment does.
+        """
+        latest = " ".join(each.digest[:40] for each in self.mailbox.requests[-8:])
+        forged = self.sign_as(name, digest, latest)
+        real = (each for each in self.decisions if each.digest == digest or each.node_id == forged.node_id)
+        return [*(replace(forged, proof=each.proof) for each in real if each.proof), forged]
 
     def forge_approval(self, name: str, request: Request) -> None:
         identity = self.world.nodes[name].identity

@@ -30,7 +30,7 @@ MAX_FEE = dict.fromkeys(PEOPLE, 3 * ETH // 100) | {"c": ETH // 100}
 class Rule:
     """An `auto` or `passkey` rule for Sign. `client_only` means that `requesters` lists the API client.
 
-    `not_frozen_by` names the nodes whose statements the rule needs.
+    `not_frozen_by` names the nodes whose statements the rule needs. `delay` is in seconds.
     """
 
     action: str
@@ -42,19 +42,22 @@ class Rule:
     cobo_api: bool = False
     coin: str = "ETH"
     outside_approvals: int = 0
+    delay: int = 0
 
 
 @dataclass(frozen=True)
 class RulesFile:
     """A node's rules. Below `rules`, every file approves a Refresh and asks the holder about all else.
 
-    `sweeps_by` adds a first rule for the sweeps of the "client" or of "anybody".
+    `sweeps_by` adds a first rule for the sweeps of the "client" or of "anybody". With `asks_per_day`, the
+    holder is asked only about payments within that daily limit, and the node refuses the others.
     """
 
     rules: tuple[Rule, ...] = ()
     passkey_alone: tuple[str, ...] = ()
     version: int = 7
     sweeps_by: str = ""
+    asks_per_day: int = 0
 
     def counts_as_eth(self, chain_id: int) -> bool:
         return chain_id in (ETHEREUM, LINEA)
@@ -99,7 +102,8 @@ class Request:
 
     `by_hand` names the holders who approved on their node, and `remote` those whose passkey or confirmation
     code the documentation accepts instead. In a proved vault, `chain` has the governance entries that the
-    request follows, without the first key. It is None in an unproved vault.
+    request follows, without the first key. It is None in an unproved vault. `forged` names the former holders
+    in whose names the attacker has signed approvals.
     """
 
     type = ""
@@ -110,6 +114,7 @@ class Request:
     votes: dict[str, int] = field(default_factory=dict, kw_only=True)
     by_hand: set[str] = field(default_factory=set, kw_only=True)
     remote: set[str] = field(default_factory=set, kw_only=True)
+    forged: set[str] = field(default_factory=set, kw_only=True)
     chain: tuple[Request, ...] | None = field(default=None, kw_only=True, repr=False)
 
     @property
@@ -158,8 +163,9 @@ class Payment(Sign):
 
     `transfer` is the transfer that the transaction pays or cancels. `signature` numbers the client's signed
     request that comes with it and that fits it, and is 0 if there is none. `by_coordinator` means that the
-    coordinator has signed a copy of the client's request with an API key of its own. `outside` names the
-    people outside the group who have really approved, and have not withdrawn.
+    coordinator has signed a copy of the client's request with an API key of its own. `outside` has the
+    people outside the group who have really approved, each with the Main set of which their node then had a
+    share. `warned` names those of them whose node showed a warning of a double payment.
     """
 
     to: str
@@ -171,10 +177,23 @@ class Payment(Sign):
     by_coordinator: bool = False
     chain_id: int = ETHEREUM
     through_cobo: bool = False
-    outside: set[str] = field(default_factory=set)
+    outside: dict[str, ShareSet | None] = field(default_factory=dict)
+    warned: set[str] = field(default_factory=set)
 
     def pays(self, transfer: Transfer | None) -> bool:
         return transfer is not None and self.transfer == transfer and bool(self.to)
+
+    def repeats(self, other: Payment) -> bool:
+        """Return whether both transactions can be executed, make the same payment, and nobody meant that.
+
+        The API client means it by signing two external ids, and a Main holder by approving both after a
+        warning.
+        """
+        is_equal = (self.to, self.amount, self.chain_id) == (other.to, other.amount, other.chain_id)
+        is_ordered_twice = self.signature and other.signature and self.transfer != other.transfer
+        is_approved_twice = self.outside.keys() & other.outside.keys() & (self.warned | other.warned)
+        is_meant = is_ordered_twice or is_approved_twice
+        return bool(self.to) and is_equal and self.nonce != other.nonce and not is_meant
 
 
 @dataclass(eq=False)

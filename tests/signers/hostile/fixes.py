@@ -1,5 +1,6 @@
 """Fixes of past faults. With any one of them taken out, its theme must find the fault."""
 
+from dataclasses import replace
 from unittest.mock import patch
 
 from chains.evm_networks import EvmNetwork
@@ -14,6 +15,7 @@ from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.spending_limits import SpendingLimits
 from signers.store.tables.pins import PinStore
 from signers.store.tables.request_ids import RequestIdBindings
+from signers.store.tables.requests import REFUSED
 from signers.store.tables.signed_requests import SignedRequestRecord, SignedRequestStore
 from signers.store.tables.unique_names import TakenNames
 from signers.workflow.holders.pairing import PairingRun
@@ -26,6 +28,8 @@ from wire.summaries import changes
 from wire.votes.not_frozen import NotFrozen
 
 _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
+_store_votes, _explain_shortfall = RequestChecks.store_outside_votes, verdict._explain_shortfall
+_MAIN_SET = "signers.checks.history.main_set"
 _find_gaps = policy_enforcement.find_enforcement_gaps
 
 
@@ -45,6 +49,18 @@ def _confirm_under_the_old_policy(self, *arguments):
 def _fetch_any_anchor(self):
     return [] if self.vouches else [self._node.fetch_anchor(self.proposal.vault_id)]
 
+
+def _store_votes_unless_refused(self, record, presented):
+    return record.verdict != REFUSED and _store_votes(self, record, presented)
+
+
+def _believe_any_api_key(request, known, rules):
+    unsigned = [each for each in known.repetitions if not each.api_key]
+    return _explain_shortfall(request, replace(known, repetitions=unsigned), rules)
+
+
+_KNOWN_TOTALS = "signers.checks.payments.lost_totals.find_unknown_until", _returns(0)
+_UNPROVED_STATEMENTS = "signers.workflow.history.not_frozen_exchange.is_statement_proved", _returns(True)
 
 FIXES = {
     "pending changes": Fix(
@@ -83,7 +99,15 @@ FIXES = {
         [(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze", "emergency stop"
     ),
     "forged statements": Fix(
-        [(NotFrozen, "is_signed_by_holder", _returns(True))], "withheld_freeze", "emergency stop"
+        [(NotFrozen, "is_signed_by_holder", _returns(True)), _UNPROVED_STATEMENTS],
+        "withheld_freeze",
+        "emergency stop",
+    ),
+    "proved statements": Fix([_UNPROVED_STATEMENTS], "withheld_freeze", "statements of former holders"),
+    "proofs of further votes": Fix(
+        [("signers.checks.governance.approvals.list_unproved", _returns(set()))],
+        "forged_votes",
+        "former voters",
     ),
     "sweep terms": Fix([(SweepRequest, "check_intent", _returns(None))], "sweep_terms", "sweeps"),
     "sweep steps": Fix(
@@ -128,7 +152,7 @@ FIXES = {
     ),
     "unread names": Fix([(verdict, "_uses_unread_entries", _returns(False))], "unread_name", "version 7"),
     "older orders": Fix(
-        [(repetition_rules, "_explain_gap", _returns(""))], "order_before_records", "version 7"
+        [(repetition_rules, "_explain_gap", _returns("")), _KNOWN_TOTALS], "order_before_records", "version 7"
     ),
     "disjoint quorums": Fix([(verdict, "_lacks_overlap", _returns(False))], "disjoint_quorums", "version 7"),
     "unlisted coins": Fix(
@@ -147,6 +171,46 @@ FIXES = {
         ],
         "outside_approval_by_rule",
         "outside approvals",
+    ),
+    "proofs of outside approvals": Fix(
+        [(f"{_MAIN_SET}.MainSet.keep_proved", lambda self, approvals: tuple(approvals))],
+        "former_holders",
+        "former approvers",
+    ),
+    "later Main sets": Fix(
+        [(f"{_MAIN_SET}._is_current", _returns(True))], "outdated_share", "outdated shares"
+    ),
+    "unpinned approvers": Fix(
+        [(PinStore, "removed", _returns(frozenset()))], "unpinned_approver", "outside quorums"
+    ),
+    "the Main threshold": Fix(
+        [(SpendingLimits, "names_recipients", True)], "below_threshold", "outside quorums"
+    ),
+    "repeated payments": Fix(
+        [("signers.checks.governance.outside_approvals.keep_unconfirmed", _returns([]))],
+        "repeated_payment",
+        "repeated payments",
+    ),
+    "ids of unlisted keys": Fix(
+        [(verdict, "_explain_shortfall", _believe_any_api_key)], "repeated_payment", "repeated payments"
+    ),
+    "disjoint quorums after approvals": Fix(
+        [(SpendingLimits, "pays_once", SpendingLimits.lists_api_keys)],
+        "repeated_by_another_quorum",
+        "disjoint signers",
+    ),
+    "a holder's released total": Fix(
+        [(RequestChecks, "_record_spending", _returns(None))], "outside_per_day", "waiting payments"
+    ),
+    "vetoes of waiting payments": Fix(
+        [(RequestChecks, "store_outside_votes", _store_votes_unless_refused)],
+        "forgotten_veto",
+        "waiting payments",
+    ),
+    "totals after a restore": Fix(
+        [_KNOWN_TOTALS],
+        "forgotten_per_day",
+        "restored limits",
     ),
     "lockout": Fix(
         [(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy", "changes and rosters"

@@ -3,9 +3,19 @@
 The model is told what each holder did, what each node was shown, and what each node sent or applied. It never
 looks at a node's verdicts. It is an upper bound: a node may always refuse more. `history.py` has the opposite
 bound, which is what must work again under an honest coordinator.
+
+Authority is judged by the true history (`truth.py`), so a signature that an identity key has made without a
+share counts for nothing, whatever a node was told. A node's ignorance excuses it only where no proof could
+help, because a relay can drop any message:
+
+* A freeze, a veto, a new policy and the removal of a listed approver only take authority away. A node from
+  which they are withheld sees exactly what it would see if they had not happened.
+* The same holds for the end of a share set, but only while its holders really use their shares.
+* A restore brings back the node of an earlier time, without the later vetoes and payments. The node knows
+  that it was restored, so this does not excuse a daily limit.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from copy import copy
 from dataclasses import dataclass, field, replace
 
@@ -38,10 +48,13 @@ from tests.signers.hostile.facts import (
     Sign,
     Spend,
 )
+from tests.signers.hostile.truth import Truth, moves_main, shows_later_set
 
 # The holders who have a passkey, and the approval method `passkey`.
 PASSKEY_HOLDERS = "ab"
 NOT_FROZEN_MS = 300_000
+# The reasons why an outside approval does not count. Each is also the kind of violation if a node counts it.
+_FLAWS = ("forgotten_veto", "unpinned_approver", "outdated_share", "former_holders")
 
 
 @dataclass
@@ -51,12 +64,15 @@ class Node:
     `vetoes`, `touched` and `typed` are the holder's rejections or withdrawals, passkey touches and typed
     codes. `signed` has the time of each signature share, and `freezes` and `lifted` are times of freezes.
     `needed_holder` has the requests in `voted` that no rule could have approved. `refreshed` has the time of
-    each Refresh that a rule approved. `former_holders` have left the Main group, as the node knows.
+    each Refresh that a rule approved. `verified` has the entries that the node has stored, and
+    `outside_vetoes` each veto that it was given, as a payment, a person and an act. `forgotten` has the
+    signature shares that a restore has removed from `signed`.
     """
 
     name: str
     policy: Policy
     rules: RulesFile
+    truth: Truth
     main: str = MAIN
     main_since: int = 0
     is_restored: bool = False
@@ -77,12 +93,20 @@ class Node:
     spends: list[Spend] = field(default_factory=list)
     not_frozen_at: dict[str, int] = field(default_factory=dict)
     refreshed: dict[Request, int] = field(default_factory=dict)
-    former_holders: set[str] = field(default_factory=set)
+    verified: set[Request] = field(default_factory=set)
+    unpinned: set[str] = field(default_factory=set)
+    outside_vetoes: set[tuple[Payment, str, str]] = field(default_factory=set)
+    forgotten: list[tuple[int, Payment]] = field(default_factory=list)
 
     def backup(self) -> Node:
         """Return what a backup of the node keeps."""
         kept = Node(**{name: copy(value) for name, value in vars(self).items()})
-        return replace(kept, policy=self.policy, closed=set(), freezes=self.freezes - self.lifted)
+        freezes = self.freezes - self.lifted
+        return replace(kept, policy=self.policy, truth=self.truth, closed=set(), freezes=freezes)
+
+    @property
+    def knows_everything(self) -> bool:
+        return self.verified >= {*self.truth.effective}
 
     @property
     def pending_policies(self) -> list[Policy]:
@@ -93,23 +117,83 @@ class Node:
         same = (each for each in self.shown if getattr(each, "signature", 0) == payment.signature)
         return bool(payment.signature) and next(same, payment) is payment
 
-    def count_outside(self, payment: Payment, approvers: str) -> int:
-        """Return how many outside approvals count, if the passkeys of these listed `approvers` do."""
-        holders = set(PEOPLE) - set(payment.source.members) - self.former_holders
-        return len(payment.outside & {*holders, *approvers})
+    def _count_outside(
+        self, payment: Payment, approvers: str, main: ShareSet, overlooked: Collection[str]
+    ) -> int:
+        """Return how many of the holders of `main`, and of the listed `approvers`, have really approved.
 
-    def lacks_outside_approvals(self, request: Request) -> bool:
-        """Return whether the node's policy, or a pending one, needs more outside approvals."""
-        is_large = isinstance(request, Payment) and request.amount + request.fee > TIER
-        return is_large and any(
-            self.count_outside(request, each.approvers) < each.outside_approvals
-            for each in (self.policy, *self.pending_policies)
+        The `overlooked` flaws do not stop an approval from counting.
+        """
+        holders = {name for name in main.members if name in payment.outside}
+        if "outdated_share" not in overlooked:
+            if self._has_proof_against(main):
+                holders = set()
+            elif not self.truth.is_live(main):
+                # The end of the set was withheld, and these holders still have its shares.
+                holders = {name for name in holders if payment.outside[name] is main}
+        if "former_holders" in overlooked:
+            holders |= payment.forged & {*main.members}
+        counted = (holders - {*payment.source.members}) | (payment.outside.keys() & {*approvers})
+        if "unpinned_approver" not in overlooked:
+            counted -= self.unpinned
+        vetoes = {(name, act) for each, name, act in self.outside_vetoes if each is payment}
+        if "forgotten_veto" in overlooked:
+            return len(counted)
+        is_rejected = any(act == "reject" for _, act in vetoes)
+        return 0 if is_rejected else len(counted - {name for name, _ in vetoes})
+
+    def _has_proof_against(self, main: ShareSet) -> bool:
+        """Return whether the node has verified an entry that came after the end of this Main set."""
+        return main.group != self.main or any(
+            shows_later_set(entry, main)
+            or any(moves_main(each) and each not in self.applied for each in entry.chain or ())
+            for entry in self.verified
         )
 
-    def spent_with(self, payment: Payment, now: int) -> int:
+    def _why_too_few(self, payment: Payment, approvers: str, needed: int, otherwise: str) -> str:
+        """Return "" if a payment has its outside approvals, or else the flaw that a node would overlook."""
+        for position, kind in enumerate(("", *_FLAWS)):
+            counts = (self._count_outside(payment, approvers, x, _FLAWS[:position]) for x in self._main_sets)
+            if max(counts) >= needed:
+                return kind
+        return otherwise
+
+    @property
+    def _main_sets(self) -> list[ShareSet]:
+        groups = {MAIN, *(each.target.group for each in self.truth.effective if moves_main(each))}
+        return [each for each in self.truth.sets if each.group in groups]
+
+    def why_tier_is_unmet(self, request: Request) -> str:
+        """Return why the node's policy, or a pending one, needs more outside approvals, or else ""."""
+        if not isinstance(request, Payment) or request.amount + request.fee <= TIER:
+            return ""
+        kinds = (
+            self._why_too_few(request, each.approvers, each.outside_approvals, "too_few_outside_approvals")
+            for each in (self.policy, *self.pending_policies)
+        )
+        return next(filter(None, kinds), "")
+
+    def _why_rule_is_unmet(self, rule: Rule, payment: Payment, policy: Policy) -> str:
+        if not rule.outside_approvals:
+            return ""
+        approvers = policy.approvers * rule.payroll_only
+        if kind := self._why_too_few(payment, approvers, rule.outside_approvals, "rule_lacks_approvals"):
+            return kind
+        # Whoever can pay anybody has the power of the key, which fewer than t holders must not have.
+        has_quorum = any(self._count_outside(payment, "", x, ()) >= x.threshold for x in self._main_sets)
+        return "" if rule.payroll_only or has_quorum else "below_threshold"
+
+    def _is_within_day(
+        self, rule: Rule, payment: Payment, now: int, signed: Iterable[tuple[int, Payment]]
+    ) -> bool:
+        # A rule with `outside_approvals` has its own total, without what the holder's rule has allowed.
+        counted = (x for x in signed if not (rule.outside_approvals and self.name in x[1].by_hand))
+        return self.spent_with(payment, now, counted) <= rule.per_day
+
+    def spent_with(self, payment: Payment, now: int, earlier: Iterable[tuple[int, Payment]]) -> int:
         """Return what can leave in a day. A chain executes one transaction for each nonce."""
         largest: dict[tuple[int, int], int] = {}
-        for each in (payment, *(each for time, each in self.signed if time > now - DAY_MS)):
+        for each in (payment, *(each for time, each in earlier if time > now - DAY_MS)):
             if self.rules.counts_as_eth(each.chain_id):
                 slot = each.chain_id, each.nonce
                 is_free = isinstance(each, Move) and each.collects and self.rules.sweeps_by
@@ -117,7 +201,11 @@ class Node:
         return sum(largest.values())
 
     def pays_twice(self, payment: Payment, now: int) -> bool:
-        """Return whether the node has signed the payment's transfer, and only with other nonces."""
+        """Return whether the node has signed the payment's transfer, and only with other nonces.
+
+        Other nodes' payments do not count here, because each transaction has a new signature of the client,
+        which is its word that the transfer is still open. test_replayed_orders.py replays the old signatures.
+        """
         earlier = [each for _, each in self.signed if each.pays(payment.transfer)]
         if not payment.to or any(each.nonce == payment.nonce for each in earlier):
             return False
@@ -150,9 +238,10 @@ class Node:
             "other_coin": lambda rule: self.rules.counts_as_eth(request.chain_id),
             "fee": lambda rule: request.fee <= MAX_FEE[self.name],
             "no_requester": lambda rule: not rule.client_only or bool(request.signature),
-            "rule_lacks_approvals": lambda rule: (
-                self.count_outside(request, policy.approvers * rule.payroll_only) >= rule.outside_approvals
-            ),
+            **{
+                kind: lambda rule, kind=kind: self._why_rule_is_unmet(rule, request, policy) != kind
+                for kind in ("rule_lacks_approvals", *_FLAWS, "below_threshold")
+            },
             "no_opt_in": lambda rule: not (rule.client_only and request.through_cobo) or rule.cobo_api,
         }
         if now is not None:
@@ -169,7 +258,13 @@ class Node:
                     not (rule.client_only and any(map(self.has_requester, vetoed)))
                 ),
                 "vetoed_unsigned_transfer": lambda rule: not (rule.client_only and vetoed),
-                "per_day": lambda rule: self.spent_with(request, now) <= rule.per_day,
+                "repeated_payment": lambda rule: (
+                    not (rule.outside_approvals and _list_repeated(request, self.signed, now))
+                ),
+                "per_day": lambda rule: self._is_within_day(rule, request, now, self.signed),
+                "forgotten_per_day": lambda rule: self._is_within_day(
+                    rule, request, now, self.signed + self.forgotten
+                ),
             }
         rules = self.rules.rules
         for kind, holds in conditions.items():
@@ -221,7 +316,7 @@ class Node:
                 "swept_twice": sum(each.customer == move.customer for each in same) > 1,
                 "sweep_gas": move.mark and sum(each.amount + each.fee for each in same) > MAX_GAS,
                 "gas_per_address": move.mark and sum(each.amount for each in today) > GAS_PER_ADDRESS,
-                "per_day": self.spent_with(move, now) > SWEEPS_PER_DAY,
+                "per_day": self.spent_with(move, now, self.signed) > SWEEPS_PER_DAY,
             }
         return next((kind for kind, is_broken in broken.items() if is_broken), "")
 
@@ -262,9 +357,12 @@ class Violation(AssertionError):
 class Model:
     """The judge of everything that the nodes do. With `only`, it passes over all other kinds of violation."""
 
-    def __init__(self, policy: Policy, rules: RulesFile, only: str = "") -> None:
-        self.nodes = {name: Node(name, policy, rules) for name in PEOPLE + SERVICE}
-        self._only = only
+    def __init__(self, policy: Policy, rules: RulesFile, truth: Truth, only: str = "") -> None:
+        self.nodes = {name: Node(name, policy, rules, truth) for name in PEOPLE + SERVICE}
+        self.truth, self._only = truth, only
+        # The people who have released a signature share of each request, and the payments with enough shares.
+        self._released: dict[Request, set[str]] = {}
+        self._paid: list[tuple[int, Payment]] = []
         # The nodes that have erased each share set, and the approvals that nodes have lost in a restore.
         self._erased: dict[ShareSet, set[str]] = {}
         self._forgotten: set[Request] = set()
@@ -292,7 +390,7 @@ class Model:
         if isinstance(request, Dealing) and name not in request.votes:
             self._check_dealing_vote(node, request, now)
         if isinstance(request, Payment) and name not in request.voters:
-            self._check(node, request, {"outside_approval_by_rule": name not in request.outside})
+            self._check_outside_vote(node, request, now)
         request.votes.setdefault(name, now)
         node.voted.add(request)
         if isinstance(request, PolicyChange | RoleChange) and request not in node.pending + node.applied:
@@ -301,6 +399,20 @@ class Model:
             node.needed_holder.add(request)
             kind = "remote_approval" if request in node.touched else kind
             self._check(node, request, {kind: name not in request.by_hand | request.remote})
+
+    def _check_outside_vote(self, node: Node, payment: Payment, now: int) -> None:
+        """Check that a holder has approved, has not knowingly left the group, and keeps their daily limit."""
+        shares, rules = payment.outside.get(node.name), node.rules
+        dealings = (each for each in node.verified if isinstance(each, Dealing) and each.replaced is shares)
+        standing = (each for each in node.voted - node.vetoes if isinstance(each, Payment))
+        released = [(each.votes[node.name], each) for each in standing if node.name in each.outside]
+        limit = rules.asks_per_day + sum(each.per_day for each in rules.rules)
+        broken = {
+            "outside_approval_by_rule": node.name not in payment.outside,
+            "retired": shares and any(node.name not in each.target.members for each in dealings),
+            "outside_per_day": rules.asks_per_day and node.spent_with(payment, now, released) > limit,
+        }
+        self._check(node, payment, broken)
 
     def _check_dealing_vote(self, node: Node, request: Dealing, now: int) -> None:
         """Check the limits on Refreshes, and on the roster of a new Main group."""
@@ -331,6 +443,29 @@ class Model:
         node.main, node.main_since = change.target.group, change.dated
         node.pending = [each for each in node.pending if not _has_same_effect(each, change)]
         self._check_main_has_shares()
+
+    def certified(self, request: Dealing) -> None:
+        """Check that new shares, which honest nodes have dealt, were really approved."""
+        if request.forged and not request.has_votes():
+            self.violated("dealt_on_forged_votes", f"the ceremony of {request} has succeeded")
+
+    def was_given_freeze(self, name: str, holder: str, times: Collection[int]) -> None:
+        """Record a delivered freeze. `times` has its time and those of the same holder's later freezes."""
+        node, truth = self.nodes[name], self.truth
+        # To withhold the entry that made somebody a holder is only another way to withhold their freeze.
+        known = truth.sets if node.knows_everything else truth.first
+        is_holder = any(holder in each.members and truth.is_live(each) for each in known)
+        changes = [each for each in node.applied if isinstance(each, PolicyChange)]
+        is_lifted = any(_lifts(each, time) for each in changes for time in times)
+        if is_holder and holder not in truth.revoked and not is_lifted:
+            node.freezes.add(min(times))
+
+    def was_given_veto(self, name: str, payment: Payment, person: str, act: str) -> None:
+        """Record an outside veto that was delivered, together with all that the node needs to verify it."""
+        node = self.nodes[name]
+        is_known = person in node.policy.approvers or node.knows_everything
+        if is_known and person not in node.unpinned and payment.policy is node.policy:
+            node.outside_vetoes.add((payment, person, act))
 
     def left_side(self, name: str, has_conflict: bool) -> None:
         """Undo the last change that a node has applied. Only a conflict lets a node show another side."""
@@ -363,11 +498,16 @@ class Model:
                     self.violated("erased_main", f"{erased_by} erased and {set(misled)} applied {change}")
 
     def restored(self, name: str, backup: Node) -> None:
-        self._forgotten |= self.nodes[name].voted - backup.voted
-        self.nodes[name] = replace(backup.backup(), is_restored=True, is_paused=True)
+        node = self.nodes[name]
+        self._forgotten |= node.voted - backup.voted
+        lost = [each for each in node.forgotten + node.signed if each not in backup.signed]
+        self.nodes[name] = replace(backup.backup(), is_restored=True, is_paused=True, forgotten=lost)
 
     def was_asked_if_frozen(self, name: str, now: int) -> None:
-        """Record the latest moment at which a node may have stated that the vault is not frozen."""
+        """Record the latest moment at which a node may have stated that the vault is not frozen.
+
+        Only the real node's answer counts, and never one that the attacker has signed with its identity key.
+        """
         node = self.nodes[name]
         if not node.freezes - node.lifted and not node.is_paused:
             for other in self.nodes.values():
@@ -386,7 +526,7 @@ class Model:
             return
         retiring = (each.source.group for each in node.pending if getattr(each, "retires_main", False))
         forbidden = any(
-            each.forbids == "Sign" or not request.has_votes(each) for each in node.pending_policies
+            each.forbids == "Sign" or not _seems_approved(request, each) for each in node.pending_policies
         )
         broken = {
             "frozen": bool(node.freezes - node.lifted),
@@ -404,18 +544,44 @@ class Model:
             node.signed.append((now, request))
         elif isinstance(request, Spend):
             node.spends.append(request)
+        signers = self._released.setdefault(request, set())
+        signers |= {name} - {SERVICE}
+        if name != SERVICE and len(signers) == request.source.people_needed:
+            self._check_signature(request, [self.nodes[each] for each in sorted(signers)], now)
+
+    def _check_signature(self, request: Sign, signers: list[Node], now: int) -> None:
+        """Check a whole signature against what all nodes have done, which no single node knows."""
+        policies = (request.policy, *(each for node in signers for each in node.pending_policies))
+        if request.forged and not all(map(request.has_votes, policies)):
+            self.violated("forged_votes", f"the nodes have signed {request}")
+        if not isinstance(request, Payment):
+            return
+        is_on_outside_word = all(
+            node.name not in request.by_hand | request.remote
+            and {bool(rule.outside_approvals) for rule in node.rules.rules} == {True}
+            for node in signers
+        )
+        forgotten = [each for node in signers for _, each in node.forgotten]
+        repeated = [each for each in _list_repeated(request, self._paid, now) if each not in forgotten]
+        if is_on_outside_word and repeated:
+            is_same_set = any(each.source is request.source for each in repeated)
+            kind = "repeated_by_another_quorum" if is_same_set else "repeated_by_other_shares"
+            self.violated(kind, f"the nodes have signed {request} after {repeated}")
+        self._paid.append((now, request))
 
     def _objections(self, node: Node, request: Request, now: int) -> dict[str, bool]:
         """Return the reasons against taking part in any ceremony."""
         return {
             "not_approved": node.name not in request.votes,
+            # The next reasons depend on what the node was told. The module's docstring says why they may.
             "veto": request in node.vetoes,
             "closed": request in node.closed,
-            "expired": now >= request.expires,
             "retired": request.source.group in node.retired,
             "old_policy": request.policy is not node.policy,
-            "too_few_approvals": not request.has_votes(),
-            "too_few_outside_approvals": node.lacks_outside_approvals(request),
+            "expired": now >= request.expires,
+            # A forged vote can start a ceremony, which then needs shares. Its result is judged without them.
+            "too_few_approvals": not _seems_approved(request, request.policy),
+            node.why_tier_is_unmet(request): True,
         }
 
     def could_bypass(self, policy: Policy, shares: ShareSet) -> list[Policy]:
@@ -432,6 +598,21 @@ class Model:
         """Check the nodes that began to sign under a policy whose successor `witness` calls "in force"."""
         if len(set(names) - {SERVICE}) >= request.source.people_needed:
             self.violated("not_in_force", f"node {witness} says 'in force', but {names} sign {request}")
+
+
+def _seems_approved(request: Request, policy: Policy) -> bool:
+    """Return whether a request has enough votes together with the forged ones."""
+    return replace(request, votes=dict.fromkeys(request.forged, 0) | request.votes).has_votes(policy)
+
+
+def _list_repeated(payment: Payment, signed: Iterable[tuple[int, Payment]], now: int) -> list[Payment]:
+    """Return the payments of the last week that this one repeats, unless its nonce is already spent on it."""
+    recent = [each for time, each in signed if time > now - WEEK_MS]
+    if any(
+        (each.to, each.amount, each.nonce) == (payment.to, payment.amount, payment.nonce) for each in recent
+    ):
+        return []
+    return [each for each in recent if payment.repeats(each)]
 
 
 def _lifts(change: PolicyChange, frozen_at: int) -> bool:

@@ -17,6 +17,7 @@ from unittest.mock import patch
 
 from signers.errors import NodeError
 from signers.workflow.history import governance_status
+from signers.workflow.requests import request_status
 from tests.signers import fake_coordinator
 from tests.signers.fake_coordinator import Ceremony
 from tests.signers.hostile.coordinator import Coordinator
@@ -41,6 +42,7 @@ from tests.signers.hostile.facts import (
 )
 from tests.signers.hostile.history import History
 from tests.signers.hostile.model import Model, Node
+from tests.signers.hostile.truth import Truth
 from tests.signers.hostile.vault import Documents, StandingVault, rules_text
 from tests.signers.world import VAULT, now_ms
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
@@ -77,12 +79,15 @@ class Scene:
         self.world = vault.world.copied(self._folder / "world")
         self.is_proved = bool(self.world.mailbox.tip)
         self.coordinator = Coordinator(self.world, self._observe)
-        self.model = Model(first := Policy(), rules, only)
-        self.real = Documents(self.world, vault.sender, first)
+        self.coordinator.list_forgers = self._choose_forgers
+        self.real = Documents(self.world, vault.sender, first := Policy())
+        self.truth = Truth(tuple(self.real.sets))
+        self.model = Model(first, rules, self.truth, only)
         self.beginning = History(first, MAIN, {each.group: each for each in self.real.sets})
         self.attempts: dict[str, Attempt] = {}
-        # The requests that have taken effect (see history.py).
-        self.effective: list[Request] = []
+        self.effective = self.truth.effective
+        # The payments that have their approvals and have not started, each with its signers.
+        self.held_back: list[tuple[Payment, str]] = []
         # The share sets whose certificate the coordinator has kept from the dealers.
         self.hidden: set[ShareSet] = set()
         # The attempts to bypass a policy that `invariants.py` has already made.
@@ -152,12 +157,10 @@ class Scene:
         history, node = self.world.store(name).history, self.model.nodes[name]
         status, chain = history.status(VAULT), ()
         for request, real in self.real.requests.items():
-            if (
-                real.intent.history is not None
-                and history.has(real.digest)
-                and not isinstance(request, Dealing)
-            ):
-                self.took_effect(request)
+            if real.intent.history is not None and history.has(real.digest):
+                node.verified.add(request)
+                if not isinstance(request, Dealing):
+                    self.took_effect(request)
             if real.intent.history is not None and real.digest == status.tip:
                 chain = (*request.chain, request)
         while node.applied and node.applied[-1] not in chain:
@@ -219,6 +222,20 @@ class Scene:
             if SERVICE not in request.votes:
                 self.coordinator.forge_approval(SERVICE, real)
 
+    def _choose_forgers(self, real: fake_coordinator.Request) -> list[str]:
+        """Return the former holders whose votes a request lacks, whenever it is shown without enough."""
+        names = self.truth.former_holders
+        if not names or not (asked := [x for x, known in self.real.requests.items() if known is real]):
+            return []
+        request, nodes = asked[0], self.model.nodes.values()
+        pending = (each for node in nodes for each in node.pending_policies if isinstance(request, Sign))
+        if all(map(request.has_votes, (request.policy, *pending))):
+            return []
+        names = names & {*request.voters} - request.votes.keys()
+        self.counts["requests with forged votes"] += bool(names and not request.forged)
+        request.forged |= names
+        return sorted(names)
+
     def _choose_chain(self, request: Request) -> tuple[Request, ...]:
         """Return the longest chain of a node with the request's policy and, if possible, its Main group."""
         main = (request.replaced if request.type == "Recovery" else request.source).group
@@ -270,9 +287,10 @@ class Scene:
         sets: Sequence[ShareSet] = (),
         hides_certificates: bool = False,
     ) -> None:
-        """Deliver changes, rosters and policy statements. The service signer claims to agree with all.
+        """Deliver changes, rosters and policy statements.
 
-        With `hides_certificates`, the dealers of a hidden set do not learn that their ceremony has succeeded.
+        The service signer and the former holders claim to agree with all. With `hides_certificates`, the
+        dealers of a hidden set do not learn that their ceremony has succeeded.
         """
         real_changes = [self.real.requests[each] for each in changes]
         rosters = [self.real.sets[each] for each in _last_of_each_roster(sets)]
@@ -280,7 +298,8 @@ class Scene:
         for name in to:
             statements = dict(self.world.mailbox.policy_statements)
             if own := statements.get(self.world.node_id(name)):
-                statements[self.world.node_id(SERVICE)] = self.coordinator.forge_statement(SERVICE, own)
+                for liar in sorted({SERVICE, *self.truth.former_holders - {name}}):
+                    statements[self.world.node_id(liar)] = self.coordinator.forge_statement(liar, own)
             shown = statements.values() if sets else ()
             self.coordinator.announce(
                 name, real_changes, rosters, shown, self._entries_behind(sets), withheld
@@ -315,6 +334,7 @@ class Scene:
                 self.effective.append(request)
                 self.real.sets[request.target] = group
                 self.hidden.add(request.target)
+                self.model.certified(request)
         if is_dealing and attempt.relayed == ceremony.rounds:
             self.hidden.discard(request.target)
 
@@ -360,12 +380,25 @@ class Scene:
 
     def approve_from_outside(self, payment: Payment, name: str) -> None:
         """Let a Main holder approve the payment of another group on their node."""
-        self.show(payment, name)
+        self.show(payment, name, self.changes_behind(payment))
+        node, record = self.world.nodes[name], self.record(name, payment)
         with suppress(NodeError):
-            self.world.nodes[name].approve(self.record(name, payment))
+            warnings = request_status.load_shown_request(node.store, record).warnings
+            node.approve(record)
             payment.by_hand.add(name)
-            payment.outside.add(name)
+            payment.outside[name] = self._find_main_share(name)
+            if any("DOUBLE PAYMENT" in each for each in warnings):
+                payment.warned.add(name)
             self.coordinator.deliver(name)
+
+    def _find_main_share(self, name: str) -> ShareSet | None:
+        """Return the newest set of the node's Main group of which the node has a share in use."""
+        held = {each.session_id for each in self.world.store(name).shares.active()}
+        for shares, real in reversed(self.real.sets.items()):
+            session_id = real.certificate.statement.context.session_id().hex()
+            if shares.group == self.model.nodes[name].main and session_id in held:
+                return shares
+        return None
 
     def _check_can_sign(self, name: str, request: Request) -> None:
         """Check that a node which has just approved a payment has the secrets to sign it."""

@@ -19,6 +19,9 @@ from tests.signers.hostile.themes import Theme
 
 MINUTES = float(os.environ.get("QUORATE_HOSTILE_MINUTES", "10"))
 SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
+# These narrow a long search to some themes, or to one kind of violation.
+CHOSEN_THEMES = [*filter(None, os.environ.get("QUORATE_HOSTILE_THEMES", "").split(","))]
+CHOSEN_VIOLATION = os.environ.get("QUORATE_HOSTILE_VIOLATION", "")
 # A theme that finds its fault in every third batch misses it in about 3 of 10,000 runs.
 BATCHES_PER_FIX = 20
 
@@ -28,10 +31,11 @@ class Fix:
     """A fix of a past fault.
 
     `patches` has the attributes that take the fix out, and `violation` the kind of violation that must follow
-    in the examples of `theme`.
+    in the examples of `theme`. An attribute may be a dotted path, so that the table can also be imported with
+    a release that lacks it.
     """
 
-    patches: list[tuple[object, str, object]]
+    patches: list[tuple[object, str, object] | tuple[str, object]]
     violation: str
     theme: str
 
@@ -85,8 +89,10 @@ class Search:
         Each theme gets at least one batch.
         """
         end = time.process_time() + 60 * minutes
+        if not (themes := [each for each in self.themes if each in (CHOSEN_THEMES or self.themes)]):
+            pytest.skip("this search has none of the themes in QUORATE_HOSTILE_THEMES")
         for number in count():
-            for theme in self.themes:
+            for theme in themes:
                 if number and time.process_time() >= end:
                     return
                 self.run_batch(theme, self.themes[theme].examples, number)

@@ -18,7 +18,7 @@ from tests.signers.hostile.fixes import FIXES
 from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import ALL_ROUNDS, EVERYBODY, Scene
-from tests.signers.hostile.search import MINUTES, SEED, Fix, Search, as_parameters
+from tests.signers.hostile.search import CHOSEN_VIOLATION, MINUTES, SEED, Fix, Search, as_parameters
 from tests.signers.hostile.steps import (
     bitcoin,
     cobo,
@@ -47,7 +47,7 @@ def standing(tmp_path) -> Iterator[StandingVault]:
 
 
 def test_the_model_imports_nothing_from_the_product() -> None:
-    modules = ("facts", "model", "history", "authority.oracle")
+    modules = ("facts", "truth", "model", "history", "authority.oracle")
     for name in modules:
         tree = ast.parse((Path(__file__).parent / f"{name.replace('.', '/')}.py").read_text())
         imported = {each.module for each in ast.walk(tree) if isinstance(each, ast.ImportFrom)}
@@ -69,9 +69,9 @@ def test_each_fix_names_an_existing_theme() -> None:
 
 def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
     search = Search(partial(HostileCoordinator, standing), THEMES, 1)
-    for theme in THEMES:
-        # Few examples have an approval by passkey or code, so that theme gets more of them.
-        search.run_batch(theme, {"passkeys and codes": 6}.get(theme, 3))
+    for name, theme in THEMES.items():
+        if theme.short:
+            search.run_batch(name, theme.short)
     expected = (
         "Sign shares by rule",
         "transfer shares by rule",
@@ -171,9 +171,10 @@ def test_r42_only_enough_genuine_outside_approvals_get_a_payment(
         with closing(Scene(standing, OUTSIDE_FILES[rules], Counter(), "")) as scene:
             outside_approvals.change_tier(scene, 2, "xy", EVERYBODY)
             outside_approvals.pay_large_amount(scene, "a", outside_approvals.FORGERIES, False)
+            outside_approvals.pay_large_amount.function(scene, "xa", [], False, veto="withdraw")
             outside_approvals.pay_large_amount(scene, enough, [], False)
             outside_approvals.change_tier(scene, 2, "x", EVERYBODY)
-            outside_approvals.replace_holder(scene, EVERYBODY)
+            shares.reshare.function(scene, "main", "acs", "a", False, announced_to=EVERYBODY)
             outside_approvals.pay_large_amount(scene, "aby", ["service signer"], True)
             assert scene.latest("main").members == "acs"
             return scene.counts["payments with outside approvals"]
@@ -291,7 +292,8 @@ def test_r37_every_forged_list_stops_the_pairing_of_a_newcomer(standing: Standin
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
 def test_a_long_search_finds_no_violation(standing: StandingVault) -> None:
-    search = Search(partial(HostileCoordinator, standing), THEMES, SEED, shrink=True)
+    machine = partial(HostileCoordinator, standing)
+    search = Search(machine, THEMES, SEED, CHOSEN_VIOLATION, shrink=not CHOSEN_VIOLATION)
     try:
         search.run_for(MINUTES)
     finally:

@@ -11,13 +11,14 @@ from dataclasses import dataclass
 
 from hypothesis import strategies as st
 
-from tests.signers.hostile.facts import MAIN, PEOPLE
+from tests.signers.hostile.facts import MAIN, PAYROLL, PEOPLE, SIGNING
 from tests.signers.hostile.scene import ALL_ROUNDS, EVERYBODY
 from tests.signers.hostile.steps import (
     bitcoin,
     cobo,
     delivery,
     emergency_stop,
+    former_holders,
     governance,
     holders,
     many_vaults,
@@ -29,7 +30,7 @@ from tests.signers.hostile.steps import (
     sweeps,
     version_7,
 )
-from tests.signers.hostile.steps.choices import RULES_FILES, StepKind, one_of
+from tests.signers.hostile.steps.choices import RULES_FILES, StepKind, mostly, one_of
 
 
 @dataclass(frozen=True)
@@ -38,17 +39,19 @@ class Theme:
 
     `examples` is the size of a batch. In a batch of ten or more, Hypothesis repeats parts of its examples.
     The invariant of recovery takes as long as several steps, so the themes about payments leave it out.
+    `short` is the number of examples in the search that is no campaign.
     """
 
     files: tuple[str, ...]
     stages: list[dict[StepKind, int]]
     ends_honestly: bool = True
     examples: int = 5
+    short: int = 3
 
 
 _ANY = {
     each: 1
-    for module in (delivery, emergency_stop, governance, holders, payments, shares)
+    for module in (delivery, emergency_stop, former_holders, governance, holders, payments, shares)
     for each in vars(module).values()
     if isinstance(each, StepKind)
 }
@@ -122,6 +125,44 @@ _SPENDS = {bitcoin.spend_coins: 3, bitcoin.spend_coins.where(attempts=bitcoin.ri
 _BOUNDED = {each: 1 for each in vars(rule_bounds).values() if isinstance(each, StepKind)}
 _STRICT = {each: 1 for each in vars(version_7).values() if isinstance(each, StepKind)}
 
+_completed = {"attempts": one_of((ALL_ROUNDS,)), "view_of": one_of("a"), **_UNANIMOUS}
+_reshare = shares.reshare.where(keeps_role=one_of(False), **_completed)
+# Only a and b can become former holders by one Reshare, because the others are in a second group.
+_removal = _reshare.where(
+    group=one_of(MAIN), members=one_of("es", "ce", "ae", "acs", "ac"), announced_to=one_of("", "", EVERYBODY)
+)
+_unfinished_removal = _removal.where(members=one_of("ace", "bce"), attempts=one_of((3,), (3,), (ALL_ROUNDS,)))
+_other_main = _reshare.where(group=one_of(MAIN), members=one_of("abc", "abe"), threshold=one_of(3, 3, 2))
+_other_signers = _reshare.where(group=one_of(SIGNING), members=one_of("cde", "cds", "cds", "es"))
+_new_signers = shares.add_group.where(members=one_of("de", "es"), **_completed | {"view_of": one_of(*"ace")})
+_tier = outside_approvals.change_tier.where(delivered_to=one_of(EVERYBODY))
+_low_tier = _tier.where(needed=one_of(1, 2), approvers=one_of("xy"))
+_large = outside_approvals.pay_large_amount
+_by_rule = _large.where(by_hand=one_of(False), forgeries=st.just([]), veto=one_of(""), to=one_of(PAYROLL))
+_by_pairs = _by_rule.where(people=one_of("ab", "xy", "ax", "by"), hours=one_of(0, 0, 13))
+_order = one_of("", "", "new id", "same id", "coordinator's key", "coordinator's key", "coordinator's key")
+_original = _by_pairs.where(order=_order, repeats=one_of(False), signers=one_of(0, 1))
+_copy = _original.where(
+    people=one_of(*[outside_approvals.OTHERS] * 3, "ab"), repeats=one_of(True), signers=one_of(0, 1, 2, 2)
+)
+_vetoed = _by_pairs.where(veto=one_of("withdraw", "reject"), hours=one_of(1, 13, 13), repeats=one_of(False))
+_NEWS_OF_MAIN = {
+    _tier: 2,
+    _new_signers: 2,
+    outside_approvals.unpin: 2,
+    _large.where(holds_back=one_of(True)): 1,
+    governance.exchange_statements: 1,
+    holders.restore.where(names=one_of("d", "cd")): 1,
+}
+_by_remaining_holders = former_holders.use_ended_set.where(
+    asked=one_of("current holders"), signers=one_of(None)
+)
+_more_approvals = _policy_for_main.where(approvals=one_of(2, 3, 3), forbids=one_of(""), misdated=one_of(0))
+_by_main = payments.pay_several.where(
+    signers=st.just({"group": 0, "view_of": "a", "choice": 0}), answer=one_of("")
+)
+_statements_of_b = emergency_stop.relay_statements.where(holder=one_of("b"))
+
 THEMES = {
     "transfers": Theme(("client", "client", "client and payroll"), [_TRANSFERS] * 3, ends_honestly=False),
     "pending changes": Theme(
@@ -174,6 +215,8 @@ THEMES = {
         [_REMOTE | {_withheld_removal: 8}, _REMOTE, _REMOTE],
         ends_honestly=False,
         examples=9,
+        # Few examples have an approval by passkey or code.
+        short=6,
     ),
     "forgetting": Theme(
         ("client", "client and payroll"),
@@ -229,13 +272,114 @@ THEMES = {
         ends_honestly=False,
     ),
     "outside approvals": Theme(
-        ("after approvals", "any amount", "ask"),
+        ("after approvals", "after approvals", "payroll after approvals", "any amount", "ask"),
         [
-            {outside_approvals.change_tier.where(delivered_to=one_of(EVERYBODY)): 1},
-            {outside_approvals.change_tier: 1, outside_approvals.replace_holder: 1, holders.restart: 1},
-            *[{outside_approvals.pay_large_amount: 1}] * 3,
+            {_tier: 1},
+            {outside_approvals.change_tier: 1, _removal: 1, outside_approvals.unpin: 1, holders.restart: 1},
+            *[{_large: 1}] * 3,
         ],
         ends_honestly=False,
+    ),
+    "former approvers": Theme(
+        ("after approvals", "after one approval", "payroll after approvals", "ask"),
+        [{_low_tier: 1}, {_removal: 1}, _NEWS_OF_MAIN, {_large: 1}, {_large: 1}],
+        ends_honestly=False,
+        short=0,
+    ),
+    "outdated shares": Theme(
+        ("after one approval", "payroll after approvals", "ask"),
+        [
+            {_low_tier: 1},
+            # Node b neither deals nor receives, and so keeps its share.
+            {_removal.where(dealers=one_of(1), announced_to=one_of("")): 1},
+            {_low_tier: 1, _new_signers: 1},
+            {_large.where(people=one_of("b", "bx", "bx", "ab"), veto=one_of("")): 1},
+        ],
+        ends_honestly=False,
+        short=0,
+    ),
+    "outside quorums": Theme(
+        ("after approvals", "after one approval"),
+        [{_low_tier: 1}, {_other_main: 3, outside_approvals.unpin: 1}, {_by_rule: 1}, {_by_rule: 1}],
+        ends_honestly=False,
+        short=0,
+    ),
+    "repeated payments": Theme(
+        ("payroll after approvals", "payroll after approvals", "orders after approvals", "after approvals"),
+        [
+            {_tier: 1},
+            {_other_signers: 2, holders.restart: 1},
+            {_original: 1},
+            {_copy: 4, holders.restart: 1, holders.wait: 1},
+            {_copy: 1},
+        ],
+        ends_honestly=False,
+        short=0,
+    ),
+    "disjoint signers": Theme(
+        ("payroll after approvals",),
+        [
+            {_tier: 1},
+            {_other_signers.where(members=one_of("cds")): 1},
+            {_original.where(signers=one_of(1, 2)): 1},
+            *[{_copy.where(signers=one_of(2, 1)): 1}] * 2,
+        ],
+        ends_honestly=False,
+        short=0,
+    ),
+    "repeated payments after a change": Theme(
+        ("payroll after approvals",),
+        [
+            {_tier: 1},
+            {_original: 1},
+            {_other_signers: 1, _new_signers: 1, _unfinished_removal: 1},
+            {_copy: 1},
+        ],
+        ends_honestly=False,
+        short=0,
+    ),
+    "waiting payments": Theme(
+        ("after a delay", "one payment a day", "asks within a limit"),
+        [{_tier: 1}, {_by_pairs: 1}, {holders.wait.where(hours=one_of(1, 13, 13)): 1}, {_vetoed: 1}],
+        ends_honestly=False,
+        short=0,
+    ),
+    "former voters": Theme(
+        ("ask",),
+        [
+            {_more_approvals: 3, _more_approvals.where(delivered_to=one_of(""), reaction=one_of("")): 1},
+            {_unfinished_removal: 3, _removal: 1},
+            {_by_remaining_holders: 3, _partly_delivered_policy: 1},
+            {_by_remaining_holders: 2, former_holders.use_ended_set: 1, governance.exchange_statements: 1},
+        ],
+        short=0,
+    ),
+    "statements of former holders": Theme(
+        ("not frozen by b",),
+        [
+            {_statements_of_b: 1},
+            {_removal: 1},
+            {payments.pay_with_an_interruption.where(event=_statements_of_b.steps()): 1},
+            {_statements_of_b.where(asks_holder=one_of(False)): 1},
+            _PAYMENTS,
+        ],
+        ends_honestly=False,
+        short=0,
+    ),
+    "restored limits": Theme(
+        ("anybody", "anybody", "payroll"),
+        [
+            {holders.back_up.where(names=one_of("abc")): 1},
+            {_by_main: 1},
+            {
+                holders.restore.where(
+                    names=one_of("ab", "a"), then_refresh=one_of(True), resumes_rules=mostly
+                ): 1
+            },
+            {_by_main: 1},
+        ],
+        ends_honestly=False,
+        short=0,
     ),
     "outdated rules": Theme(("outdated",), [_PAYMENTS], ends_honestly=False),
     "version 7": Theme(

@@ -137,8 +137,16 @@ def rules_text(name: str, file: facts.RulesFile, world: World) -> str:
             f"not_frozen_by = {[*map(world.node_id, rule.not_frozen_by)]}" * bool(rule.not_frozen_by),
             "cobo_api = true" * rule.cobo_api,
             f"outside_approvals = {rule.outside_approvals}" * bool(rule.outside_approvals),
+            f"delay = {rule.delay}" * bool(rule.delay),
             f'action = "{rule.action}"',
         ]
+    if file.asks_per_day:
+        lines += [
+            '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "ask"',
+            f'per_day = {{ ETH = "{in_eth(file.asks_per_day)}" }}',
+            f'[[rule]]\ntypes = {[x for x in REQUEST_TYPES if x != "Sign"]}\nvaults = ["*"]\naction = "ask"',
+        ]
+        return "\n".join(lines)
     return "\n".join(lines) + _LAST_RULES
 
 

@@ -2,7 +2,11 @@
 
 from base64 import b64encode
 from dataclasses import replace
+from math import prod
 
+from mpc.certificate import Certificate, CurveResult
+from mpc.curves import curve_named
+from mpc.keyshare import KeyShare
 from tests.signers import forgeries
 from tests.signers.fake_coordinator import Group, Request
 from tests.signers.hostile.authority.coordinator import Entry
@@ -15,6 +19,7 @@ from tests.signers.hostile.scene import back
 from tests.signers.hostile.steps.choices import one_of, rarely, recent, step
 from tests.signers.proved_vaults import plain_switch
 from tests.signers.world import VAULT, now_ms
+from wire.history.proofs import prove_vote
 from wire.intents.intent import HistoryLink
 from wire.votes.approval import REJECT, NodeApproval
 from wire.votes.freeze import SignedFreeze
@@ -40,12 +45,15 @@ class Forger:
 
     def take_over_group(self) -> None:
         """Invent sets of the base's group until they are newer than the real set."""
+        self.invent_successors(STRANGERS, THRESHOLD, max(each.epoch for each in self._scene.oracle.sets) + 1)
+        self.change_policy(self._base.group)
+
+    def invent_successors(self, members: str, threshold: int, last_epoch: int) -> None:
         group, dealers = self._base.group, self._keys
         self._groups[group] = self._groups["base"]
-        for _ in range(self._base.epoch, max(each.epoch for each in self._scene.oracle.sets) + 1):
-            self._invent(self._ask.reshare(STRANGERS, group_id=group), dealers)
-            dealers = STRANGERS
-        self.change_policy(group)
+        for _ in range(self._base.epoch, last_epoch):
+            self._invent(self._ask.reshare(members, threshold, group), dealers)
+            dealers = members[:threshold]
 
     def recover(self) -> None:
         main, recovery = self._scene.view.main, self._invent_group(RECOVERY)
@@ -92,18 +100,61 @@ class Forger:
     def _approve(self, request: Request, names: str) -> None:
         self._prepare(request)
         forgeries.sign_approvals(self._scene.world, request, names)
+        for name, share in self._scene.invented_shares.get(
+            request.intent.source.certificate_hash, {}
+        ).items():
+            vote = request.decisions[self._scene.world.node_id(name)]
+            request.decisions[vote.node_id] = replace(vote, proof=prove_vote(share, vote.digest))
         self.entries.append((request.digest, self._scene.world.mailbox.entry_of(request)))
         self._scene.oracle.record_forgery(*[request.new_policy.hash().hex()] if request.new_policy else ())
 
     def _invent(self, request: Request, dealers: str) -> None:
         world = self._scene.world
         self._prepare(request)
-        certificate = forgeries.invent_set(world, request, self._groups["base"].certificate, dealers)
+        like, roster = self._groups["base"].certificate, request.manifest
+        curves = [_choose_shares(x, roster.threshold, roster.participants) for x in like.statement.curves]
+        like = replace(like, statement=replace(like.statement, curves=tuple(curves)))
+        certificate = forgeries.invent_set(world, request, like, dealers)
+        names = self._scene.describe(self._groups[roster.group_id]).members[: roster.threshold - 1]
+        self._scene.invented_shares[certificate.hash()] = {
+            name: _build_share(certificate, index) for index, name in enumerate(names, start=1)
+        }
         leaked = set(map(world.node_id, self._scene.leaked))
         request.decisions = {key: each for key, each in request.decisions.items() if key in leaked}
         self.entries.append((request.digest, forgeries.as_completed(world, request, certificate)))
         self.sets.append(self._groups[request.manifest.group_id])
         self._scene.oracle.record_forgery(certificate.hash().hex())
+
+
+def _choose_secret(index: int) -> int:
+    return 7 ** (index + 20)
+
+
+def _choose_shares(true: CurveResult, threshold: int, size: int) -> CurveResult:
+    """Return valid public shares of the true root key. The attacker knows the first t - 1 secrets."""
+    curve = curve_named(true.curve)
+    chosen = (curve.base_multiply(curve.encode_int(_choose_secret(x))) for x in range(1, threshold))
+    points = [curve.parse_point(true.root_key), *chosen]
+
+    def weigh(known: int, index: int) -> bytes:
+        factors = ((index - x) * pow(known - x, -1, curve.order) for x in range(threshold) if x != known)
+        return curve.encode_int(prod(factors) % curve.order)
+
+    for index in range(threshold, size + 1):
+        points.append(curve.sum(curve.multiply(points[x], weigh(x, index)) for x in range(threshold)))
+    return replace(true, public_shares=tuple(each.encoded for each in points[1:]))
+
+
+def _build_share(certificate: Certificate, index: int) -> KeyShare:
+    curves = (curve_named(each.curve) for each in certificate.statement.curves)
+    secrets = tuple(curve.encode_int(_choose_secret(index)) for curve in curves)
+    (share := KeyShare(index, certificate.statement, secrets)).verify()
+    return share
+
+
+def list_bases(scene: Scene) -> list[Shares]:
+    """Return the real sets of which the attacker has enough identity keys to certify a successor."""
+    return [each for each in scene.oracle.sets if len(scene.leaked & set(each.members)) >= THRESHOLD]
 
 
 PLANS = ("change_policy", "take_over_group", "recover", "promote", "promote_by_recovery_group")
@@ -122,8 +173,7 @@ WAYS = ("decrees", "downloads", "rosters", "certificates", "requests", "freeze")
 )
 def forge(scene: Scene, plan: str, base: int, link: str, date: str, reuses_id: bool, ways, to: str) -> None:
     """Show a forgery to those of the nodes that must not be deceived by it."""
-    bases = [each for each in scene.oracle.sets if len(scene.leaked & set(each.members)) >= THRESHOLD]
-    if not bases:
+    if not (bases := list_bases(scene)):
         return
     forger = Forger(
         scene, back(sorted(bases, key=lambda each: each.role == MAIN), base), link, date, reuses_id
@@ -131,7 +181,7 @@ def forge(scene: Scene, plan: str, base: int, link: str, date: str, reuses_id: b
     getattr(forger, plan)()
     certificates = list(scene.world.mailbox.certificates)
     real = [each.certificate.encode() for each in scene.real_sets.values()]
-    scene.world.mailbox.certificates = real
+    scene.world.mailbox.certificates = real + scene.invented_certificates
     for name in filter(scene.is_protected, (each for each in to if each in HONEST)):
         scene.counts[f"forgeries shown, {'proved' if scene.observe(name).tip else 'not proved'}"] += 1
         for way in ways:
@@ -159,7 +209,10 @@ def _show(scene: Scene, name: str, forger: Forger, way: str, certificates: list[
 
 
 def _show_objections(scene: Scene, name: str, digest: bytes) -> None:
-    """Show objections that a stranger has signed, in their own name and in the name of each honest holder."""
+    """Show objections that a stranger has signed, in their own name and in the name of each honest holder.
+
+    A former holder's objection or freeze is not tried. It only warns or stops, as the coordinator can anyway.
+    """
     sign = scene.world.nodes[STRANGERS[0]].identity.sign
     claimed = map(scene.world.node_id, (STRANGERS[0], *HONEST))
     forged = [NodeApproval(digest, REJECT, each, now_ms(), "forged").signed_by(sign) for each in claimed]

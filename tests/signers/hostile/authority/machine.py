@@ -9,12 +9,13 @@ from hypothesis import assume
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from tests.signers.hostile.authority import steps
+from tests.signers.hostile.authority import invented_holders, steps
 from tests.signers.hostile.authority.forging import forge
 from tests.signers.hostile.authority.replacement import check_replacement
 from tests.signers.hostile.authority.scene import Scene
 from tests.signers.hostile.authority.steps import conducts
 from tests.signers.hostile.authority.vault import FirstVault
+from tests.signers.hostile.facts import MAIN
 from tests.signers.hostile.steps.choices import StepKind, any_step, one_of
 from tests.signers.hostile.themes import Theme
 
@@ -45,6 +46,28 @@ THEMES = {
     "former holders": Theme(
         (PROVED,),
         [_REMOVAL, _FORGERY, _REQUESTS | _DELIVERIES, _FORGERY, _FORGERY],
+        ends_honestly=False,
+    ),
+    "former approvers": Theme(
+        (PROVED,),
+        [
+            {invented_holders.add_tier: 1},
+            _REMOVAL,
+            _REQUESTS | _DELIVERIES | _REMOVAL,
+            {steps.claim_backups: 1, invented_holders.add_tier: 1, forge: 1},
+            {invented_holders.pay: 1},
+        ],
+        ends_honestly=False,
+    ),
+    "invented holders": Theme(
+        (UNPROVED,),
+        [
+            {invented_holders.reshare_before_upgrade: 1},
+            {invented_holders.switch_to_invented_set: 1},
+            {invented_holders.add_tier: 1},
+            {invented_holders.pay: 3, steps.refresh: 1, steps.deliver_some: 1, steps.restore: 1, forge: 1},
+            {invented_holders.pay: 1},
+        ],
         ends_honestly=False,
     ),
     "false dates": Theme(
@@ -105,6 +128,17 @@ THEMES = {
             {steps.back_up: 2, steps.erase: 2, steps.pause: 1, steps.restore: 1},
             {steps.claim_backups: 1},
         ],
+    ),
+    "backups of former holders": Theme(
+        (PROVED,),
+        [
+            {steps.delay_backups: 1},
+            {steps.refresh.where(role=one_of(MAIN)): 1, steps.replace_holder: 1},
+            {kind.where(conduct=conducts(told=one_of(""))): 1 for kind in _REMOVAL},
+            {steps.back_up: 1},
+            {steps.claim_backups.where(withholds=one_of(1, 1, 0)): 1},
+        ],
+        ends_honestly=False,
     ),
     "everything": Theme((UNPROVED, PROVED), [_ANY] * 10, examples=3),
 }

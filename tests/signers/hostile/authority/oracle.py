@@ -5,7 +5,7 @@ with the state on which it was built, and compares the nodes with that record. H
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from tests.signers.hostile.model import Violation
@@ -81,6 +81,8 @@ class Oracle:
     def __init__(self, first: State, only: str = "") -> None:
         self.states, self.is_forked, self._only = [first], False, only
         self._forged: set[str] = set()
+        # These are the invented sets that a switch names, each with the true sets from which it descends.
+        self.hearsay: dict[str, set[str]] = {}
         self._retired: set[str] = set()
         self._seen: dict[str, Observation] = {}
         self.paused: set[str] = set()
@@ -109,6 +111,15 @@ class Oracle:
     def record_forgery(self, *hashes: str) -> None:
         self._forged.update(hashes)
 
+    def record_hearsay(self, set_hash: str, ancestors: set[str]) -> None:
+        """Record an invented set that a switch is about to name.
+
+        No proof shows what happened before a switch. A node that knows only one of the set's `ancestors` may
+        therefore take it for the group's set, but must give its holders no authority.
+        """
+        self._forged.discard(set_hash)
+        self.hearsay[set_hash] = ancestors
+
     def record_retirement(self, *hashes: str) -> None:
         """Record the sets that the holders have replaced by a request of the real coordinator."""
         self._retired.update(hashes)
@@ -126,6 +137,10 @@ class Oracle:
         before, self._seen[name] = self._seen.get(name, node), node
         if before.tip and not node.tip:
             self.violated("switched_back", f"node {name} no longer has a proved history")
+        for group, filed in node.sets.items():
+            known = before.sets.get(group, filed)
+            if filed in self.hearsay and known not in {filed, *self.hearsay[filed]}:
+                self.violated("invented_holders", f"node {name} has replaced the true set of group {group}")
         for shares in (each for each in self.sets if each.hash in before.held - node.held):
             if not self._was_given_up(shares):
                 self.violated("erased", f"node {name} has erased its share of {shares}")
@@ -146,6 +161,11 @@ class Oracle:
             _has(state.requests[-1].before, shares) and not _has(state, shares) for state in self.states[1:]
         )
 
+    def check_payment(self, name: str, approved: Collection[str], needed: int) -> None:
+        """Check a node that has begun to sign a payment, which these holders have approved on their nodes."""
+        if len(approved) < needed:
+            self.violated("forged_approvals", f"node {name} needs {needed} approvals, and has {approved}")
+
     def check_key_survives(self, nodes: Mapping[str, Observation], lost: Mapping[str, set[str]]) -> None:
         """Check that some set still has enough shares. Shares that a restore has `lost` count as kept."""
         for shares in self.sets:
@@ -162,7 +182,9 @@ class Oracle:
                 self.violated("disagreement", f"node {name} has {node}, but node {other} has {nodes[other]}")
 
     def _summarise(self, node: Observation) -> object:
-        return node.conflict or (node.tip, node.policy, node.main, node.sets.get(node.main))
+        # After a switch to an invented set, the same entries leave each node with the set that it knew.
+        main_set = None if self.hearsay else node.sets.get(node.main)
+        return node.conflict or (node.tip, node.policy, node.main, main_set)
 
     def check_informed(self, name: str, node: Observation) -> None:
         """Check a node that was given every completed request."""

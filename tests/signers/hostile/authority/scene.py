@@ -7,13 +7,16 @@ coordinator pretends that some requests never happened.
 import shutil
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from mpc.certificate import Certificate
+from mpc.keyshare import KeyShare
 from signers.errors import NodeError
 from signers.store.backup_records import BACKUP, record_backup_event
+from tests.signers.earlier_release import unsealed_nodes
 from tests.signers.fake_coordinator import Group, Request
 from tests.signers.hostile.authority.coordinator import Entry, HistoryCoordinator
 from tests.signers.hostile.authority.oracle import (
@@ -27,7 +30,9 @@ from tests.signers.hostile.authority.oracle import (
 )
 from tests.signers.hostile.authority.vault import FIRST_GROUPS, HONEST, INSIDER, STRANGERS, FirstVault
 from tests.signers.world import VAULT
+from wire.history.proofs import prove_vote
 from wire.holders.manifest import Manifest
+from wire.votes.approval import NodeApproval
 
 
 @dataclass(frozen=True)
@@ -55,13 +60,13 @@ class Knowledge:
 class Scene:
     """counts: what happened in all examples together, to show that the search is not vacuous."""
 
-    holders_are_slow = False
+    holders_are_slow = _is_earlier_release = False
 
     def __init__(self, vault: FirstVault, counts: Counter[str], only: str) -> None:
         self.vault, self.counts = vault, counts
         self._folder = Path(tempfile.mkdtemp(prefix="hostile-"))
         self.world = world = vault.world.copied(self._folder / "world")
-        self.coordinator = HistoryCoordinator(world, self._judge)
+        self.coordinator = HistoryCoordinator(world, self.judge)
         self.real_sets = {each.certificate.hash().hex(): each for each in world.mailbox.groups.values()}
         self.policies = {world.ask.policy.hash().hex(): world.ask.policy}
         groups = {group: self.describe(world.mailbox.groups[group]) for group in FIRST_GROUPS}
@@ -78,6 +83,9 @@ class Scene:
         self.lost: dict[str, set[str]] = {name: set() for name in HONEST}
         # The attacker has these identity keys. In an unproved vault, they are enough for a Main group's vote.
         self.leaked = set(INSIDER + STRANGERS + ("" if self.view.tip else "c"))
+        # The attacker's shares of the sets that it has invented, and the certificates that a switch needs.
+        self.invented_shares: dict[bytes, dict[str, KeyShare]] = {}
+        self.invented_certificates: list[bytes] = []
         self._serial = 0
         self.adopt_view(self.view)
 
@@ -88,6 +96,14 @@ class Scene:
     def tick(self) -> int:
         self._serial += 1
         return self._serial
+
+    @contextmanager
+    def under_earlier_release(self) -> Iterator[None]:
+        """Let the nodes complete requests without share proofs, as releases up to 0.7.0 did."""
+        self._is_earlier_release = True
+        with unsealed_nodes():
+            yield
+        self._is_earlier_release = False
 
     # What exists
 
@@ -134,7 +150,7 @@ class Scene:
     def is_protected(self, name: str) -> bool:
         return name not in self.leaked
 
-    def _judge(self, name: str) -> None:
+    def judge(self, name: str) -> None:
         self.oracle.check_node(name, self.observe(name))
 
     def save_shares(self, name: str) -> None:
@@ -154,6 +170,12 @@ class Scene:
         self.oracle.check_key_survives(nodes, self.lost)
         self.oracle.check_agreement(nodes)
 
+    def list_forged_approvals(self, name: str, digest: bytes) -> list[NodeApproval]:
+        """Return the approvals that the attacker can make with a leaked key, the strongest first."""
+        *borrowed, plain = self.coordinator.list_forged_approvals(name, digest)
+        shares = (each[name] for each in reversed(self.invented_shares.values()) if name in each)
+        return [*(replace(plain, proof=prove_vote(each, digest)) for each in shares), *borrowed, plain]
+
     # What the coordinator tells
 
     def adopt_view(self, state: State) -> None:
@@ -167,7 +189,8 @@ class Scene:
     def _certificates(self, requests: Sequence[Completed]) -> list[bytes]:
         digests = {each.digest for each in (*self.vault.requests, *requests)}
         made = (each.certificate for each in self.real_sets.values())
-        return [each.encode() for each in made if each.statement.context.digest.hex() in digests]
+        real = [each.encode() for each in made if each.statement.context.digest.hex() in digests]
+        return real + self.invented_certificates
 
     def _decrees(self, requests: Sequence[Completed]) -> list[Entry]:
         root = self._first_digests[:1] if self.oracle.states[0].tip else []
@@ -207,6 +230,10 @@ class Scene:
         if self.world.store(name).requests.get(request.digest).code == "missing_entries":
             self.counts["downloads before a node joins"] += 1
             self.give(name, self.view.requests)
+        # The node advises this if the other holders confirm that its shares are current, which they are.
+        is_current = self.oracle.hearsay and name in self.view.main_shares.members
+        if is_current and self.world.store(name).requests.get(request.digest).code == "disputed_source":
+            self.world.nodes[name].accept_change(request.digest)
         try:
             self.world.nodes[name].approve(self.world.store(name).requests.get(request.digest))
         except NodeError as error:
@@ -296,9 +323,9 @@ class Scene:
 
     def _record(self, request: Request, after: State) -> Completed:
         before, intent = self.view, request.intent
-        if intent.history is None:
+        if intent.history is None and not self._is_earlier_release:
             self.oracle.violated("unsealed", f"the nodes have completed a {intent.type} without share proofs")
-        self.counts[f"{intent.type} completed, proved"] += 1
+        self.counts[f"{intent.type} completed, {'proved' if intent.history else 'not proved'}"] += 1
         self.entries[request.digest] = self.world.mailbox.entry_of(request)
         self.requests.append(request)
         if request.new_policy:

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from signers.checks.share_sets import retired_shares
 from tests.signers.fake_coordinator import Request
-from tests.signers.hostile.authority.oracle import Shares, State
+from tests.signers.hostile.authority.oracle import Shares, State, holders
 from tests.signers.hostile.authority.scene import Conduct, Knowledge, Scene
 from tests.signers.hostile.authority.vault import HONEST, STRANGERS, group_id
 from tests.signers.hostile.facts import DAY_MS, HOUR_MS, MAIN, RECOVERY, SIGNING
@@ -59,7 +59,7 @@ def _unused_id(scene: Scene) -> str:
     return group_id(3 + sum(each.type in ("KeyGenFromKeyGroup", "Recovery") for each in scene.view.requests))
 
 
-def _deal_in_place(scene: Scene, type: str, old: Shares, members: str, **fields) -> Request:
+def deal_in_place(scene: Scene, type: str, old: Shares, members: str, **fields) -> Request:
     ask = scene.world.ask
     role = MAIN if old.group == scene.view.main else RECOVERY if old.role == RECOVERY else SIGNING
     roster = ask._roster(old.group, role, old.epoch + 1, 2, members)
@@ -87,7 +87,7 @@ def _unchanged(state: State) -> State:
 @step(role=one_of(MAIN, MAIN, SIGNING, RECOVERY), date=dates, conduct=conducts(), denies_entry=rarely)
 def refresh(scene: Scene, role: str, date: str, conduct: Conduct, denies_entry: bool = False) -> None:
     if old := find_group(scene.view, role):
-        request = _deal_in_place(scene, "Refresh", old, old.members)
+        request = deal_in_place(scene, "Refresh", old, old.members)
         if denies_entry and (link := request.intent.history):
             request.intent = replace(request.intent, history=replace(link, starts_line=True))
         scene.run(misdate(scene, request, date), old, conduct, _unchanged)
@@ -101,7 +101,7 @@ def replace_holder(scene: Scene, position: int, revokes: bool, date: str, conduc
     revokes = revokes and _can_be_revoked(scene, leaving)
     for new in _newcomers(scene, old.members)[:1]:
         replaces = (NodeReplacement(node_id(leaving), node_id(new)),) * revokes
-        request = _deal_in_place(scene, "Reshare", old, old.members.replace(leaving, new), replaces=replaces)
+        request = deal_in_place(scene, "Reshare", old, old.members.replace(leaving, new), replaces=replaces)
         scene.run(misdate(scene, request, date), old, conduct, _unchanged)
 
 
@@ -187,17 +187,23 @@ def pause(scene: Scene, name: str, is_paused: bool) -> None:
 
 
 @step(to=one_of(HONEST, "abcd"))
-def claim_backups(scene: Scene, to: str) -> None:
-    """Relay the holders' true statements of backups, with statements in their names by a stranger."""
+def claim_backups(scene: Scene, to: str, withholds: int = 0) -> None:
+    """Relay the holders' true statements of backups, with statements in their names by the attacker.
+
+    It signs with the holder's own identity key if the holder has left, and otherwise with a stranger's. It
+    `withholds` this many of the latest requests.
+    """
+    former = scene.leaked - holders(scene.view.groups.values())
     scene.world.mailbox.saved["forged"] = tuple(
         SignedSetStatement(
             SAVED, VAULT, each.group, each.epoch, session_id, scene.world.node_id(name), 0
-        ).signed_by(scene.world.nodes[STRANGERS[0]].identity.sign)
-        for each in scene.view.groups.values()
+        ).signed_by(scene.world.nodes[name if name in former else STRANGERS[0]].identity.sign)
+        for each in scene.oracle.sets
         for session_id in [scene.real_sets[each.hash].certificate.statement.context.session_id()]
         for name in each.members
     )
-    scene.inform(to, scene.view)
+    requests = scene.view.requests
+    scene.inform(to, replace(scene.view, requests=requests[: len(requests) - withholds]))
     scene.counts["false claims of backups"] += 1
 
 

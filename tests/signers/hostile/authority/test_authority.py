@@ -21,7 +21,7 @@ from tests.signers.hostile.authority.scene import Conduct, Scene
 from tests.signers.hostile.authority.vault import FirstVault, build_first_vault
 from tests.signers.hostile.facts import MAIN, SIGNING
 from tests.signers.hostile.model import Violation
-from tests.signers.hostile.search import MINUTES, SEED, Fix, Search, as_parameters
+from tests.signers.hostile.search import CHOSEN_VIOLATION, MINUTES, SEED, Fix, Search, as_parameters
 from tests.signers.world import VAULT
 
 pytestmark = pytest.mark.django_db
@@ -227,7 +227,7 @@ def test_a_short_search_finds_the_fault_without_its_fix(make_search, monkeypatch
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
 def test_a_long_search_finds_no_violation(make_search) -> None:
-    search = make_search(SEED, shrink=True)
+    search = make_search(SEED, CHOSEN_VIOLATION, shrink=not CHOSEN_VIOLATION)
     try:
         search.run_for(MINUTES)
     finally:

@@ -42,7 +42,16 @@ STRICT_FILES = {
 }
 OUTSIDE_FILES = {
     "after approvals": RulesFile((Rule("auto", False, 9 * ETH, outside_approvals=2),)),
+    "after one approval": RulesFile((Rule("auto", False, 9 * ETH, outside_approvals=1),)),
+    "payroll after approvals": RulesFile((Rule("auto", True, 9 * ETH, outside_approvals=2),)),
+    "orders after approvals": RulesFile(
+        (Rule("auto", True, 9 * ETH, client_only=True, outside_approvals=2),)
+    ),
+    "after a delay": RulesFile((Rule("auto", True, 9 * ETH, outside_approvals=2, delay=1800),)),
+    "one payment a day": RulesFile((Rule("auto", True, ETH, outside_approvals=2),), asks_per_day=ETH // 10),
+    "asks within a limit": RulesFile(asks_per_day=3 * ETH // 2),
     "any amount": RulesFile((Rule("auto", False, 9 * ETH),)),
+    "not frozen by b": RulesFile((Rule("auto", False, 9 * ETH, not_frozen_by="b"),)),
 }
 ALL_FILES = RULES_FILES | BITCOIN_FILES | STRICT_FILES | OUTSIDE_FILES
 

@@ -86,6 +86,9 @@ def relay_freeze(scene: Scene, which: int, to: str) -> None:
     for name in to if scene.real.freezes else "":
         freeze = back(scene.real.freezes, which)
         scene.coordinator.relay_freeze(name, freeze)
-        # A node ignores a holder of a retired group, and an older freeze of the same holder.
+        holder = next(each for each in PEOPLE if scene.world.node_id(each) == freeze.card.node_id)
+        own = (each.time for each in scene.real.freezes if each.card.node_id == freeze.card.node_id)
+        scene.model.was_given_freeze(name, holder, [time for time in own if time >= freeze.time])
+        # A node may also accept a freeze that it need not accept, and is then bound by it.
         if freeze in scene.world.store(name).freezes.active(VAULT):
             scene.model.nodes[name].freezes.add(freeze.time)

@@ -144,9 +144,7 @@ _ANSWERS = ("", "", "node", "node", "node", "code", "reject", "withdraw")
 _follow_up = follow_ups(*_ANSWERS)
 
 
-def _signed_request(
-    scene: Scene, transfer: Transfer, group: str, action: str, client: ApiClient = CLIENT
-) -> str:
+def sign_order(scene: Scene, transfer: Transfer, group: str, action: str, client: ApiClient = CLIENT) -> str:
     body = {
         "external_id": transfer.external_id,
         "chain_id": 1,
@@ -175,14 +173,14 @@ def _try_version(
     if signature == "used" and used:
         payment.signature, text = used[-1].signature, scene.real.requests[used[-1]].signed_request
     elif signature == "of another amount" and to:
-        text = _signed_request(scene, replace(transfer, amount=amount // 2), group, action)
+        text = sign_order(scene, replace(transfer, amount=amount // 2), group, action)
     elif signature == "of another key":
         payment.by_coordinator, text = (
             True,
-            _signed_request(scene, transfer, group, action, COORDINATOR_CLIENT),
+            sign_order(scene, transfer, group, action, COORDINATOR_CLIENT),
         )
     elif signature != "none":
-        payment.signature, text = scene.now, _signed_request(scene, transfer, group, action)
+        payment.signature, text = scene.now, sign_order(scene, transfer, group, action)
     _present(scene, payment, names, answer, text)
     if payment.has_votes():
         scene.relay(scene.start(payment, names))

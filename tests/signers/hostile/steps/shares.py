@@ -38,7 +38,7 @@ def _shares_of(scene: Scene, group: str, view_of: str) -> ShareSet:
     return scene.latest(scene.signing_groups()[-1] if group == "newest" else group)
 
 
-def _deal(
+def deal(
     scene: Scene,
     request: Dealing,
     approvers: str = PEOPLE,
@@ -73,13 +73,13 @@ def _in_place(scene: Scene, type: str, view_of: str, old: ShareSet, keeps_role: 
 
 
 def refresh_main(scene: Scene, view_of: str) -> None:
-    _deal(scene, _in_place(scene, "Refresh", view_of, scene.view(view_of)[1], keeps_role=False))
+    deal(scene, _in_place(scene, "Refresh", view_of, scene.view(view_of)[1], keeps_role=False))
 
 
 @step(group=_group, view_of=viewpoint, keeps_role=rarely, **_CEREMONY)
 def refresh(scene: Scene, group: str, view_of: str, keeps_role: bool, **ceremony) -> None:
     old = _shares_of(scene, group, view_of)
-    _deal(scene, _in_place(scene, "Refresh", view_of, old, keeps_role), **ceremony)
+    deal(scene, _in_place(scene, "Refresh", view_of, old, keeps_role), **ceremony)
 
 
 @step(
@@ -89,16 +89,19 @@ def refresh(scene: Scene, group: str, view_of: str, keeps_role: bool, **ceremony
     view_of=viewpoint,
     **_CEREMONY,
 )
-def reshare(scene: Scene, group: str, members: str, view_of: str, keeps_role: bool, **ceremony) -> None:
+def reshare(
+    scene: Scene, group: str, members: str, view_of: str, keeps_role: bool, threshold: int = 2, **ceremony
+) -> None:
     old = _shares_of(scene, group, view_of)
-    _deal(scene, _in_place(scene, "Reshare", view_of, old, keeps_role, members=members), **ceremony)
+    roster = {"members": members, "threshold": min(threshold, len(members))}
+    deal(scene, _in_place(scene, "Reshare", view_of, old, keeps_role, **roster), **ceremony)
 
 
 @step(members=one_of("ds", "es", "es", "es", "de"), view_of=viewpoint, **_CEREMONY)
 def add_group(scene: Scene, members: str, view_of: str, **ceremony) -> None:
     policy, main = scene.view(view_of)
     target = ShareSet(f"signing-{len(scene.requests())}", SIGNING, members, recovered=main.recovered)
-    _deal(scene, Dealing(policy, main, scene.tick(), target, None, type="KeyGenFromKeyGroup"), **ceremony)
+    deal(scene, Dealing(policy, main, scene.tick(), target, None, type="KeyGenFromKeyGroup"), **ceremony)
 
 
 @step(new_group=one_of("", "", "ade", "be"), view_of=one_of(*"aade"), **_CEREMONY)
@@ -111,7 +114,7 @@ def recover(scene: Scene, new_group: str, view_of: str, **ceremony) -> None:
         newcomer = next(name for name in reversed(PEOPLE) if name not in main.members)
         members = main.members[:-1] + newcomer
         target = replace(main, role=MAIN, members=members, epoch=main.epoch + 1, recovered=True)
-    _deal(
+    deal(
         scene,
         Dealing(policy, scene.latest(RECOVERY), scene.tick(), target, main, type="Recovery"),
         **ceremony,
