@@ -23,7 +23,7 @@ from tests.vaults.conftest import ACTOR
 from tests.vaults.signatures import is_signed_by, published_key
 from vaults import services, signing_keys
 from vaults.errors import ServiceError
-from vaults.models import Member, Organisation, ReadToken, ReleaseUpgrade
+from vaults.models import ApiKey, Member, Organisation, ReadToken, ReleaseUpgrade
 
 
 def create(name, **options):
@@ -147,3 +147,17 @@ def test_a_rotation_of_the_response_key_also_rotates_an_organisations_key(tenant
     settings.QUORATE = settings.QUORATE | {"RESPONSE_SIGNING_KEY": seed, "NEXT_RESPONSE_SIGNING_KEY": None}
     assert send(call, response_key=new).status == 200
     assert old != new == published_key(other_tenant.organisation)
+
+
+def test_a_client_with_the_coordinators_key_moves_to_the_coordinators_next_key(settings):
+    assert len(signing_keys.list_seeds()) == 1
+    settings.QUORATE = settings.QUORATE | {"NEXT_RESPONSE_SIGNING_KEY": (seed := b"\x22" * 32)}
+    next_key = signing_keys.format_public_key(signing_keys.derive_key(None, seed))
+    api_key = ApiKey(organisation=Organisation(), uses_organisation_key=False, response_key=next_key)
+    assert signing_keys.uses_next_key(api_key)
+
+
+@pytest.mark.parametrize(("is_first", "has_moved"), [(False, False), (True, False), (False, True)])
+def test_only_a_client_that_verifies_with_another_organisations_key_could_impersonate_it(is_first, has_moved):
+    api_key = ApiKey(organisation=Organisation(has_coordinator_key=is_first), uses_organisation_key=has_moved)
+    assert signing_keys.could_impersonate(api_key, b'{"event_id":"1"}') == (not is_first and not has_moved)

@@ -16,6 +16,7 @@ from tests.wire.builders import GROUPS, NOW, approval, card, intent, manifest
 from tests.wire.outside_builders import approver, approver_vote, tier
 from tests.wire.passkey_builders import authenticator, with_passkeys
 from verifier.quorate_verify import Fault, policy_shape, required_votes
+from wire.history.proofs import prove_vote
 from wire.policy import required_approvals
 
 OFFICERS = (approver("Olga"), approver("Omar"))
@@ -72,6 +73,14 @@ def add_vote(document, name, **changes):
     return document
 
 
+def add_proof(document, name, group=MAIN, key="proof"):
+    """Add the proof of a holder's share of `group` to that holder's approval."""
+    (vote,) = (each for each in document["approvals"] if each["node_id"] == node_id(name))
+    share = group.ceremony.shares[group.roster.index_of(node_id(name))]
+    vote[key] = prove_vote(share, bytes.fromhex(document["digest"])).hex()
+    return document
+
+
 def problem(document, anchor=ANCHOR):
     return str(fault_of(document, anchor))
 
@@ -103,6 +112,29 @@ def test_a_receipt_names_the_people_who_approved_and_what_it_cannot_show():
 
 def test_listed_approvers_need_no_note_about_the_main_group():
     assert notes(receipt("Olga", "Omar")) == ""
+
+
+def test_a_receipt_says_which_main_holders_have_proved_their_shares():
+    document = receipt("alice", "bob")
+    assert "main proofs" not in dict(check(document, ANCHOR)[0].passed)
+    assert f"approvals of {node_id('bob')} are signed with" in notes(add_proof(document, "alice"))
+    assert "NO SHARE PROOF" not in notes(add_proof(document, "bob"))
+    assert dict(check(document, ANCHOR)[0].passed)["main proofs"].startswith("2 Main holders")
+    assert "is not allowed" in problem(add_proof(document, "bob", key="target_proof"))
+
+
+def test_a_proof_under_another_share_set_is_refused():
+    later = dealt(card("alice"), card("dave"), card("judy", kind="service"), role="main")
+    assert "is not a proof" in problem(add_proof(receipt("alice", "bob"), "alice", later))
+
+
+def test_the_paying_group_gives_share_proofs_only_if_it_needs_more_approvals_than_signers():
+    paying = dealt(card("dave"), card("erin"), card("frank"))
+    usual = receipt("frank", "Olga", "Omar", paying=paying)
+    assert "is not allowed" in problem(add_proof(usual, "frank", paying))
+    stricter = receipt("frank", "Olga", "Omar", paying=paying, rules=replace(POLICY, required_approvals=3))
+    report, fault = check(add_proof(stricter, "frank", paying), ANCHOR)
+    assert (fault, dict(report.passed)["share proofs"][:11]) == (None, "1 approvers")
 
 
 def test_a_payment_below_the_tier_has_no_outside_vote():

@@ -235,6 +235,11 @@ def test_a_long_id_follows_a_whole_amount_in_a_file_with_decimal_points(coin):
     assert read_amounts(coin, "external id", "1,2345", "", "0.5,2346") == [1, 0.5]
 
 
+def test_commas_split_no_amount_in_a_file_with_semicolons():
+    (paid,) = payments("note;recipient;asset;amount\n1,2,3;payroll;USDC;12")
+    assert paid == (PAYEE_TEXT, "USDC", 12_000_000, "", "1,2,3")
+
+
 @pytest.mark.security
 def test_cents_are_no_id_even_before_a_required_column():
     assert "two ways" in file_error("recipient,amount,external id,asset\npayroll,12,50,USDC", ".")

@@ -1,14 +1,18 @@
 """After a restore, no Sign request that was waiting is signed on its old approvals (R13, R42)."""
 
-import pytest
+from uuid import uuid4
 
-from quorate.payments.models import RestoreCause
-from quorate.restore import detection, state
+import pytest
+from django.utils import timezone
+
+from quorate.payments.models import RestoreCause, VaultRestore
+from quorate.restore import cancellations, detection, state
 from tests.quorate.payments.conftest import connect_pipeline
 from tests.quorate.restore.conftest import Site
 from tests.tss.paying_servers import SERVERS, company, pay, settle, sync, touch
-from tests.tss.simulation import SYSTEM, reload_request
-from tss.models import TssRequest
+from tests.tss.restore.helpers import SIGN
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
+from tss.models import Ceremony, TssRequest
 from vaults.models import Vault
 from vaults.scopes import ALL_SCOPES
 from vaults.services import generate_api_key
@@ -55,3 +59,17 @@ def test_a_request_that_was_running_or_had_failed_is_not_tried_again(company):
     assert reload_request(running).state == "Running"
     enter(RestoreCause.COMMAND)
     assert [(x.state, x.retryable) for x in map(reload_request, (failed, running))] == [("Failed", False)] * 2
+
+
+def test_a_restore_spares_other_vaults_other_types_and_signatures_that_are_complete(db):
+    coordinator = SimulatedCoordinator.with_key()
+    running, complete = (coordinator.started(type="Sign", batch=SIGN) for _ in range(2))
+    Ceremony.objects.filter(pk=complete.pk).update(round=complete.rounds)
+    requests = running.request, complete.request, coordinator.request(type="Refresh")
+
+    def restore(vault_id):
+        cancellations.end_sign_requests(VaultRestore(vault_id=vault_id, entered_at=timezone.now()))
+        return [reload_request(each).state for each in requests]
+
+    assert restore(uuid4()) == ["Running", "Running", "AwaitingApproval"]
+    assert restore(coordinator.vault.pk) == ["Failed", "Running", "AwaitingApproval"]

@@ -134,6 +134,9 @@ def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env
     assert wallet_env.call(path, {"locations": []}).status == 422
     ShareSet.objects.filter(pk=new_id).update(activation_token=offered["token"])
     wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
+    # A refusal that arrives after the activation changes nothing.
+    wallet_env.sync(reports=[{"not_activated": offered["share_set"]}])
+    assert ShareSet.objects.get(pk=new_id).until is None
     assert wallet_env.call(path, {"locations": []}).status == 200
     second = report(2)
     push(wallet_env, first)

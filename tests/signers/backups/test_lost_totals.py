@@ -1,14 +1,18 @@
 """A restored node does not know its daily totals for 24 hours, unless its holder states them (R30, R35)."""
 
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
+from chains.decoders.effects import Asset
 from signers.checks.payments import lost_totals
 from signers.checks.rules.rule_advice import describe_daily_use
+from signers.errors import NodeError, format_utc
 from signers.store.store import RECORDS_LOST_AT
+from signers.store.tables.spending import SignedPayment
 from signers.workflow import stated_payments
-from tests.chains.evm_builders import ETH, PAYEE, transaction
+from tests.chains.evm_builders import ETH, PAYEE, USDC_TEXT, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.backup_files import back_up, restore_from
 from tests.signers.checks.client_requests import RULE, move_clock
@@ -95,6 +99,8 @@ def test_a_stated_amount_counts_for_24_hours_from_the_restore(restored, monkeypa
     (used,) = describe_daily_use(restored.store("a"), restored.nodes["a"].policy().rules[0])
     assert used.endswith("has signed 2.5 ETH and 0.25 test BTC in the last 24 hours.")
     assert "totals_known" in state(restored, VAULT, "--paid", "1 ETH").output
+    with pytest.raises(NodeError, match="already knows its daily totals"):
+        lost_totals.state_missing(restored.store("a"), VAULT, {}, {})
     move_clock(monkeypatch, DAY)
     assert outcome(restored, 2.9, DAY) == "auto"
 
@@ -133,16 +139,41 @@ def test_a_faulty_statement_changes_nothing(restored, arguments, problem):
     assert lost_totals.find_unknown_until(restored.store("a"), VAULT, now_ms())
 
 
+def test_only_the_vaults_and_assets_of_rules_with_a_daily_limit_can_be_stated(restored):
+    store, node = restored.store("a"), restored.nodes["a"]
+    write_policies(restored, PASSKEY, "a")
+    with pytest.raises(NodeError, match="your daily limits name: none"):
+        stated_payments.parse_amounts(["1 ETH"], node.policy())
+    (rule,) = node.policy().rules
+    for vaults, unknown in (((VAULT,), [VAULT]), (("another",), [])):
+        rules = replace(node.policy(), rules=(replace(rule, vaults=vaults, per_day={"ETH": 1}),))
+        assert stated_payments.list_unknown(store, rules) == unknown
+
+
+def test_the_holder_is_shown_the_known_payments_by_the_names_of_the_address_book(keyed):
+    list_payroll(keyed)
+    store, now = keyed.store("a"), now_ms()
+    store.set_setting(RECORDS_LOST_AT, str(now))
+    for vault_id in (VAULT, "without a book"):
+        paid = ((Asset("chain 1", USDC_TEXT), 5 * 10**6),)
+        store.payments.add(vault_id, vault_id, [SignedPayment(now, frozenset(), paid)])
+    assert stated_payments.describe_known(store, "without a book").endswith("of no ordinary payment.")
+    assert stated_payments.describe_known(store, VAULT) == (
+        f"Your node was restored at {format_utc(now)}. In the last 24 hours, it knows of 5 USDC."
+    )
+
+
 def test_the_page_takes_the_statement_once(restored):
     with closing(Browser(restored)) as holder:
         holder.open()
         assert "while its daily totals are unknown" in holder.get("/")[1]
 
-        def post(paid):
-            fields = {"vaults": VAULT, "confirmed": "payments", "paid": paid, "approved": ""}
+        def post(paid, vaults=VAULT):
+            fields = {"vaults": vaults, "confirmed": "payments", "paid": paid, "approved": ""}
             response, page = holder.post("/repairs", **holder.hidden("/repairs") | fields)
             return response.status, page
 
+        assert [post("1 ETH", vaults)[0] for vaults in ("", f"{VAULT} another")] == [409, 409]
         status, page = post("2.5 EHT")
         assert (status, 'value="2.5 EHT"' in page) == (409, True)
         assert "has added 2.5 ETH and 0.5 test BTC" in words(post("2.5 ETH; 0.5 test BTC;")[1])

@@ -35,6 +35,8 @@ def test_a_refusal_that_arises_while_the_holder_reads_is_not_waived(keyed):
     assert code_after_sync(keyed, request) == "frozen"
     digest, text, shown = repairs.describe_acceptance(keyed.store("a"), request.digest)
     assert [each in text for each in shown] == [True]
+    _, of_unknown, _ = repairs.describe_acceptance(keyed.store("a"), "00" * 32)
+    assert ["has not stored a request" in each for each in (text, of_unknown)] == [False, True]
     freeze(keyed)
     keyed.sync("a")
     keyed.nodes["a"].accept_change(digest, shown)

@@ -11,9 +11,10 @@ import pytest
 
 from chains.decoders.smart_accounts import ENTRY_POINT_08, PACKED_TYPE
 from chains.decoders.user_operation import UserOperation
+from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.call_rules import list_call_warnings
 from signers.checks.rules.local_policy import parse_policy
-from signers.checks.rules.rule_input import RuleInput
+from signers.checks.rules.rule_input import RuleInput, add_up
 from signers.errors import NodeError, RefusalError
 from tests.chains.call_builders import (
     ACCOUNT,
@@ -43,6 +44,7 @@ from tests.chains.safe_builders import EXECUTE, ZERO, through_safe
 from tests.signers.builders import vault_policy as vault_document
 from tests.signers.checks.call_decisions import MOST, decide, describe, tier, vault_policy
 from tests.signers.checks.local_rules import HOUR, MIDNIGHT, rules, verdict
+from tests.signers.checks.verdict_inputs import request as checked_request
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.sign_requests import sync_until_ended
 from tests.verifier.both_decoders import _fast_hash
@@ -215,6 +217,16 @@ types = ["Sign"]
 vaults = ["*"]
 action = "ask"
 """
+
+
+def test_r35_the_matching_rule_decides_which_amount_of_a_call_is_recorded(lone):
+    (entry,) = tomllib.loads(NODE_RULES)["rule"][0]["calls"]
+    in_ether = entry | {"arguments": {"order": {"amount": "amount in ETH", "to": "recipient"}}}
+    policy = rules(*({"calls": [each], "per_day": MOST} for each in (in_ether, entry)))
+    batch = batch_of(call(POOL, "stake((uint256,address))", (400 * 10**6, PAYEE_TEXT)))
+    request, store = checked_request(policy=vault_policy(), sign=batch), lone.store
+    RequestChecks(store, lone.data_key)._record_spending(request, policy, policy.rules[1])
+    assert "USDC" in add_up(store.payments.last_24_hours(request.intent.vault_id, store.now(), ""), BOOK)
 
 
 @pytest.mark.story

@@ -125,6 +125,24 @@ def test_r6_a_replaced_node_keeps_its_vote_only_if_a_deciding_group_needs_it(nod
     assert node.anchors.revoked(VAULT) == ({earlier, replacement.old} if is_revoked else {earlier})
 
 
+@pytest.mark.unproved
+@pytest.mark.parametrize(("known", "is_revoked"), [("fgh", True), ("fg", False)])
+def test_r6_the_known_set_decides_whether_a_disputed_group_needs_a_replaced_node(node, known, is_revoked):
+    node.file(new_group(None, ROOT, "spare", known, "recovery"))
+    root = switch(ROOT, new_group(None, ROOT, "spare", "fy", "recovery"))
+    group, replacement = new_group(root, ROOT, "signing", "df"), NodeReplacement(*node_ids("f", "x"))
+    node.hold(ROOT)
+    node.add(root, group, reshare(root, group, "dx", replaces=(replacement,)))
+    assert (replacement.old in node.anchors.revoked(VAULT)) == is_revoked
+
+
+def test_r6_a_kept_set_decides_whether_it_needs_a_replaced_node_if_the_group_has_no_known_set(node):
+    group, replacement = new_group(ROOT, ROOT, "signing", "df"), NodeReplacement(*node_ids("f", "x"))
+    node.know(SPARE)
+    node.add(ROOT, group, reshare(ROOT, group, "dx", replaces=(replacement,)), keep(ROOT, ROOT, SPARE))
+    assert not node.anchors.revoked(VAULT)
+
+
 def test_a_kept_set_retires_the_earlier_epochs_even_if_it_is_withheld(node):
     node.add(ROOT, SIGNING, keep(ROOT, ROOT, REFRESHED))
     assert [node.anchors.is_retired(VAULT, "signing", epoch) for epoch in (1, 2)] == [True, False]

@@ -4,7 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.rules.rule_advice import describe_daily_use, list_file_warnings
+from signers.checks.governance import seen_policies
+from signers.checks.payments.repetition_rules import map_slots_by_payment
+from signers.checks.rules.rule_advice import describe_daily_use, list_file_warnings, list_overlap_warnings
+from signers.checks.verdict import decide
 from signers.errors import NodeError
 from signers.store.store import RECORDS_LOST_AT
 from signers.workflow import repairs, stated_payments
@@ -15,8 +18,10 @@ from tests.signers.checks.outside_world import (
     APPROVERS,
     BY_HOLDERS,
     LARGE,
+    POLICY,
     RULE,
     SIGNING,
+    SMALL,
     by_holder,
     pay,
     present,
@@ -163,12 +168,25 @@ def test_a_name_unpins_both_the_node_and_the_approver_that_have_it(world):
     assert repairs.unpin(node.store, "Omar").endswith("that node still counts.")
 
 
-def test_a_main_holder_whom_the_node_has_never_pinned_can_be_unpinned(world):
+def test_a_name_that_two_vaults_give_to_different_approvers_unpins_nobody(world, monkeypatch):
     store = world.store("d")
-    for table in ("pins", "cards"):
-        store.database.execute(f"DELETE FROM {table} WHERE node_id = ?", (world.node_id("b"),))  # noqa: S608
-    repairs.unpin(store, world.node_id("b"))
-    assert store.pins.removed() == {world.node_id("b")}
+    # The node has not received the first vault's policy.
+    policies = [None, POLICY, replace(POLICY, approvers=(replace(APPROVERS[1], name="Olga"),))]
+    anchors = store.anchors.all() * len(policies)
+    monkeypatch.setattr(store.anchors, "all", lambda: anchors)
+    monkeypatch.setattr(seen_policies, "find_policy", lambda *_: policies.pop(0))
+    with pytest.raises(NodeError, match="several approvers have this name"):
+        repairs.unpin(store, "Olga")
+    assert not store.pins.removed()
+
+
+@pytest.mark.parametrize("known_from", ["pins", "cards", "certificates"])
+def test_a_node_can_be_unpinned_however_it_is_known(world, known_from):
+    store = world.store("d")
+    for table in {"pins", "cards", "certificates"} - {known_from}:
+        store.database.execute(f"DELETE FROM {table}")  # noqa: S608
+    repairs.unpin(store, world.node_id("e"))
+    assert store.pins.removed() == {world.node_id("e")}
     with pytest.raises(NodeError, match="no vault lists that approver"):
         repairs.unpin(store, "Mallory")
 
@@ -179,14 +197,18 @@ def test_only_an_explicit_step_counts_an_unpinned_approver_again(world):
     repairs.unpin(node.store, APPROVERS[0].id)
     assert world.command("d", "vault-policy", "confirm", VAULT, "--yes").exit_code == 0
     sections = describe_policy(node.store, node.anchor(VAULT)).sections
-    assert [title[:27] for title, rows in sections.items() if "Olga" in str(rows)] == [
-        "Approvers whom you have unp"
-    ]
+    for name, heading in (("Olga", "Approvers whom you have unp"), ("Omar", "Approvers")):
+        assert [title[:27] for title, rows in sections.items() if name in str(rows)] == [heading]
     assert "verified only 1" in refusal(start, world, request, "a", "Olga")
+    revision = node.store.pins.revision()
     assert world.command("d", "unpin", "--undo", "Olga").exit_code == 0
+    assert node.store.pins.revision() != revision
     start(world, request)
-    repairs.unpin(node.store, world.node_id("b"))
-    assert "use `pin`" in world.command("d", "unpin", "--undo", world.node_id("b")).output
+    (pin,) = (each for each in node.store.pins.all() if each.node_id == world.node_id("b"))
+    repairs.unpin(node.store, pin.node_id)
+    assert "use `pin`" in world.command("d", "unpin", "--undo", pin.node_id).output
+    node.store.pins.add(pin, node.data_key)
+    assert not node.store.pins.removed()
 
 
 # The threshold
@@ -224,8 +246,20 @@ def test_a_rule_leaves_a_payment_that_other_people_approve_again_to_the_holder(w
     assert (
         f"request {first.intent.request_id} has the same payment" in verdict_on(world, copy).node_only_reason
     )
-    world.nodes["d"].approve(record_of(world, copy))
+    approval = world.nodes["d"].approve(record_of(world, copy))
+    assert (approval.reason, approval.proof) == ("", b""), "only an outside approval has these"
     sign(world, copy)
+
+
+def test_neither_an_equal_payment_nor_a_restore_stops_a_service_signers_rule(world):
+    set_rules(world, LARGE, LIMITED)
+    paid_once(world)
+    show(world, copy := pay(world), "b", "Omar")
+    node = world.nodes["d"]
+    checked = node.check(record_of(world, copy))
+    known = node.checks.take_snapshot(checked, node.policy())
+    service = replace(known, card=replace(known.card, kind="service"), restored_at=known.now)
+    assert [decide(checked, each).action for each in (known, service)] == ["node", "auto"]
 
 
 def test_a_main_holder_who_approves_both_after_the_warning_releases_the_second_payment(world):
@@ -237,6 +271,13 @@ def test_a_main_holder_who_approves_both_after_the_warning_releases_the_second_p
     node.checks.confirm(started, node.policy())
     show(world, second, "b", vote(world, second, "a", "withdraw"))
     assert refusal(node.checks.confirm, started, node.policy()).startswith("not_automatic")
+
+
+def test_a_warned_holder_whose_approval_does_not_count_confirms_no_repetition(world):
+    paid_once(world)
+    repairs.unpin(world.store("d"), world.node_id("a"))
+    show(world, copy := pay(world), approve(world, copy, "a"), "b", "Omar")
+    assert "has the same payment" in verdict_on(world, copy).node_only_reason
 
 
 def test_the_warning_counts_whichever_of_the_two_payments_is_signed_first(world):
@@ -328,8 +369,9 @@ def test_different_ids_make_two_payments_only_under_a_key_that_the_rules_list(wo
 
 def test_a_rule_without_outside_approvals_is_not_stopped_by_an_equal_payment(world):
     set_rules(world, f'{RULE}per_day = {{ ETH = "200" }}\n')
-    paid_once(world)
+    (key,) = map_slots_by_payment(paid_once(world).intent)
     assert status(world, pay(world)) == "approved"
+    assert not world.store("d").facts.about(f"approved payment {key}")
 
 
 @pytest.mark.parametrize("is_allowed", [False, True])
@@ -339,7 +381,11 @@ def test_a_rule_asks_its_holder_if_other_signers_could_have_made_the_payment(wor
     write_policies(world, f"version = 7\nallow_disjoint_quorums = {str(is_allowed).lower()}\n{LARGE}", "d")
     show(world, request := pay(world, group="signing-2"), "Olga", "Omar")
     assert status(world, request) == ("approved" if is_allowed else "ask")
-    assert any("paid twice" in each for each in list_file_warnings(world.nodes["d"].policy())) == is_allowed
+    for rule in (LARGE, SMALL):
+        set_rules(world, f"allow_disjoint_quorums = {str(is_allowed).lower()}\n", rule)
+        policy = world.nodes["d"].policy()
+        assert ("paid twice" in str([*list_file_warnings(policy)])) == (is_allowed and rule == LARGE)
+        assert any(list_overlap_warnings(world.store("d"), policy, policy.rules[0])) == (rule == LARGE)
 
 
 # A Main holder's own limit
@@ -401,6 +447,7 @@ def test_stated_amounts_count_in_the_total_that_the_holder_names(world):
     store = world.store("d")
     store.set_setting(RECORDS_LOST_AT, str(now_ms() - DAY // 2))
     options = ("--paid", "3 ETH", "--paid-after-approvals", "100 eth")
-    assert world.command("d", "backup", "state-payments", VAULT, *options).exit_code == 0
+    output = world.command("d", "backup", "state-payments", VAULT, *options).output
+    assert "added 3 ETH, and 100 ETH after outside approvals" in output
     outcomes = [status(world, pay(world, ether)) for ether in (1, 2, 19, 20)]
     assert outcomes == ["approved", "not_now", "auto", "not_now"]

@@ -109,6 +109,7 @@ def test_no_vote_is_stored_for_a_small_or_a_closed_request_or_under_an_invented_
         assert not show(world, request, vote(world, request, "a", "reject"), "Olga")
         assert not world.store("d").vetoes(request.digest)
         assert not world.store("d").passkeys.accepted(request.digest)
+    assert not world.nodes["d"].checks.store_outside_votes(record_of(world, refused), PresentedDecisions(()))
 
 
 def test_a_start_order_with_a_strangers_vote_is_refused_unless_a_tier_may_have_asked_for_it(world):
@@ -196,9 +197,11 @@ def test_no_main_holder_counts_during_a_conflict(world):
 
 @pytest.mark.parametrize("lost", ["history_status", f"certificates WHERE group_id = '{GROUP}'", "history"])
 def test_no_main_holder_counts_unless_the_history_proves_the_roster(world, lost):
-    started = start(world, by_holder(world), "a", "b")
+    started = start(world, request := by_holder(world), "a", "b")
     world.store("d").database.execute(f"DELETE FROM {lost}")  # noqa: S608
     assert "verified only 0" in refusal(world.nodes["d"].checks.confirm, started, world.nodes["d"].policy())
+    by_olga = PresentedDecisions((), (vote(world, request, "Olga"),))
+    assert world.nodes["d"].checks.store_outside_votes(record_of(world, request), by_olga)
 
 
 def test_only_listed_approvers_count_if_the_main_group_pays(world):

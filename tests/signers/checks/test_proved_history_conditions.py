@@ -7,6 +7,8 @@ from unittest.mock import Mock
 import pytest
 
 from signers.checks.decision_facts import record_erased_group
+from signers.checks.governance.acceptances import is_waived
+from signers.checks.governance.freeze_checks import _list_holders
 from signers.checks.history import proved_history
 from signers.checks.history.proved_history import (
     CONFLICT,
@@ -20,17 +22,18 @@ from signers.checks.history.proved_history import (
 )
 from signers.checks.history.switch import SwitchChecks
 from signers.checks.share_sets.source_and_target import check_new_group_id
-from signers.errors import RefusalError
-from signers.store.tables import vault_kinds
+from signers.errors import NodeError, RefusalError
+from signers.store.tables import NEVER, vault_kinds
 from signers.store.tables.anchors import first_anchor
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT
 from signers.store.tables.requests import OPERATOR
 from signers.store.tables.shares import ABANDONED, FINAL, PREPARED
+from signers.workflow.repairs import describe_acceptance
 from tests.signers.earlier_release import apply_change
 from tests.signers.history_node import HistoryNode, documents
 from tests.signers.holder_actions import record_acceptance
-from tests.wire.builders import VAULT, card
+from tests.wire.builders import NOW, VAULT, card
 from tests.wire.history.entry_builders import (
     build,
     change_policy,
@@ -45,7 +48,7 @@ from tests.wire.history.entry_builders import (
     switch,
 )
 from wire.holders.manifest import derive_group_id
-from wire.intents.intent import HistoryLink
+from wire.intents.intent import MAX_LIFETIME_MS, HistoryLink
 
 ROOT = first_key(history=HistoryLink())
 SIGNING, SPARE = new_group(ROOT, ROOT, "signing", "de"), new_group(ROOT, ROOT, "spare", "fg", "recovery")
@@ -372,6 +375,87 @@ def test_a_set_of_a_switch_is_hearsay_unless_it_is_main_or_held_or_has_an_entry(
     assert SwitchChecks(node.store, node.data_key).find_hearsay(
         node.checks.history.list_entries(node.anchor)
     ) == {LEGACY.set_hash}
+
+
+@pytest.mark.unproved
+def test_a_known_set_is_hearsay_only_if_the_node_has_kept_it_in_place_of_an_unknown_one(node):
+    kept, invented = (new_group(None, ROOT, "kept", names) for names in ("de", "xy"))
+    node.file(kept, LEGACY, reshare(None, LEGACY))
+    node.add(switch(ROOT, invented, LEGACY, unknown := new_group(None, ROOT, "unknown", "gh")))
+    node.anchors.unfile([unknown.set_hash], VAULT, node.data_key)
+    entries = node.checks.history.list_entries(node.anchor)
+    hearsay = SwitchChecks(node.store, node.data_key).find_hearsay(entries)
+    assert hearsay == {each.set_hash for each in (kept, invented, LEGACY, unknown)}
+
+
+@pytest.mark.unproved
+@pytest.mark.parametrize("evidence", ["none", "an entry", "an own share", "an own approval"])
+def test_a_node_disputes_a_named_set_only_if_nothing_but_the_switch_speaks_for_it(node, evidence):
+    known, named = (new_group(None, ROOT, "signing", names) for names in ("ad", "xy"))
+    entries = [root := switch(ROOT, named)]
+    (node.hold if evidence == "an own share" else node.file)(known)
+    if evidence == "an entry":
+        entries.append(reshare(root, named))
+    if evidence == "an own approval":
+        node.store.requests.add_decision(root.vote("a"), OPERATOR)
+    keeps = SwitchChecks(node.store, node.data_key).keeps_known_set(
+        [each.entry for each in entries], root.intent, named.reference.named_set, named.certificate
+    )
+    assert keeps == (evidence == "none")
+
+
+@pytest.mark.unproved
+def test_the_set_that_has_approved_a_switch_is_proved_on_a_node_without_a_share(node):
+    unproved = SwitchChecks(node.store, node.data_key).find_unproved([switch(ROOT, LEGACY).entry])
+    assert unproved == {LEGACY.set_hash}
+
+
+def may_freeze(node, name) -> bool:
+    return card(name).node_id in _list_holders(node.store, node.data_key, node.anchor)
+
+
+def test_in_a_conflict_the_holders_of_a_set_that_replaces_the_nodes_own_can_freeze(node):
+    node.hold(ROOT)
+    node.add(ROOT, SPARE, RECOVERY, recover(ROOT, SPARE, ROOT, "ay"))
+    assert [may_freeze(node, name) for name in "xy"] == [True, True]
+
+
+@pytest.mark.unproved
+def test_only_in_a_conflict_can_the_holders_of_a_named_set_freeze_against_the_nodes_own_share(node):
+    own, named = (new_group(None, ROOT, "signing", names) for names in ("ad", "xy"))
+    node.hold(own)
+    node.add(root := switch(ROOT, named))
+    assert not may_freeze(node, "x")
+    node.add(*(change_policy(root, ROOT, erase_grace=grace) for grace in (1, 2)))
+    assert may_freeze(node, "x")
+
+
+def test_the_holders_of_an_unverified_set_that_a_settlement_keeps_cannot_freeze(node):
+    node.know(SPARE)
+    node.add(ROOT, keep(ROOT, ROOT, SPARE))
+    assert not may_freeze(node, "f")
+
+
+@pytest.mark.unproved
+def test_the_holders_of_an_erased_group_that_a_switch_names_cannot_freeze(node):
+    assert not may_freeze(node, "f")
+    node.add(root := switch(ROOT, LEGACY))
+    assert may_freeze(node, "f")
+    node.add(erase(root, ROOT, LEGACY))
+    assert not may_freeze(node, "f")
+
+
+def test_a_refusal_expires_unless_its_entry_is_stored_and_then_only_a_switch_can_be_accepted(node):
+    def refuse():
+        node.now += 1
+        is_waived(node.store, CHANGE.intent, "a refusal")
+        return [each.keep_until for each in node.store.facts.about(f"refusal of {CHANGE.digest.hex()}")]
+
+    assert refuse() == refuse() == [NOW + 1 + 4 * MAX_LIFETIME_MS]
+    node.add(ROOT, CHANGE)
+    assert refuse() == [NEVER]
+    with pytest.raises(NodeError, match="already applied"):
+        describe_acceptance(node.store, CHANGE.digest.hex())
 
 
 def reinstate(node, source, *, is_accepted=True) -> bool:

@@ -14,7 +14,7 @@ from tests.signers.node_records import code_after_sync, stored_record
 from tests.signers.proved_vaults import announce, complete, ids, world
 from tests.signers.sign_requests import text_to_sign
 from tests.signers.world import ASK_POLICY, GROUP, VAULT
-from wire.ceremonies.share_set_statement import SAVED
+from wire.ceremonies.share_set_statement import ERASED, SAVED
 from wire.history.proofs import needs_sign_proofs
 
 __all__ = ["world"]
@@ -39,7 +39,7 @@ def test_a_not_frozen_statement_needs_a_share(world, forgery):
     name_in_rule(world, "cd")
     questions = {each.holder: each for each in relay_not_frozen(world, "s")}
     own, other = (relay_not_frozen(world, x, [questions[world.node_id(x)]])[0] for x in "cd")
-    relay_not_frozen(world, "s", [forge(forgery, own, other)])
+    assert world.nodes["s"].not_frozen._accept(forge(forgery, own, other)) == (forgery == "none")
     assert bool(world.store("s").freezes.not_frozen_at(VAULT, world.node_id("c"))) == (forgery == "none")
 
 
@@ -73,6 +73,17 @@ def test_a_saved_statement_needs_the_share(world, forgery):
         world.store("a"), SAVED, world.mailbox.groups[GROUP].certificate.hash()
     )
     assert saved == ({world.node_id("b")} if forgery == "none" else set())
+
+
+def test_a_proved_statement_about_anything_else_does_not_count_as_a_backup(world):
+    world.save_shares("b")
+    author, (share,) = world.nodes["b"].policy_sync._successors, world.store("b").shares.active()
+    (saved,) = author.sign(VAULT)
+    others = ({"state": ERASED}, {"session_id": bytes(32)}, {"group_id": "unknown"})
+    statements = [author._sign_and_prove(replace(saved, **each), share) for each in others]
+    world.nodes["a"].policy_sync._successors.record(VAULT, statements, ())
+    live = world.mailbox.groups[GROUP].certificate.hash()
+    assert not retired_shares.list_stating_nodes(world.store("a"), SAVED, live)
 
 
 @pytest.mark.parametrize("forgery", FORGERIES)

@@ -15,6 +15,8 @@ from signers.checks.payments.repetition_rules import (
     assess_payment,
     map_slots_by_payment,
 )
+from signers.store.store import RECORDS_LOST_AT
+from signers.store.tables.approved_payments import RECENT_MS
 from signers.store.tables.facts import Fact
 from signers.store.tables.signed_requests import ExternalIdBinding, SignedRequestRecord
 from signers.workflow.requests.approval_view import load_approval_view
@@ -202,6 +204,37 @@ def test_another_id_excuses_an_equal_request_only_if_the_records_do_not_contradi
     equal = [EqualRequest(pay(2), order=replace(ORDER, digest="other", external_id="inv-16"))]
     assert not assess(equal_requests=equal).unintended_repetition
     assert assess(equal_requests=equal, binding=OTHER).unintended_repetition
+
+
+@pytest.mark.parametrize(
+    ("api_key", "external_id", "nonce", "excused_by"),
+    [
+        pytest.param(CLIENT, "inv-16", 2, [CLIENT], id="another id"),
+        pytest.param(CLIENT, "inv-17", 2, [""], id="the same id"),
+        pytest.param("cd" * 32, "inv-16", 2, [""], id="another client"),
+        pytest.param(CLIENT, "inv-17", 1, [], id="the same nonce"),
+    ],
+)
+def test_only_another_id_of_the_same_client_excuses_a_payment_from_a_backup(
+    api_key, external_id, nonce, excused_by
+):
+    ((key, (slots,)),) = map_slots_by_payment(pay(nonce)).items()
+    fact = Fact("", "ab", "2", 0, json.dumps([api_key, external_id, sorted(slots)]))
+    assert [each.api_key for each in assess(restored_payments={key: [fact]}).repetitions] == excused_by
+
+
+def test_only_recent_approvals_of_other_requests_from_before_a_restore_are_restored_payments(store):
+    now, own = now_ms(), pay(1)
+    store.set_setting(RECORDS_LOST_AT, str(now - 5))
+    for time, asked in (
+        (now - RECENT_MS, pay(2)),
+        (now - 5, other := pay(3)),
+        (now - 4, pay(4)),
+        (now - 5, own),
+    ):
+        payment_memory.record_approved(store, asked, time)
+    (facts,) = payment_memory._load_restored_payments(store, own, now).values()
+    assert [each.request_id for each in facts] == [other.request_id]
 
 
 def test_a_sweep_within_its_gas_is_verified():

@@ -4,9 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from signers.checks.checked_request import Attempt
 from signers.checks.signing_ability import list_groups_to_refresh
 from signers.store.tables.shares import Quarantine
-from tests.signers.node_records import code_after_sync
+from tests.signers.node_records import code_after_sync, stored_record
 from tests.signers.world import GROUP, VAULT
 from wire.intents.sign_batch import BatchItem, SignBatch
 
@@ -22,9 +23,13 @@ def test_a_quarantined_node_refuses_until_the_quarantine_is_lifted(keyed):
 
 
 def test_a_node_without_the_share_refuses(keyed):
-    shares = keyed.store("a").shares
+    node, shares = keyed.nodes["a"], keyed.store("a").shares
+    code_after_sync(keyed, earlier := keyed.ask.sign(BATCH))
+    started = replace(node.check(stored_record(keyed, earlier)), attempt=Attempt(frozenset(), ()))
     shares.erase(shares.active()[0].session_id)
     assert code_after_sync(keyed, keyed.ask.sign(BATCH)) == "no_share"
+    # An attempt opens the share itself.
+    assert node.checks.take_snapshot(started, node.policy()).signing_obstacle is None
 
 
 @pytest.mark.paired

@@ -72,6 +72,7 @@ def test_a_signer_follows_the_switch_but_keeps_the_main_holders_that_it_knows(un
     assert unproved.node_id("x") not in unproved.store("s").anchors.holders(
         VAULT, unproved.nodes["s"].data_key
     )
+    unproved.nodes["s"].checks.history.enforce(unproved.nodes["s"].anchor(VAULT))
     assert logged_codes(unproved, "s").count("disputed_set") == 1
     assert "disputed_set" not in logged_codes(unproved, "a") + logged_codes(unproved, "f")
 

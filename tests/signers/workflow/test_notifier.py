@@ -12,6 +12,7 @@ from typing import ClassVar
 import pytest
 
 from signers import threads
+from signers.coordinator.responses import TypedCode
 from signers.errors import NodeError
 from signers.store.tables.requests import CODE
 from signers.store.tables.shares import Quarantine
@@ -170,6 +171,11 @@ def test_r33_method_both_and_a_quarantine_require_approval_on_the_node(
     notifying_world.sync("a")
     assert stored_decision(notifying_world, request) is None
     assert "you must decide on your node" in request.refusals[notifying_world.node_id("a")][1]
+    node = notifying_world.nodes["a"]
+    node.store.notifications.set_code_feedback(request.digest, "")
+    typed = TypedCode(digest=request.digest, code=node.notifier.confirmation_code(request.intent.digest()))
+    assert not node.notifier.verify_codes([typed], node.policy())
+    assert "you must decide on your node" in str(node.store.notifications.get(request.digest))
     notifying_world.run(request)
     quarantine = Quarantine(VAULT, "main", 2, "rolled_back", "went back", now_ms())
     notifying_world.store("a").shares.set_quarantine(quarantine)

@@ -190,6 +190,8 @@ def test_a_person_with_a_node_and_a_passkey_counts_once(company):
     assert refusal_code(ItemRefused, touch, "Olga", request) == "already_decided"
     assert outside_count(request) == ("outside", 1, 2)
     assert settle(company, request) == "AwaitingApproval"
+    touch("Olga", request, "reject")
+    assert request.state == "Rejected"
 
 
 @pytest.mark.security

@@ -13,7 +13,7 @@ from tests.wire.history.entry_builders import (
     recover,
     reshare,
 )
-from wire.history.state import apply, compute_side, compute_state, is_outside
+from wire.history.state import apply, compute_side, compute_state, is_outside, list_proved_sets
 from wire.intents.erase_proof import valid_until
 from wire.intents.intent import CONVERTED, RETIRED, HistoryLink, NodeReplacement
 
@@ -163,3 +163,16 @@ def test_only_a_settling_recovery_disregards_another_group_with_the_id_of_its_so
     assert not overtaken(recovery.settling(), erased)
     for built in (recovery, promote(ROOT, same_id, SIGNING).settling()):
         assert overtaken(built, erased) == {built.digest}
+
+
+@pytest.mark.parametrize(
+    ("built", "proved"),
+    [
+        pytest.param(ROOT, [ROOT], id="KeyGen"),
+        pytest.param(SIGNING, [ROOT, SIGNING], id="new group"),
+        pytest.param(promote(ROOT, ROOT, SIGNING), [ROOT, SIGNING], id="RoleChange"),
+        pytest.param(erase(ROOT, ROOT, SPARE), [ROOT], id="Erase"),
+    ],
+)
+def test_an_entry_proves_its_source_its_new_set_and_a_promoted_set(built, proved):
+    assert list_proved_sets([built.entry]) == {each.reference.named_set for each in proved}
