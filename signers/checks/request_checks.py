@@ -137,9 +137,7 @@ class RequestChecks:
     def _load_main_set(self, request: CheckedRequest) -> MainSet | None:
         """Return the Main group's share set, unless no tier can ask its holders about the request (R42)."""
         store, vault_id = self._store, request.intent.vault_id
-        if request.intent.sign is None or not (
-            request.policy.outside_approvals or store.pending_changes.of_vault(vault_id)
-        ):
+        if request.intent.sign is None or not request.policy.outside_approvals:
             return None
         return self._main_sets.get(
             vault_id, lambda: load_main_set(store, self._data_key, self.history, vault_id)

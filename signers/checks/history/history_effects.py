@@ -189,11 +189,9 @@ def _find_needed_voters(store: NodeStore, data_key: DataKey, side: Side) -> set[
         # Unlike `side.retired`, this leaves in a Recovery group whose Erase came too late to act on.
         if store.anchors.is_out_of_use(tip.intent.vault_id, group_id):
             continue
-        live, known = side.sets[group_id].certificate_hash, store.anchors.newest(group_id)
-        # An invented set must not give a replaced node its vote back.
-        if known and store.anchors.is_unfiled(live, tip.intent.vault_id):
-            live = known.certificate_hash
-        if certificate := store.anchors.certificate(live, data_key):
+        # A switch may name an invented or outdated set, which must not decide whether a replaced node votes.
+        known = store.anchors.newest(group_id)
+        if known and (certificate := store.anchors.certificate(known.certificate_hash, data_key)):
             context, holders = certificate.statement.context, holders_of(certificate).keys()
             is_deciding = context.role == "recovery" or group_id == side.governance.main_group_id
             if is_deciding and len(holders - revoked) < max(context.threshold, approvals):
