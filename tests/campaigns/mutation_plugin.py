@@ -162,8 +162,8 @@ class Module:
         return max((each for each in spans if line in each), key=len)
 
     @functools.cached_property
-    def _definitions(self) -> list[ast.FunctionDef]:
-        return [each for each in ast.walk(ast.parse(self.source)) if isinstance(each, ast.FunctionDef)]
+    def _definitions(self) -> list[ast.FunctionDef | ast.AsyncFunctionDef]:
+        return [function for _, function in _functions_in(ast.parse(self.source))]
 
 
 @dataclass(eq=False)
@@ -408,7 +408,7 @@ def _with_probes(module: Module) -> str:
                     setattr(
                         node, name, [each for statement in block for each in (probe(statement), statement)]
                     )
-            if isinstance(node, ast.FunctionDef):
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
                 # Record exceptions too, because they can leave the function at any line, also from its
                 # callees.
                 left = (

@@ -32,7 +32,7 @@ def door(youngest):
 may_enter = door(18)
 
 
-def is_open(hour):
+async def is_open(hour):
     return hour > 8
 
 
@@ -42,6 +42,7 @@ class TooYoung(Exception):
         self.age = age
 """
 TESTS = """
+import asyncio
 from pathlib import Path
 
 from door import TooYoung, is_open, may_enter
@@ -61,7 +62,7 @@ def test_how_young():
 
 def test_only_passes_once():
     seen = Path(__file__).with_name("seen")
-    assert is_open(9) and not seen.exists()
+    assert asyncio.run(is_open(9)) and not seen.exists()
     seen.touch()
 """
 
