@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -9,13 +10,17 @@ from asgiref.sync import async_to_sync
 from django.conf import LazySettings
 from nacl.signing import SigningKey
 
+from config.middleware import response_signing
 from config.middleware.response_signing import ResponseSigningMiddleware, public_key
 from tests.vaults.client import ApiReply, Client, SignedApiRequest, send, verify
 from tests.vaults.conftest import ACTOR, Tenant
+from tests.vaults.signatures import published_key
 from vaults import services
-from vaults.api import views
+from vaults.api import authentication, views
+from vaults.api.callers import look_up
 from vaults.api.signatures import sign_response
 from vaults.errors import ServiceError
+from vaults.models import Member, ReadToken
 
 # Each process reads the coordinator's key from the database once.
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -95,7 +100,7 @@ def test_an_internal_error_returns_only_an_error_id_and_logs_the_details(
         assert "the secret detail" in str(lines[0].exc_info[1])
 
 
-def through_middleware(app: Any, *, method: str = "GET") -> list[dict[str, Any]]:
+def through_middleware(app: Any, *, method: str = "GET", headers: Any = ()) -> list[dict[str, Any]]:
     sent: list[dict[str, Any]] = []
 
     async def receive() -> dict[str, Any]:
@@ -104,7 +109,7 @@ def through_middleware(app: Any, *, method: str = "GET") -> list[dict[str, Any]]
     async def take(message: Any) -> None:
         sent.append(message)
 
-    scope = {"type": "http", "method": method, "path": "/v2/x"}
+    scope = {"type": "http", "method": method, "path": "/v2/x", "headers": headers}
     async_to_sync(ResponseSigningMiddleware(app))(scope, receive, take)
     return sent
 
@@ -114,14 +119,45 @@ def as_reply(sent: list[dict[str, Any]]) -> ApiReply:
     return ApiReply(sent[0]["status"], headers, sent[1]["body"])
 
 
-def test_a_304_response_is_signed_without_a_body() -> None:
+@pytest.mark.parametrize("body", [b"", b"{}"])
+def test_a_304_response_is_signed_without_a_body(body: bytes) -> None:
     async def app(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 304, "headers": [(b"etag", b'"1"')]})
-        await send({"type": "http.response.body", "body": b""})
+        await send({"type": "http.response.body", "body": body})
 
     reply = as_reply(through_middleware(app))
     verify(reply)
     assert (reply.body, "content-length" in reply.headers) == (b"", False)
+
+
+async def answer_with_event(scope: Any, receive: Any, send: Any) -> None:
+    await send({"type": "http.response.start", "status": 200, "headers": []})
+    await send({"type": "http.response.body", "body": b'{"event_id":"1"}'})
+
+
+@pytest.mark.security
+def test_an_event_for_a_read_token_is_signed_with_the_key_of_its_organisation() -> None:
+    _, second = (services.create_organisation(actor=ACTOR, name=name) for name in ("first", "second"))
+
+    async def app(scope: Any, receive: Any, send: Any) -> None:
+        look_up(scope, lambda: ReadToken(member=Member(organisation=second)))
+        await answer_with_event(scope, receive, send)
+
+    verify(as_reply(through_middleware(app)), published_key(second))
+
+
+@pytest.mark.parametrize(
+    ("header", "has_tables", "expected"),
+    [(b"biz-api-key", True, ["ab"]), (b"accept", True, []), (b"biz-api-key", False, [])],
+)
+def test_an_api_key_is_looked_up_only_if_the_request_names_it_and_the_tables_exist(
+    monkeypatch: pytest.MonkeyPatch, header: bytes, has_tables: bool, expected: list[str]
+) -> None:
+    asked: list[str] = []
+    monkeypatch.setattr(authentication, "find_api_key", asked.append)
+    monkeypatch.setattr(response_signing, "apps", SimpleNamespace(is_installed=lambda name: has_tables))
+    verify(as_reply(through_middleware(answer_with_event, headers=[(header, b"AB")])))
+    assert asked == expected
 
 
 def test_a_chunked_response_gets_one_signature_over_the_whole_body() -> None:

@@ -136,6 +136,19 @@ def test_r6_the_known_set_decides_whether_a_disputed_group_needs_a_replaced_node
     assert (replacement.old in node.anchors.revoked(VAULT)) == is_revoked
 
 
+@pytest.mark.unproved
+@pytest.mark.parametrize(("named", "known", "is_revoked"), [("fg", "fgh", True), ("fgh", "fg", False)])
+def test_r6_a_switch_that_names_an_older_set_does_not_decide_a_revocation(node, named, known, is_revoked):
+    older = new_group(None, ROOT, "spare", named, "recovery")
+    node.file(older, reshare(None, older, known))
+    root = switch(ROOT, older)
+    group, replacement = new_group(root, ROOT, "signing", "df"), NodeReplacement(*node_ids("f", "x"))
+    node.hold(ROOT)
+    node.add(root, group, reshare(root, group, "dx", replaces=(replacement,)))
+    assert node.is_filed(older)
+    assert (replacement.old in node.anchors.revoked(VAULT)) == is_revoked
+
+
 def test_r6_a_kept_set_decides_whether_it_needs_a_replaced_node_if_the_group_has_no_known_set(node):
     group, replacement = new_group(ROOT, ROOT, "signing", "df"), NodeReplacement(*node_ids("f", "x"))
     node.know(SPARE)

@@ -13,10 +13,11 @@ from signers.checks.holders.introduced_nodes import find_vouched_nodes
 from signers.checks.rules import local_policy
 from signers.checks.rules.local_policy import parse_policy
 from signers.errors import RefusalError
+from signers.store.tables.undelivered import INTRODUCTION
 from signers.workflow.requests.request_description import ShownRequest, describe_request
 from tests.refusals import refusal_code
 from tests.signers.cli.running import as_key_file, run, run_ok
-from tests.signers.vault_history import VAULT, Proposal, VaultHistory
+from tests.signers.vault_history import SPARE, VAULT, Proposal, VaultHistory
 from tests.wire.builders import card, intent, introduction, main_group
 from wire.holders.holder_card import HolderCard
 from wire.holders.introduction import SignedIntroduction
@@ -172,6 +173,36 @@ def test_r5_a_node_introduces_only_the_nodes_that_it_has_pinned(vault: VaultHist
     assert [each.node_id for each in vault.members["c"].store.introductions.for_request(digest)] == [
         vault.id("y")
     ]
+
+
+@pytest.mark.parametrize(("kind", "count"), [("api", 1), ("service", 0)])
+def test_r1_a_service_signer_introduces_nobody(vault: VaultHistory, monkeypatch, kind, count) -> None:
+    proposal, node = vault.reshare("abx", 2), vault.node("a")
+    node.decisions.handle_presented(vault.documents(proposal), LETTING)
+    node.store.database.execute("DELETE FROM introductions")
+    own = replace(node.store.card(), kind=kind)
+    monkeypatch.setattr(node.store, "card", lambda: own)
+    node.introduction_exchange.sign_introductions(vault.documents(proposal))
+    assert len(node.store.unsent.of_kind(INTRODUCTION)) == count
+
+
+def test_a_request_that_makes_no_shares_introduces_nobody(vault: VaultHistory) -> None:
+    proposal, node = vault.change_role(SPARE), vault.node("a")
+    assert {*proposal.manifest.node_ids} - {*vault.ids("abc")}
+    node.introduction_exchange.sign_introductions(vault.documents(proposal))
+    assert not node.store.introductions.for_request(proposal.intent.digest().hex())
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+def test_a_node_stores_an_introduction_only_if_it_knows_the_set_that_deals(vault: VaultHistory, is_known):
+    proposal, node = vault.reshare("abx", 2), vault.node("a")
+    remove_pins(vault, "a", "x")
+    node.decisions.handle_presented(vault.documents(proposal), LETTING)
+    deliver_introductions(vault, "b", proposal, "b")
+    (word,) = vault.members["b"].store.introductions.for_request(proposal.intent.digest().hex())
+    if not is_known:
+        node.store.database.execute("DELETE FROM certificates")
+    assert node.introduction_exchange._receive(word) == is_known
 
 
 def test_r6_an_introduction_by_the_node_being_replaced_does_not_count(vault: VaultHistory) -> None:

@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
+from foundation.audit.sequencer import current_rows
 from tests.tss.history.sides import (
     BATCH,
     allow,
@@ -115,6 +116,13 @@ def test_an_approval_without_its_share_proof_is_refused(keyed, kind):
     assert reload_request(request).state == "Rejected"
 
 
+def test_repeated_approvals_without_a_share_proof_are_audited_once(keyed):
+    request, a = keyed.request(type="PolicyChange", policy={"erase_grace": 1000}), keyed.signers[0]
+    for _ in range(2):
+        assert decision_refusal(a, a.decision(request, proof=b"")) == "bad_share_proof"
+    assert current_rows().filter(act="denied").count() == 1
+
+
 @pytest.mark.parametrize(
     ("params", "fields"),
     [
@@ -129,9 +137,23 @@ def test_a_decision_with_a_needless_share_proof_is_refused(keyed, params, fields
     assert not request.approvals.exists()
 
 
+def test_a_holder_of_only_the_promoted_group_proves_only_that_share(keyed, signing_group):
+    request = keyed.request(signing_group, type="RoleChange", original_main="retired")
+    (dora,) = (each for each in keyed.voters(request) if each.node_id not in intent(request).eligible)
+    dora.decide(request)
+    assert request.approvals.get().signed.keys() & {"proof", "target_proof"} == {"target_proof"}
+
+
 def test_an_approval_that_would_not_count_in_the_entry_is_refused(keyed):
     request, a = keyed.request(type="Refresh"), keyed.signers[0]
     assert decision_refusal(a, a.decision(request, time=intent(request).not_before - 1)) == "bad_time"
+
+
+def test_an_approval_that_goes_into_no_entry_may_come_from_a_slow_clock(keyed, unproved):
+    with earlier_release():
+        request = keyed.request(type="Refresh")
+        keyed.signers[0].decide(request, time=intent(request).not_before - 1)
+    assert request.approvals.count() == 1
 
 
 @pytest.mark.core

@@ -49,6 +49,7 @@ from tss.reports.verification_documents import serialize_decisions
 from tss.representation import serialize_request
 from tss.selectors import open_votes
 from tss.services.guarded_group_changes import set_first_policy
+from tss.vote_tally import has_approved_otherwise
 from tss.voting.node_decisions import accept_decisions
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -187,6 +188,7 @@ def test_a_person_with_a_node_and_a_passkey_counts_once(company):
     request = pay(company, 50)
     approve_on_node(company, "Alice", request)
     assert missing(request) == ["Bob", "Carol", "Omar"]
+    assert not has_approved_otherwise(reload_request(request), node_id(company, "Alice"))
     assert refusal_code(ItemRefused, touch, "Olga", request) == "already_decided"
     assert outside_count(request) == ("outside", 1, 2)
     assert settle(company, request) == "AwaitingApproval"
@@ -230,7 +232,7 @@ def test_the_coordinator_counts_an_approval_without_a_proof_only_if_the_servers_
     request = pay(company, 50)
     bobs = approve_on_node(company, "Bob", request).proof
     assert [submit_approval(company, "Alice", request, x) for x in (b"", bobs)] == ["bad_share_proof"] * 2
-    set_software(company, "0.8.0", "East")
+    set_software(company, "0.8.0", "East", "Carol")
     assert submit_approval(company, "Alice", request, b"") == "bad_share_proof"
     set_software(company, "0.8.0", "West")
     assert [submit_approval(company, "Alice", request, x) for x in (bobs, b"")] == ["bad_share_proof", ""]
