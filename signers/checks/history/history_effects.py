@@ -191,7 +191,8 @@ def _find_needed_voters(store: NodeStore, data_key: DataKey, side: Side) -> set[
             continue
         # A switch may name an invented or outdated set, which must not decide whether a replaced node votes.
         known = store.anchors.newest(group_id)
-        if known and (certificate := store.anchors.certificate(known.certificate_hash, data_key)):
+        kept = (known or side.sets[group_id]).certificate_hash
+        if certificate := store.anchors.certificate(kept, data_key):
             context, holders = certificate.statement.context, holders_of(certificate).keys()
             is_deciding = context.role == "recovery" or group_id == side.governance.main_group_id
             if is_deciding and len(holders - revoked) < max(context.threshold, approvals):
