@@ -39,6 +39,7 @@ def test_the_manual_lists_the_operations_that_are_served():
     assert PAGE.read_text() == render_page(), "Run `python -m tests.interface.cobo_operations --update`."
 
 
+@pytest.mark.django_db(transaction=True)
 def test_every_other_operation_is_refused_by_name():
     client = Client("01" * 32)
     others = [
