@@ -4,11 +4,18 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from tss.approval_cache import get_approvals, get_voters
-from tss.documents import get_holder_cards, get_outside_voters, get_required_votes, parse_manifest
-from tss.models import Decision, RequestType, SignedBy, TssRequest
+from tss.documents import (
+    get_holder_cards,
+    get_outside_voters,
+    get_required_votes,
+    parse_intent,
+    parse_manifest,
+)
+from tss.models import Decision, SignedBy, TssRequest
 from tss.outside_voters import parse_asked
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.history.proofs import list_further_voters
 from wire.policy.required_approvals import OUTSIDE, SOURCE, RequiredVote
 from wire.votes.approval import REJECT, WITHDRAW
 
@@ -74,16 +81,16 @@ def find_missing_signatures(request: TssRequest) -> dict[str, str]:
 
 
 def list_unproved(request: TssRequest) -> set[str]:
-    """Return the nodes whose approvals of a Sign request count only if they are among its signers (R43).
+    """Return the nodes whose approvals count only if they are among the dealers or signers (R43).
 
     Nodes of the previous release give no share proof.
     """
-    if request.type != RequestType.SIGN:
-        return set()
-    if (vote := get_required_votes(request)[0]).needed <= parse_manifest(request.manifest).threshold:
+    intent = parse_intent(request.intent)
+    if intent.source is None or get_required_votes(request)[0].needed <= intent.source.threshold:
         return set()
     rows = (x for x in get_approvals(request) if (x.kind, x.decision) == (SignedBy.NODE, Decision.APPROVE))
-    return {row.voter_id for row in rows if "proof" not in row.signed} & {*vote.node_ids}
+    further = list_further_voters(intent, parse_manifest(request.manifest))
+    return {row.voter_id for row in rows if "proof" not in row.signed} & further
 
 
 def has_approved_otherwise(request: TssRequest, voter_id: str) -> bool:

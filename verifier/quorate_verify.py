@@ -1706,7 +1706,7 @@ def check_main_group(
     if certificate is None:
         raise Fault("main_manifest", "is not the roster of any certificate in the file")
     check_holders(certificate, main)
-    proved = check_share_proofs(approvals, "proof", certificate, list_without_proof(approvals))
+    proved = check_share_proofs(approvals, "proof", certificate)
     if not (holders := [each for each in vote.count(decisions) if each in vote.holders]):
         return
     if proved:
@@ -1734,18 +1734,17 @@ def check_main_group(
     )
 
 
-def list_without_proof(approvals: Sequence[Any]) -> list[str]:
-    """Return the nodes whose decisions have no share proof, as in all Sign requests before 0.9.0."""
-    return [each["node_id"] for each in approvals if "proof" not in each]
-
-
 def check_share_proofs(
-    approvals: Sequence[Any], key: str, share_set: Certificate | None, lacking: Sequence[str]
+    approvals: Sequence[Any], key: str, share_set: Certificate | None, lacking: Sequence[str] | None = None
 ) -> set[str]:
     """Verify the share proofs under `key` in the approvals, and return who has given one. Raises `Fault`.
 
-    Exactly the approving holders of `share_set` must have one, unless they are `lacking` a share.
+    Exactly the approving holders of `share_set` must have one, unless they are `lacking` a share. If that
+    is None, each proof is optional, and also covers the approval's reason.
     """
+    is_optional = lacking is None
+    if lacking is None:
+        lacking = [each["node_id"] for each in approvals if key not in each]
     holders = [member.node_id for member in share_set.members[: share_set.holders]] if share_set else []
     proved = set()
     for position, approval in enumerate(approvals):
@@ -1754,7 +1753,8 @@ def check_share_proofs(
             require(key not in approval, what, "is not allowed in this decision")
             continue
         (name, result), index = next(iter(share_set.keys.items())), holders.index(node_id) + 1
-        message = tagged_hash("quorate/vote-proof/v1", bytes.fromhex(approval["digest"]), b"approve")
+        stated = [approval["reason"].encode()] if is_optional and approval["reason"] else []
+        message = tagged_hash("quorate/vote-proof/v1", bytes.fromhex(approval["digest"]), b"approve", *stated)
         bound, proof = tagged_hash("quorate/share-proof/v1", share_set.hash, message), approval.get(key, "")
         is_valid = is_key_proof(name, result.public_shares[index - 1], bound, bytes.fromhex(proof), index)
         require(is_valid, what, "is missing, or is not a proof of the holder's key share")
@@ -2017,11 +2017,11 @@ def check_request(
     check_sets_before(intent, target, source, by_hash)
     proved: set[str] = set()
     inside = [each for each in by_kind[0] if each["node_id"] not in outside.holders]
-    lacking = list_without_proof(inside) if kind == "Sign" else intent.get("history", {}).get("repairs", ())
+    # These approvals have proofs only if the policy, or a pending one, needs more than t of them.
+    is_optional = kind in ("Sign", "Erase", "KeyGenFromKeyGroup", "Reshare", "Recovery")
+    lacking = None if is_optional else intent.get("history", {}).get("repairs", ())
     for key, side, types in SHARE_PROOFS:
-        is_needed = "history" in intent and kind in types
-        # The approvals of a Sign request may have proofs if it needs more of them than it has signers.
-        is_needed |= (kind, key) == ("Sign", "proof") and votes[0].needed > target["threshold"]
+        is_needed = ("history" in intent and kind in types) or (is_optional and key == "proof")
         share_set = by_hash[bytes.fromhex(intent[side]["certificate_hash"])] if is_needed else None
         proved |= check_share_proofs(inside if key == "proof" else by_kind[0], key, share_set, lacking)
     if proved:

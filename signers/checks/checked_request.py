@@ -32,10 +32,14 @@ class Verdict:
 
 @dataclass(frozen=True)
 class Attempt:
-    """The holders whose approvals of a request are validly signed, and those chosen to deal or sign."""
+    """The holders whose approvals of a request are validly signed, and those chosen to deal or sign.
+
+    `unproved` has the other holders of the source group, unless they have proved their shares (R43).
+    """
 
     approvers: frozenset[str]
     dealers: tuple[str, ...]
+    unproved: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)

@@ -104,9 +104,7 @@ class RequestChecks:
             raise RefusalError("no_ceremony", f"requests of type {intent.type} have no ceremony to start")
         presented = vote_counting.parse_decisions(start.documents.decisions)
         outside_approvals.store_votes(self._store, request, presented, self._load_main_set(request))
-        approvers = approvals.verify_approvers(self._store, request, presented)
-        approvers -= approvals.list_unproved(request, presented, start.dealers)
-        checked = self.decide(replace(request, attempt=Attempt(approvers, start.dealers)), policy)
+        checked = self.decide(self._with_attempt(request, presented, start.dealers), policy)
         # R20: attempt numbers only increase, up to five. In a Sign, attempt `EARLY` replaces attempt 1.
         if not (EARLY if intent.sign else 1) <= attempt <= MAX_ATTEMPTS:
             raise RefusalError("too_many_attempts", f"attempt {attempt} is not between 1 and {MAX_ATTEMPTS}")
@@ -193,12 +191,20 @@ class RequestChecks:
         """
         for documents in self._store.history.get([digest]):
             request = self._parse_verified(documents)
-            presented = vote_counting.parse_decisions(documents.decisions)
-            approvers = approvals.verify_approvers(self._store, request, presented)
-            return replace(request, attempt=Attempt(approvers, dealers))
+            if source := request.intent.source:
+                certificate = self._store.anchors.certificate(source.certificate_hash, self._data_key)
+                request = replace(request, source=certificate)
+            return self._with_attempt(request, vote_counting.parse_decisions(documents.decisions), dealers)
         raise RefusalError(
             "request_missing", "the request of this session is missing from the node's database"
         )
+
+    def _with_attempt(
+        self, request: CheckedRequest, presented: PresentedDecisions, dealers: tuple[str, ...]
+    ) -> CheckedRequest:
+        approvers = approvals.verify_approvers(self._store, request, presented)
+        unproved = approvals.list_unproved(request, presented, dealers)
+        return replace(request, attempt=Attempt(approvers, dealers, unproved))
 
     @refuse_on_error()
     def store_outside_votes(self, record: RequestRecord, presented: PresentedDecisions) -> bool:

@@ -42,7 +42,9 @@ from wire.policy.required_approvals import (
     check_enough_holders,
     is_plain_switch,
     keeps_policy,
+    required_votes,
 )
+from wire.policy.vault_policy import VaultPolicy
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 from wire.summaries.effects import is_fully_decoded
@@ -348,13 +350,45 @@ def _check_attempt(request: CheckedRequest, attempt: Attempt, known: NodeSnapsho
         raise RefusalError(NOT_AUTOMATIC, f"the node's holder must decide, because {reason}")
     count = vote_counting.count_votes
     approved = count(intent, request.manifest, request.policy, attempt.approvers, known.exclusions)
-    for state in pending_restrictions.restricting(known.pending, intent):
-        if state.policy is not None:
-            with pending_restrictions.blame(state.change):
-                count(intent, request.manifest, state.policy, attempt.approvers, known.exclusions)
+    pending = [
+        (x.change, x.policy) for x in pending_restrictions.restricting(known.pending, intent) if x.policy
+    ]
+    for change, policy in pending:
+        with pending_restrictions.blame(change):
+            count(intent, request.manifest, policy, attempt.approvers, known.exclusions)
     for each in known.outside:  # R42
         with pending_restrictions.blame(each.change) if each.change else nullcontext():
             each.check()
     vote_counting.check_dealers(intent, attempt.dealers, approved)
-    if known.quarantine is not None and known.card.node_id in attempt.dealers:
+    if known.card.node_id not in attempt.dealers:
+        return
+    if known.quarantine is not None:
         raise RefusalError("quarantined", known.quarantine.message)
+    if unproved := approved & attempt.unproved:
+        _check_proved_votes(request, request.policy, approved, unproved, known)
+        for change, policy in pending:
+            with pending_restrictions.blame(change):
+                _check_proved_votes(request, policy, approved, unproved, known)
+
+
+def _check_proved_votes(
+    request: CheckedRequest,
+    policy: VaultPolicy,
+    approved: frozenset[str],
+    unproved: frozenset[str],
+    known: NodeSnapshot,
+) -> None:
+    """Refuse a request that wins the source group's vote only with approvals that prove no share (R43)."""
+    if required_votes(request.intent, request.manifest, policy)[0].is_won(approved - unproved):
+        return
+    message = (
+        f"the approval of {', '.join(sorted(unproved))} proves no key share, and may be a former holder's"
+    )
+    if request.intent.sign:
+        raise RefusalError("missing_approval", message)
+    # A holder who has lost the share must be able to approve the request that repairs the loss.
+    if not known.is_waived(f"{message}. Accept it only if you know that the holder has lost the share"):
+        raise RefusalError(
+            "missing_approval",
+            f"{message}. If the holder has lost the share, run `changes accept {request.digest.hex()}`",
+        )

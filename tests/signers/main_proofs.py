@@ -12,4 +12,4 @@ def with_main_proof(node, vote):
     if vote.decision != "approve" or not shares:
         return vote
     share = open_share(max(shares, key=lambda each: each.epoch), node.identity.node_id, node.data_key)
-    return replace(vote, proof=prove_vote(share, vote.digest))
+    return replace(vote, proof=prove_vote(share, vote.digest, vote.reason))

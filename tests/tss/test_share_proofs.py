@@ -8,19 +8,26 @@ import pytest
 from tests.signers.world import DEMO_POLICY
 from tests.tss.paying_servers import change, node_id, write_rules
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tests.tss.real_vaults import current_main_group
 from tests.tss.request_helpers import active_set_hash, apply_change
 from tests.tss.simulation import reload_request
 from tests.tss.voting.refused_decisions import decision_refusal
 from tests.verifier.documents import check
 from tss.approval_cache import cache_approvals, get_approvals
 from tss.models import Approval, Decision, SignedBy
-from tss.reports.verification_documents import build_receipt
+from tss.reports.verification_documents import build_intent_documents, build_receipt
 from tss.share_proofs import fit_to_node
 from tss.vote_tally import list_unproved
 from wire.history.proofs import prove_vote
 from wire.intents.sign_batch import BatchItem, SignBatch
 
 BATCH = SignBatch("ed25519", "none", (BatchItem(b"Invoice 17"),))
+
+
+def give_no_proofs(node):
+    stored = node.store.requests
+    add = stored.add_decision
+    stored.add_decision = lambda decision, origin: add(replace(decision, proof=b""), origin)
 
 
 @pytest.mark.parametrize(("software", "fields"), [("0.8.0", {"v"}), ("0.9.0", {"v", "proof"})])
@@ -61,13 +68,29 @@ def test_a_node_that_gives_no_proof_signs_so_that_its_approval_counts(db, templa
     change(team, "PolicyChange", policy={"required_approvals": 3})
     write_rules(team, DEMO_POLICY, *NAMES)
     if old:
-        stored = team.nodes[old].store.requests
-        add = stored.add_decision
-        stored.add_decision = lambda decision, origin: add(replace(decision, proof=b""), origin)
+        give_no_proofs(team.nodes[old])
     request = team.succeed("Sign", batch=BATCH)
     (ceremony,) = reload_request(request).ceremonies.all()
     assert (node_id(team, "Carol") in ceremony.dealers) == bool(old)
     anchor = team.nodes["Alice"].anchor(str(team.vault.pk)).to_json()
     report, fault = check(build_receipt(reload_request(request)), anchor)
+    assert (fault, dict(report.passed)["share proofs"][:11]) == (None, f"{3 - bool(old)} approvers")
+    team.close()
+
+
+@pytest.mark.security
+@pytest.mark.parametrize("old", ["", "Carol"])
+def test_a_node_that_gives_no_proof_deals_so_that_its_approval_counts(db, template, tmp_path, old):
+    team = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    change(team, "PolicyChange", policy={"required_approvals": 3})
+    write_rules(team, DEMO_POLICY, *NAMES)
+    if old:
+        give_no_proofs(team.nodes[old])
+    signing, main = team.group("Alice", "Bob", type="SigningGroup"), current_main_group(team)
+    request = team.succeed("KeyGenFromKeyGroup", signing, source_group_id=str(main.pk))
+    (ceremony,) = reload_request(request).ceremonies.all()
+    assert (node_id(team, "Carol") in ceremony.dealers) == bool(old)
+    anchor = team.nodes["Alice"].anchor(str(team.vault.pk)).to_json()
+    report, fault = check(build_intent_documents(reload_request(request)), anchor)
     assert (fault, dict(report.passed)["share proofs"][:11]) == (None, f"{3 - bool(old)} approvers")
     team.close()

@@ -77,7 +77,7 @@ def add_proof(document, name, group=MAIN, key="proof"):
     """Add the proof of a holder's share of `group` to that holder's approval."""
     (vote,) = (each for each in document["approvals"] if each["node_id"] == node_id(name))
     share = group.ceremony.shares[group.roster.index_of(node_id(name))]
-    vote[key] = prove_vote(share, bytes.fromhex(document["digest"])).hex()
+    vote[key] = prove_vote(share, bytes.fromhex(document["digest"]), vote["reason"]).hex()
     return document
 
 
@@ -123,15 +123,25 @@ def test_a_receipt_says_which_main_holders_have_proved_their_shares():
     assert "is not allowed" in problem(add_proof(document, "bob", key="target_proof"))
 
 
+def test_a_proof_covers_the_warnings_that_the_approval_states():
+    unwarned = add_proof(receipt("bob", "alice"), "alice")["approvals"][-1]["proof"]
+    document = add_vote(receipt("bob"), "alice", reason="Warned of the same payment in: " + "00" * 20)
+    assert check(add_proof(document, "alice"), ANCHOR)[1] is None
+    document["approvals"][-1]["proof"] = unwarned
+    assert "is not a proof" in problem(document)
+
+
 def test_a_proof_under_another_share_set_is_refused():
     later = dealt(card("alice"), card("dave"), card("judy", kind="service"), role="main")
     assert "is not a proof" in problem(add_proof(receipt("alice", "bob"), "alice", later))
 
 
-def test_the_paying_group_gives_share_proofs_only_if_it_needs_more_approvals_than_signers():
+def test_the_paying_group_may_give_share_proofs_under_its_own_set():
     paying = dealt(card("dave"), card("erin"), card("frank"))
     usual = receipt("frank", "Olga", "Omar", paying=paying)
-    assert "is not allowed" in problem(add_proof(usual, "frank", paying))
+    assert check(add_proof(usual, "frank", paying), ANCHOR)[1] is None
+    other = dealt(card("frank"), card("erin"), card("dave"))
+    assert "is not a proof" in problem(add_proof(usual, "frank", other))
     stricter = receipt("frank", "Olga", "Omar", paying=paying, rules=replace(POLICY, required_approvals=3))
     report, fault = check(add_proof(stricter, "frank", paying), ANCHOR)
     assert (fault, dict(report.passed)["share proofs"][:11]) == (None, "1 approvers")

@@ -10,7 +10,7 @@ from foundation.db import CompiledQuery, execute_batch
 from tss.approval_cache import cache_voters, get_voters
 from tss.ceremonies import supervisor
 from tss.ceremonies.failure_reasons import CANNOT_DEAL, REFUSED, quote_node
-from tss.documents import get_holder_cards, load_certificate, parse_intent, parse_manifest, parse_policy
+from tss.documents import get_holder_cards, load_certificate, parse_intent, parse_manifest
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import (
     OPEN_STATES,
@@ -38,9 +38,9 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 from wire.history.proofs import (
     STATEMENT_PROOFS_SINCE,
+    has_further_voters,
     has_proofs,
     is_vote_proved,
-    needs_sign_proofs,
     needs_target_proof,
     needs_vote_proof,
 )
@@ -133,10 +133,10 @@ def _verify_decision(
         _check_needs_proofs(voter, approval)
     if timezone.now() >= voter.request.expires_at:
         expiry.expire_request(voter.request_id)
-    elif approval.decision == wire_approval.APPROVE and voter.request.type == RequestType.SIGN:
-        _check_counts_for_signers(voter, approval)
     elif approval.decision == wire_approval.APPROVE:
-        _check_counts_in_entry(voter, approval)
+        _check_counts_for_dealers(voter, approval)
+        if voter.request.type != RequestType.SIGN:
+            _check_counts_in_entry(voter, approval)
     return voter, VerifiedDecision(
         actor=Actor.of_node(voter.node),
         kind=SignedBy.NODE,
@@ -151,23 +151,25 @@ def _verify_decision(
 def _check_needs_proofs(voter: Voter, decision: wire_approval.NodeApproval) -> None:
     """Raise ItemRefused for a needless share proof, which would make the request's export fail to verify."""
     intent, target = parse_intent(voter.request.intent), parse_manifest(voter.request.manifest)
-    is_for_signers = voter.outside or needs_sign_proofs(intent, target, parse_policy(voter.request.policy))
+    # Only the node knows whether a pending change makes the proof necessary.
+    is_optional = has_further_voters(intent) and (voter.outside or decision.node_id in intent.eligible)
     if (
         decision.decision != wire_approval.APPROVE
-        or (decision.proof and not (is_for_signers or needs_vote_proof(intent, decision.node_id)))
+        or (decision.proof and not (is_optional or needs_vote_proof(intent, decision.node_id)))
         or (decision.target_proof and not needs_target_proof(intent, target, decision.node_id))
     ):
         raise ItemRefused("bad_share_proof", "the decision has a share proof that it does not need")
 
 
-def _check_counts_for_signers(voter: Voter, approval: wire_approval.NodeApproval) -> None:
-    """Raise ItemRefused if the payment's signers would not count an approval (R42, R43).
+def _check_counts_for_dealers(voter: Voter, approval: wire_approval.NodeApproval) -> None:
+    """Raise ItemRefused if the dealers or signers would not count an approval (R42, R43).
 
-    A holder of the paying group counts without a proof if it signs (`tss.vote_tally.list_unproved`).
+    A holder of the source group counts without a proof if it deals or signs (`tss.vote_tally.list_unproved`).
     """
     request, paying = voter.request, parse_manifest(voter.request.manifest)
-    if approval.proof:
-        own_set = parse_intent(request.intent).target.certificate_hash.hex()
+    intent = parse_intent(request.intent)
+    if approval.proof and intent.source and has_further_voters(intent):
+        own_set = intent.source.certificate_hash.hex()
         share_set = load_certificate(
             parse_asked(request.outside_voters).main_set if voter.outside else own_set
         )

@@ -9,13 +9,25 @@ from mpc.encoding import tagged_hash
 from mpc.keyshare import KeyShare
 from wire.codec.signed_record import SignedRecord
 from wire.holders.manifest import Manifest
-from wire.intents.intent import EXPORT, GOVERNANCE_TYPES, ROLE_CHANGE, Intent, NamedSet
+from wire.intents.intent import (
+    ERASE,
+    EXPORT,
+    GOVERNANCE_TYPES,
+    KEY_GEN_FROM_KEY_GROUP,
+    RECOVERY,
+    RESHARE,
+    ROLE_CHANGE,
+    SIGN,
+    Intent,
+    NamedSet,
+)
 from wire.policy.required_approvals import required_votes
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE, NodeApproval
 
 # Nodes of this release and later ones give and demand the proofs of R42 and R43.
 STATEMENT_PROOFS_SINCE = "0.9.0"
+_RUN_BY_T_HOLDERS = (SIGN, ERASE, KEY_GEN_FROM_KEY_GROUP, RESHARE, RECOVERY)
 
 
 def needs_vote_proof(intent: Intent, node_id: str) -> bool:
@@ -33,9 +45,30 @@ def needs_target_proof(intent: Intent, target: Manifest, node_id: str) -> bool:
     return intent.history is not None and intent.type == ROLE_CHANGE and node_id in target.node_ids
 
 
-def needs_sign_proofs(intent: Intent, group: Manifest, policy: VaultPolicy) -> bool:
-    """Return whether a Sign request needs more approvals than it has signers, whose shares prove theirs."""
-    return intent.sign is not None and required_votes(intent, group, policy)[0].needed > group.threshold
+def has_further_voters(intent: Intent) -> bool:
+    """Return whether t holders use their shares for the request, while others may only approve it (R43).
+
+    A switch has its own rule for holders without a share, and every holder takes part in a Refresh.
+    """
+    return intent.type in _RUN_BY_T_HOLDERS and not intent.is_switch
+
+
+def needs_further_proofs(intent: Intent, target: Manifest, policy: VaultPolicy) -> bool:
+    """Return whether a request needs more approvals than those of its t dealers or signers."""
+    if not (intent.source and has_further_voters(intent)):
+        return False
+    return required_votes(intent, target, policy)[0].needed > intent.source.threshold
+
+
+def list_further_voters(intent: Intent, target: Manifest) -> set[str]:
+    """Return the holders whose approvals count only with a proof, unless they deal or sign.
+
+    A holder who stays in a reshared group proves its share in the ceremony, or is named in `repairs`.
+    """
+    if not (intent.source and has_further_voters(intent)):
+        return set()
+    is_reshared = intent.makes_shares and intent.source.group_id == target.group_id
+    return {*intent.eligible} - {*(target.node_ids if is_reshared else ())}
 
 
 def list_named_sets(intent: Intent) -> tuple[NamedSet, ...]:
@@ -46,14 +79,14 @@ def list_named_sets(intent: Intent) -> tuple[NamedSet, ...]:
     return (intent.source.named_set, *promoted, *intent.history.sets)
 
 
-def prove_vote(share: KeyShare, digest: bytes) -> bytes:
+def prove_vote(share: KeyShare, digest: bytes, reason: str = "") -> bytes:
     """Return the proof for an approval, made with the holder's share of the source or target set."""
-    return share_proof.prove(share, _vote_message(digest, APPROVE))
+    return share_proof.prove(share, _vote_message(digest, APPROVE, reason))
 
 
 def is_vote_proved(source: Statement, approval: NodeApproval) -> bool:
     """Return whether the decision has a valid proof by its holder in the share set `source`."""
-    message = _vote_message(approval.digest, approval.decision)
+    message = _vote_message(approval.digest, approval.decision, approval.reason)
     return share_proof.is_valid(source, _index_in(source, approval.node_id), message, approval.proof)
 
 
@@ -61,7 +94,8 @@ def has_proofs(
     approval: NodeApproval, intent: Intent, target: Manifest, load: Callable[[bytes], Certificate]
 ) -> bool:
     """Return whether an approval has each proof that it needs. `load` returns a named set's certificate."""
-    needed = []
+    # An entry takes nothing from the reason, which the proofs of earlier releases never cover.
+    needed, approval = [], replace(approval, reason="")
     if intent.source and needs_vote_proof(intent, approval.node_id):
         needed.append((intent.source, approval))
     if needs_target_proof(intent, target, approval.node_id):
@@ -138,8 +172,10 @@ def _staying_message(session_id: bytes, keys: Sequence[bytes]) -> bytes:
     return tagged_hash("quorate/staying-proof/v1", session_id, *keys)
 
 
-def _vote_message(digest: bytes, decision: str) -> bytes:
-    return tagged_hash("quorate/vote-proof/v1", digest, decision.encode())
+def _vote_message(digest: bytes, decision: str, reason: str) -> bytes:
+    # A former holder's identity key could otherwise add to an old approval that its holder was warned (R42).
+    stated = [reason.encode()] if reason else []
+    return tagged_hash("quorate/vote-proof/v1", digest, decision.encode(), *stated)
 
 
 def _statement_message(signed: SignedRecord) -> bytes:

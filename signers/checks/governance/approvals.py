@@ -13,7 +13,7 @@ from signers.checks.governance.acceptances import is_waived
 from signers.checks.governance.vote_counting import Exclusions, PresentedDecisions
 from signers.store.store import NodeStore
 from signers.store.tables.requests import PEER
-from wire.history.proofs import is_vote_proved, needs_sign_proofs
+from wire.history.proofs import is_vote_proved, list_further_voters
 from wire.holders.holder_card import HolderCard
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 from wire.policy.approvers import Approver
@@ -56,16 +56,15 @@ def verify_approvers(
 
 
 def list_unproved(
-    request: CheckedRequest, presented: PresentedDecisions, signers: Collection[str]
-) -> set[str]:
-    """Return the holders whose approvals of a Sign request would add to its signers' without a share (R43).
+    request: CheckedRequest, presented: PresentedDecisions, dealers: Collection[str]
+) -> frozenset[str]:
+    """Return the holders whose approvals would add to those of the dealers or signers without a share (R43).
 
-    They may be former holders, if the coordinator has withheld a Reshare from the signers.
+    They may be former holders, if the coordinator has withheld a Reshare from the dealers or signers.
     """
-    if not (request.source and needs_sign_proofs(request.intent, request.manifest, request.policy)):
-        return set()
-    proved = {each.node_id for each in presented.by_node if is_vote_proved(request.source.statement, each)}
-    return {*request.manifest.node_ids} - proved - {*signers}
+    further, source = list_further_voters(request.intent, request.manifest) - {*dealers}, request.source
+    given = (each for each in presented.by_node if each.proof and each.node_id in further)
+    return frozenset(further - {x.node_id for x in given if source and is_vote_proved(source.statement, x)})
 
 
 def record_vetoes(

@@ -41,7 +41,13 @@ from signers.workflow.requests import request_status
 from signers.workflow.requests.request_capacity import RequestCapacity
 from signers.workflow.requests.request_description import describe_request
 from wire.codec.canonical_json import Json
-from wire.history.proofs import needs_sign_proofs, needs_target_proof, needs_vote_proof, prove_vote
+from wire.history.proofs import (
+    has_further_voters,
+    needs_further_proofs,
+    needs_target_proof,
+    needs_vote_proof,
+    prove_vote,
+)
 from wire.holders.manifest import Manifest
 from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
 from wire.policy.required_approvals import outside_approvals_needed
@@ -395,6 +401,13 @@ class RequestDecisions(NodePart):
     def _holds_share_of(self, vault_id: str) -> bool:
         return bool(self._store.shares.active(vault_id))
 
+    def _may_need_proof(self, checked: CheckedRequest) -> bool:
+        """Return whether the vault's policy or a pending one may need more than t approvals (R43)."""
+        intent = checked.intent
+        return needs_further_proofs(intent, checked.manifest, checked.policy) or (
+            has_further_voters(intent) and bool(self._store.pending_changes.of_vault(intent.vault_id))
+        )
+
     def _approve(
         self, checked: CheckedRequest, origin: str, warned_of: Collection[bytes] = ()
     ) -> NodeApproval:
@@ -418,8 +431,8 @@ class RequestDecisions(NodePart):
         ).signed_by(self._identity.sign)
         if is_outside:
             share = self._checks.release(checked, self._load_rules())
-            approval = replace(approval, proof=prove_vote(share, checked.digest))
-        elif needs_sign_proofs(checked.intent, checked.manifest, checked.policy):
+            approval = replace(approval, proof=prove_vote(share, checked.digest, approval.reason))
+        elif self._may_need_proof(checked):
             # A node that has no record of the vault's shares learns of that at the start (R30).
             with suppress(RefusalError):
                 share = self._checks.open_source_share(checked.intent)

@@ -15,7 +15,7 @@ from tests.signers.proved_vaults import announce, complete, ids, world
 from tests.signers.sign_requests import text_to_sign
 from tests.signers.world import ASK_POLICY, GROUP, VAULT
 from wire.ceremonies.share_set_statement import ERASED, SAVED
-from wire.history.proofs import needs_sign_proofs
+from wire.history.proofs import needs_further_proofs
 
 __all__ = ["world"]
 pytestmark = pytest.mark.security
@@ -108,7 +108,7 @@ def test_an_introduction_needs_a_share_of_the_set_that_deals(world, forgery, way
 
 @pytest.mark.parametrize("forgery", FORGERIES)
 def test_an_approval_beyond_the_signers_needs_a_share(world, forgery):
-    assert not needs_sign_proofs(
+    assert not needs_further_proofs(
         text_to_sign(world).intent, world.mailbox.groups[GROUP].manifest, vault_policy()
     )
     complete(world, change_policy(world, required_approvals=3), "ab")
@@ -132,3 +132,80 @@ def test_an_approval_beyond_the_signers_needs_a_share(world, forgery):
     except RefusalError as error:
         refusal = error.code
     assert refusal == ("" if forgery == "none" else "missing_approval")
+
+
+def start_without_proof_of_c(world, request, voters="abc", checker="a"):
+    """Return the refusal of a start by a and b, for which c has approved with only its identity key."""
+    world.sync(*voters)
+    votes = (world.nodes[name].approve(stored_record(world, request, name)) for name in voters)
+    decisions = (replace(x, proof=b"") if x.node_id == world.node_id("c") else x for x in votes)
+    shown = replace(world.mailbox.shown(request), decisions=tuple(each.to_json() for each in decisions))
+    node, order = world.nodes[checker], StartOrder("00" * 32, 1, ids(world, "ab"), shown)
+    try:
+        node.checks.check_start(stored_record(world, request, checker), order, node.policy())
+    except RefusalError as error:
+        return error.code
+    return ""
+
+
+@pytest.fixture
+def needs_three(world):
+    world.run(world.ask.share_to("signing-2", "as"))
+    complete(world, change_policy(world, required_approvals=3), "ab")
+    announce(world, "abcds")
+    write_policies(world, ASK_POLICY, *"abcd")
+    return world
+
+
+@pytest.mark.parametrize(
+    "ask",
+    [
+        lambda ask: ask.share_to("signing-3", "ab"),
+        lambda ask: ask.share_to("signing-3", "ac"),
+        lambda ask: ask.erase("signing-2"),
+    ],
+    ids=["new group", "new group with that holder", "erase"],
+)
+def test_an_approval_beyond_the_dealers_needs_a_share_unless_the_dealer_accepts_its_loss(needs_three, ask):
+    request = ask(needs_three.ask)
+    assert start_without_proof_of_c(needs_three, request) == "missing_approval"
+    assert needs_three.command("a", "changes", "accept", request.digest, "--yes").exit_code == 0
+    assert start_without_proof_of_c(needs_three, request) == ""
+
+
+def test_a_holder_who_stays_in_a_reshared_group_proves_its_share_only_in_the_ceremony(needs_three):
+    assert start_without_proof_of_c(needs_three, needs_three.ask.reshare("abc")) == ""
+
+
+def test_an_unproved_approval_does_no_harm_if_enough_others_are_proved(needs_three):
+    assert start_without_proof_of_c(needs_three, needs_three.ask.share_to("signing-3", "ab"), "abcd") == ""
+
+
+def test_a_receiver_that_does_not_deal_leaves_the_proofs_to_the_dealers(needs_three):
+    request = needs_three.ask.share_to("signing-3", "ac")
+    assert start_without_proof_of_c(needs_three, request, checker="c") == ""
+
+
+def test_a_request_for_new_shares_with_three_approvals_runs_to_its_end(needs_three):
+    request = needs_three.ask.share_to("signing-3", "ab")
+    needs_three.run(request)
+    started = needs_three.nodes["a"].checks.load_started(request.digest, ids(needs_three, "ab"))
+    assert needs_three.node_id("c") in started.attempt.approvers - started.attempt.unproved
+
+
+def test_a_pending_policy_needs_the_same_proofs_and_gets_them(world):
+    write_policies(world, ASK_POLICY, *"abcd")
+    change = change_policy(world, required_approvals=3)
+    world.sync(*"ad")
+    for name in "ad":
+        world.nodes[name].approve(stored_record(world, change, name))
+    world.mailbox._decide = lambda decision: None  # The coordinator never lets the change succeed.
+    assert start_without_proof_of_c(world, text_to_sign(world, "one")) == "pending_change"
+    assert start_without_proof_of_c(world, text_to_sign(world, "two"), "abcd") == ""
+
+
+def test_no_acceptance_lets_an_unproved_approval_count_for_a_payment(needs_three):
+    request = text_to_sign(needs_three, "another")
+    assert start_without_proof_of_c(needs_three, request) == "missing_approval"
+    needs_three.command("a", "changes", "accept", request.digest, "--yes")
+    assert start_without_proof_of_c(needs_three, request) == "missing_approval"

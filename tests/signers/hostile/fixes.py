@@ -105,7 +105,7 @@ FIXES = {
     ),
     "proved statements": Fix([_UNPROVED_STATEMENTS], "withheld_freeze", "statements of former holders"),
     "proofs of further votes": Fix(
-        [("signers.checks.governance.approvals.list_unproved", _returns(set()))],
+        [("signers.checks.governance.approvals.list_unproved", _returns(frozenset()))],
         "forged_votes",
         "former voters",
     ),

@@ -562,11 +562,12 @@ class Model:
             for node in signers
         )
         forgotten = [each for node in signers for _, each in node.forgotten]
-        repeated = [each for each in _list_repeated(request, self._paid, now) if each not in forgotten]
+        # Only the quorums of one share set must overlap. The holders of another set may have had no part in
+        # the first payment, and only the coordinator could tell them of it (the limits of R42).
+        paid = [(time, each) for time, each in self._paid if each.source is request.source]
+        repeated = [each for each in _list_repeated(request, paid, now) if each not in forgotten]
         if is_on_outside_word and repeated:
-            is_same_set = any(each.source is request.source for each in repeated)
-            kind = "repeated_by_another_quorum" if is_same_set else "repeated_by_other_shares"
-            self.violated(kind, f"the nodes have signed {request} after {repeated}")
+            self.violated("repeated_by_another_quorum", f"the nodes have signed {request} after {repeated}")
         self._paid.append((now, request))
 
     def _objections(self, node: Node, request: Request, now: int) -> dict[str, bool]:

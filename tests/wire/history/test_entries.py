@@ -3,6 +3,7 @@
 from base64 import b64encode
 from copy import deepcopy
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -113,9 +114,22 @@ def test_r38_a_proof_binds_its_set_its_holder_its_request_and_its_decision(vault
     assert proofs.prove_vote(share, approval.digest) == approval.proof
     copied = replace(share.statement, ssid=bytes(32))
     assert not proofs.is_vote_proved(copied, approval)
-    for changes in ({"decision": REJECT}, {"digest": bytes(32)}, {"node_id": world.node_id("b")}):
+    others = (
+        {"decision": REJECT},
+        {"digest": bytes(32)},
+        {"node_id": world.node_id("b")},
+        {"reason": "Warned"},
+    )
+    for changes in others:
         assert not proofs.is_vote_proved(share.statement, replace(approval, **changes))
     assert not share_proof.is_valid(share.statement, 0, b"", share_proof.prove(own_share(vault, "c"), b""))
+
+
+def test_r38_an_entrys_vote_with_a_reason_stays_proved_as_earlier_releases_proved_it(vault):
+    world, requests = vault
+    change, certificate = requests["PolicyChange"], SimpleNamespace(statement=own_share(vault).statement)
+    approval = replace(change.decisions[world.node_id("a")], reason="Agreed by phone")
+    assert proofs.has_proofs(approval, change.intent, change.manifest, lambda _: certificate)
 
 
 def test_r38_two_proofs_never_have_the_same_nonce(vault):
