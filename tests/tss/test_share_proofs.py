@@ -48,7 +48,7 @@ def test_an_approval_is_unproved_only_if_a_sign_request_needs_more_approvals_tha
     a, b, c = keyed.signers
     a.decide(request := keyed.request(type="Sign", batch=BATCH))
     assert not list_unproved(reload_request(request))
-    assert decision_refusal(b, b.decision(request, proof=prove(keyed, b, request))) == "bad_share_proof"
+    assert decision_refusal(b, b.decision(request, proof=prove(keyed, a, request))) == "bad_share_proof"
     apply_change(keyed, type="PolicyChange", policy={"required_approvals": 3})
     a.decide(request := keyed.request(type="Sign", batch=BATCH))
     b.decide(request, proof=prove(keyed, b, request))

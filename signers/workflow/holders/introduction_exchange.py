@@ -95,7 +95,8 @@ class IntroductionExchange(NodePart):
     def _receive(self, introduction: SignedIntroduction) -> bool:
         """Store a received introduction if it is valid for a stored request. Return whether it is new."""
         record = self._store.requests.get(introduction.digest.hex())
-        if record is None:
+        named = Intent.parse(record.intent.encode()).source if record else None
+        if record is None or named is None:  # Nobody can introduce the holders of a first key.
             return False
         manifest, source = (
             Manifest.parse(text.encode()) for text in (record.manifest, record.source_manifest)
@@ -106,10 +107,7 @@ class IntroductionExchange(NodePart):
             introduction, introduction.digest, source, ()
         ):
             return False
-        named = Intent.parse(record.intent.encode()).source
-        certificate = (
-            self._store.anchors.certificate(named.certificate_hash, self._data_key) if named else None
-        )
+        certificate = self._store.anchors.certificate(named.certificate_hash, self._data_key)
         if not (certificate and keep_proved([introduction], certificate)):
             return False
         if not self._store.introductions.add(introduction):

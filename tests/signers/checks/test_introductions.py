@@ -205,6 +205,16 @@ def test_a_node_stores_an_introduction_only_if_it_knows_the_set_that_deals(vault
     assert node.introduction_exchange._receive(word) == is_known
 
 
+def test_an_introduction_for_a_request_without_dealers_is_dropped(vault: VaultHistory, monkeypatch):
+    node, first_key = vault.node("a"), intent()
+    record = SimpleNamespace(
+        intent=first_key.encode().decode(), manifest=MAIN.encode().decode(), source_manifest=""
+    )
+    monkeypatch.setattr(node.store.requests, "get", lambda digest: record)
+    assert first_key.source is None
+    assert not node.introduction_exchange._receive(introduction("alice", NEW, first_key.digest()))
+
+
 def test_r6_an_introduction_by_the_node_being_replaced_does_not_count(vault: VaultHistory) -> None:
     kept = vault.reshare("abx", 2)
     lost = kept.but(replaces=vault.replaced({"c": "x"}))
