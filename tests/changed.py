@@ -43,6 +43,8 @@ _ALWAYS = (
 _NOT_MIRRORED = {"bin": "tests/packages", "quorate": "tests/packages", "quickstart": "tests/live/quickstart"}
 # The TypeScript packages are tested only against real processes.
 _TYPESCRIPT = {"client/wallet/": "tests/live/browser_wallet", "client/typescript/": "tests/live/clients"}
+# pytest collects a file that is named, even if its conftest ignores it, and this one needs Windows.
+_NEVER = "tests/signers/platforms/test_windows.py"
 _ROOT_CONFTEST = "tests.conftest"
 
 
@@ -74,7 +76,7 @@ class Selector:
     def select(self, files: Iterable[str]) -> list[str]:
         """Return the test files for the changed files."""
         paths = {ROOT / path for file in files for path in (*self._paths_for(file), *_ALWAYS)}
-        tests = {test for path in paths for test in (path, *path.rglob("test_*.py"))}
+        tests = {test for path in paths for test in (path, *path.rglob("test_*.py"))} - {ROOT / _NEVER}
         return sorted(str(each.relative_to(ROOT)) for each in tests if each.match("test_*.py"))
 
     def _paths_for(self, file: str) -> set[str]:

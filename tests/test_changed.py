@@ -18,7 +18,7 @@ def select():
 def files_in(folder):
     found = {str(path.relative_to(ROOT)) for path in (ROOT / "tests" / folder).rglob("test_*.py")}
     assert found
-    return found
+    return found - {"tests/signers/platforms/test_windows.py"}
 
 
 @pytest.mark.parametrize(
@@ -53,6 +53,12 @@ def test_a_change_selects_its_own_folder_and_the_layers_above_it(select, file, i
 )
 def test_a_change_to_what_all_tests_use_selects_all(select, file):
     assert set(select([file])) == files_in("")
+
+
+def test_the_tests_that_need_windows_are_not_selected(select):
+    selected = select(["signers/platforms/processes.py"])
+    assert "tests/signers/platforms/test_posix.py" in selected
+    assert "tests/signers/platforms/test_windows.py" not in selected
 
 
 def test_a_test_file_selects_only_itself_from_its_folder(select):
