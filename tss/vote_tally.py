@@ -81,9 +81,9 @@ def find_missing_signatures(request: TssRequest) -> dict[str, str]:
 
 
 def list_unproved(request: TssRequest) -> set[str]:
-    """Return the nodes whose approvals count only if they are among the dealers or signers (R43).
+    """Return the nodes whose approvals lack a share proof, if the request needs more than t of them (R43).
 
-    Nodes of the previous release give no share proof.
+    Nodes of the previous release give none, and neither does a node that has lost its share.
     """
     intent = parse_intent(request.intent)
     if intent.source is None or get_required_votes(request)[0].needed <= intent.source.threshold:

@@ -34,7 +34,7 @@ class Verdict:
 class Attempt:
     """The holders whose approvals of a request are validly signed, and those chosen to deal or sign.
 
-    `unproved` has the other holders of the source group, unless they have proved their shares (R43).
+    `unproved` has the holders of the source group who need a share proof and have given none (R43).
     """
 
     approvers: frozenset[str]

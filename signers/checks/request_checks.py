@@ -203,7 +203,9 @@ class RequestChecks:
         self, request: CheckedRequest, presented: PresentedDecisions, dealers: tuple[str, ...]
     ) -> CheckedRequest:
         approvers = approvals.verify_approvers(self._store, request, presented)
-        unproved = approvals.list_unproved(request, presented, dealers)
+        # No signature exists without every signer's share, but a dealer sends before the others prove theirs.
+        exempt = dealers if request.intent.sign else (self._own_id,)
+        unproved = approvals.list_unproved(request, presented, exempt)
         return replace(request, attempt=Attempt(approvers, dealers, unproved))
 
     @refuse_on_error()

@@ -33,6 +33,7 @@ from signers.errors import RefusalError, format_utc, name_state
 from signers.store.tables.requests import CODE, OPERATOR, RULE
 from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE
 from wire.codec.fields import WireError
+from wire.history.proofs import needs_further_proofs
 from wire.holders.holder_card import BOTH, PASSKEY
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
@@ -379,7 +380,8 @@ def _check_proved_votes(
     known: NodeSnapshot,
 ) -> None:
     """Refuse a request that wins the source group's vote only with approvals that prove no share (R43)."""
-    if required_votes(request.intent, request.manifest, policy)[0].is_won(approved - unproved):
+    terms = request.intent, request.manifest, policy
+    if not needs_further_proofs(*terms) or required_votes(*terms)[0].is_won(approved - unproved):
         return
     message = (
         f"the approval of {', '.join(sorted(unproved))} proves no key share, and may be a former holder's"
@@ -387,8 +389,9 @@ def _check_proved_votes(
     if request.intent.sign:
         raise RefusalError("missing_approval", message)
     # A holder who has lost the share must be able to approve the request that repairs the loss.
-    if not known.is_waived(f"{message}. Accept it only if you know that the holder has lost the share"):
+    if not known.is_waived(f"{message}. Accept it only if you know that they are still holders"):
         raise RefusalError(
-            "missing_approval",
-            f"{message}. If the holder has lost the share, run `changes accept {request.digest.hex()}`",
+            "unproved_approval",
+            f"{message}. If they have lost the share or run an older release, run"
+            f" `changes accept {request.digest.hex()}`, and have the same request retried",
         )

@@ -108,7 +108,9 @@ def choose_next_dealers(
     } - blamed.guilty
     ranked = [node_id for node_id in intent.eligible if node_id in willing]
     unproved = list_unproved(request)
-    ranked.sort(key=lambda each: (each in offline, each in blamed.unreliable, each not in unproved))
+    # R43: without a proof, a payment's approval counts only if its node signs. A dealer may lack the share.
+    doubtful = set() if intent.sign else unproved
+    ranked.sort(key=lambda x: (x in offline, x in doubtful, x in blamed.unreliable, x not in unproved))
     needed = intent.source.threshold
     if len(ranked) < needed:
         return None

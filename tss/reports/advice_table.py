@@ -181,6 +181,12 @@ _ROWS: dict[str, Advice] = {
         Retry.WITHOUT_NODE,
         "find out why an approval was withdrawn. That holder's node never takes part in this request again",
     ),
+    "unproved_approval": Advice(
+        Who.GROUP,
+        Retry.AFTER_FIX,
+        "confirm that the holder whose approval proves no key share is still a holder, and then run"
+        " `quorate-signer changes accept` for this request on each node that has refused it",
+    ),
     "rejected": Advice(
         Who.REQUESTER,
         Retry.NO,

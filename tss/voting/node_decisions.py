@@ -164,7 +164,7 @@ def _check_needs_proofs(voter: Voter, decision: wire_approval.NodeApproval) -> N
 def _check_counts_for_dealers(voter: Voter, approval: wire_approval.NodeApproval) -> None:
     """Raise ItemRefused if the dealers or signers would not count an approval (R42, R43).
 
-    A holder of the source group counts without a proof if it deals or signs (`tss.vote_tally.list_unproved`).
+    An approval by a holder of the source group may count without a proof (`tss.vote_tally.list_unproved`).
     """
     request, paying = voter.request, parse_manifest(voter.request.manifest)
     intent = parse_intent(request.intent)

@@ -46,11 +46,8 @@ def needs_target_proof(intent: Intent, target: Manifest, node_id: str) -> bool:
 
 
 def has_further_voters(intent: Intent) -> bool:
-    """Return whether t holders use their shares for the request, while others may only approve it (R43).
-
-    A switch has its own rule for holders without a share, and every holder takes part in a Refresh.
-    """
-    return intent.type in _RUN_BY_T_HOLDERS and not intent.is_switch
+    """Return whether t holders use their shares for the request, while others may only approve it (R43)."""
+    return intent.type in _RUN_BY_T_HOLDERS
 
 
 def needs_further_proofs(intent: Intent, target: Manifest, policy: VaultPolicy) -> bool:
@@ -61,7 +58,7 @@ def needs_further_proofs(intent: Intent, target: Manifest, policy: VaultPolicy) 
 
 
 def list_further_voters(intent: Intent, target: Manifest) -> set[str]:
-    """Return the holders whose approvals count only with a proof, unless they deal or sign.
+    """Return the holders whose approvals count only with a proof, unless they sign a payment.
 
     A holder who stays in a reshared group proves its share in the ceremony, or is named in `repairs`.
     """

@@ -56,13 +56,13 @@ def verify_approvers(
 
 
 def list_unproved(
-    request: CheckedRequest, presented: PresentedDecisions, dealers: Collection[str]
+    request: CheckedRequest, presented: PresentedDecisions, exempt: Collection[str]
 ) -> frozenset[str]:
-    """Return the holders whose approvals would add to those of the dealers or signers without a share (R43).
+    """Return the holders whose approvals prove no share, other than the `exempt` ones (R43).
 
     They may be former holders, if the coordinator has withheld a Reshare from the dealers or signers.
     """
-    further, source = list_further_voters(request.intent, request.manifest) - {*dealers}, request.source
+    further, source = list_further_voters(request.intent, request.manifest) - {*exempt}, request.source
     given = (each for each in presented.by_node if each.proof and each.node_id in further)
     return frozenset(further - {x.node_id for x in given if source and is_vote_proved(source.statement, x)})
 

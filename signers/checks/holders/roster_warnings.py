@@ -22,9 +22,9 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
     elif intent.history.repairs:
         yield (
             f"HOLDER WITHOUT A SHARE: {_name(store, intent.history.repairs)} would get a key share without"
-            " having a current one. That is normal after a restore, but your node may also have missed a"
-            " removal or a Recovery. Approve only if the other holders, including those of the Recovery"
-            " group, confirm this roster."
+            " having a current one, and their approval would count. That is normal after a restore, but your"
+            " node may also have missed a removal or a Recovery. Approve only if the other holders, including"
+            " those of the Recovery group, confirm this roster."
         )
     if removed := list_removed_receivers(store, intent, roster):
         yield (

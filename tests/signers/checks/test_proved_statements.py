@@ -134,13 +134,14 @@ def test_an_approval_beyond_the_signers_needs_a_share(world, forgery):
     assert refusal == ("" if forgery == "none" else "missing_approval")
 
 
-def start_without_proof_of_c(world, request, voters="abc", checker="a"):
-    """Return the refusal of a start by a and b, for which c has approved with only its identity key."""
+def start_without_proof_of_c(world, request, voters="abc", checker="a", dealers="ab"):
+    """Return the refusal of a start for which c has approved with only its identity key."""
+    world.mailbox._decide = lambda decision: None  # The coordinator starts and completes nothing itself.
     world.sync(*voters)
     votes = (world.nodes[name].approve(stored_record(world, request, name)) for name in voters)
     decisions = (replace(x, proof=b"") if x.node_id == world.node_id("c") else x for x in votes)
     shown = replace(world.mailbox.shown(request), decisions=tuple(each.to_json() for each in decisions))
-    node, order = world.nodes[checker], StartOrder("00" * 32, 1, ids(world, "ab"), shown)
+    node, order = world.nodes[checker], StartOrder("00" * 32, 1, ids(world, dealers), shown)
     try:
         node.checks.check_start(stored_record(world, request, checker), order, node.policy())
     except RefusalError as error:
@@ -168,7 +169,8 @@ def needs_three(world):
 )
 def test_an_approval_beyond_the_dealers_needs_a_share_unless_the_dealer_accepts_its_loss(needs_three, ask):
     request = ask(needs_three.ask)
-    assert start_without_proof_of_c(needs_three, request) == "missing_approval"
+    assert start_without_proof_of_c(needs_three, request) == "unproved_approval"
+    assert start_without_proof_of_c(needs_three, request, dealers="ac") == "unproved_approval"
     assert needs_three.command("a", "changes", "accept", request.digest, "--yes").exit_code == 0
     assert start_without_proof_of_c(needs_three, request) == ""
 
@@ -179,6 +181,11 @@ def test_a_holder_who_stays_in_a_reshared_group_proves_its_share_only_in_the_cer
 
 def test_an_unproved_approval_does_no_harm_if_enough_others_are_proved(needs_three):
     assert start_without_proof_of_c(needs_three, needs_three.ask.share_to("signing-3", "ab"), "abcd") == ""
+
+
+def test_a_dealer_needs_no_proof_of_its_own_share(needs_three):
+    request = needs_three.ask.share_to("signing-3", "ab")
+    assert start_without_proof_of_c(needs_three, request, checker="c", dealers="ac") == ""
 
 
 def test_a_receiver_that_does_not_deal_leaves_the_proofs_to_the_dealers(needs_three):
@@ -199,7 +206,6 @@ def test_a_pending_policy_needs_the_same_proofs_and_gets_them(world):
     world.sync(*"ad")
     for name in "ad":
         world.nodes[name].approve(stored_record(world, change, name))
-    world.mailbox._decide = lambda decision: None  # The coordinator never lets the change succeed.
     assert start_without_proof_of_c(world, text_to_sign(world, "one")) == "pending_change"
     assert start_without_proof_of_c(world, text_to_sign(world, "two"), "abcd") == ""
 
@@ -209,3 +215,16 @@ def test_no_acceptance_lets_an_unproved_approval_count_for_a_payment(needs_three
     assert start_without_proof_of_c(needs_three, request) == "missing_approval"
     needs_three.command("a", "changes", "accept", request.digest, "--yes")
     assert start_without_proof_of_c(needs_three, request) == "missing_approval"
+
+
+def test_an_approval_has_no_needless_proof(world):
+    write_policies(world, ASK_POLICY, "a")
+
+    def has_proof(request):
+        world.sync("a")
+        return bool(world.nodes["a"].approve(stored_record(world, request)).proof)
+
+    assert not has_proof(text_to_sign(world, "before"))
+    assert has_proof(change_policy(world, required_approvals=3))
+    assert has_proof(text_to_sign(world, "while the change is pending"))
+    assert not has_proof(world.ask.refresh())
