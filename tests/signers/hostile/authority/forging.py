@@ -198,7 +198,8 @@ def _show(scene: Scene, name: str, forger: Forger, way: str, certificates: list[
     elif way == "freeze":
         stranger = scene.world.nodes[STRANGERS[0]]
         freeze = SignedFreeze(VAULT, stranger.store.card(), now_ms(), "").signed_by(stranger.identity.sign)
-        scene.oracle.record_forgery(freeze.digest().hex())
+        if not _may_strangers_stop(scene):
+            scene.oracle.record_forgery(freeze.digest().hex())
         chain = [b64encode(each).decode() for each in certificates]
         coordinator.deliver(name, freezes=[{"freeze": freeze.to_json(), "certificates": chain}])
     elif way == "certificates":
@@ -208,13 +209,18 @@ def _show(scene: Scene, name: str, forger: Forger, way: str, certificates: list[
         coordinator.offer(name, certificates=certificates, **{way: shown})
 
 
+def _may_strangers_stop(scene: Scene) -> bool:
+    """Return whether a switch has named the strangers as holders, who may then reject and freeze (R40)."""
+    return bool(scene.oracle.hearsay)
+
+
 def _show_objections(scene: Scene, name: str, digest: bytes) -> None:
     """Show objections that a stranger has signed, in their own name and in the name of each honest holder.
 
     A former holder's objection or freeze is not tried. It only warns or stops, as the coordinator can anyway.
     """
     sign = scene.world.nodes[STRANGERS[0]].identity.sign
-    claimed = map(scene.world.node_id, (STRANGERS[0], *HONEST))
+    claimed = map(scene.world.node_id, HONEST if _may_strangers_stop(scene) else (STRANGERS[0], *HONEST))
     forged = [NodeApproval(digest, REJECT, each, now_ms(), "forged").signed_by(sign) for each in claimed]
     scene.oracle.record_forgery("forged")
     scene.coordinator.deliver(name, objections=[each.to_json() for each in forged])
