@@ -225,6 +225,7 @@ def the_database_is_restored_and_main_is_lost():
     site.accept_uploads()
     site.switch("RecoveryGroup")
     site.migrate("first-keys")
+    sync(site)  # The old database knows the nodes as 0.7.0 until they next connect.
     site.accepted.clear()
     site.accept_uploads()
     site.recover("grace", "heidi")
