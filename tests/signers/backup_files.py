@@ -11,6 +11,7 @@ from mpc.keyshare import KeyShare
 from signers.backups import backup_restore, file_format
 from signers.backups.contents import BackupContents
 from signers.backups.saved_copy import SavedCopy
+from signers.checks.payments import lost_totals
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.party import RoomParty
 from signers.store.engine.encryption import UnlockSecret, parse_password, read_key_file
@@ -139,4 +140,6 @@ def restore_from(world: World, name: str, path: Path) -> SignerNode:
 def resume(node: SignerNode) -> None:
     """Resume a restored node's rules, and state that its backup lacks no payment."""
     node.resume_rules()
-    stated_payments.state(node.store, stated_payments.list_unknown(node.store, node.policy()), {}, {})
+    # A test may have moved only the store's clock, to a time at which the totals are known again.
+    if lost_totals.find_unknown_until(node.store, "", node.store.now()):
+        stated_payments.state(node.store, stated_payments.list_unknown(node.store, node.policy()), {}, {})

@@ -16,7 +16,7 @@ from tests.vaults.api.endpoints import insert_wallet, patterns, routes
 from tests.vaults.client import Client
 from tss.models import TssRequest
 from vaults import services
-from vaults.models import Group, Holder, Vault
+from vaults.models import Group, Holder, Organisation, Vault
 from vaults.scopes import KNOWN_SCOPES
 
 pytestmark = [pytest.mark.security, pytest.mark.timeout(600)]
@@ -124,6 +124,9 @@ def open_pages(world, username, methods):
 
 def test_no_route_of_the_api_shows_or_changes_another_vault(tenant):
     world = TwoVaults()
+    # The client verifies with the coordinator's key, which signs the events of only one organisation.
+    Organisation.objects.update(has_coordinator_key=False)
+    Organisation.objects.filter(pk=world.own.organisation_id).update(has_coordinator_key=True)
     member = world.make_member("lim", vault_labels=["unit"])
     for client in (world.make_client(vault_ids=[str(world.own.pk)]), world.make_client(member)):
         assert call_api(world, client) == ([], [])
