@@ -219,7 +219,7 @@ def state_payments(
     approved: tuple[str, ...],
     nothing: bool,
 ) -> None:
-    """State what a restored node has forgotten of the payments of VAULT.
+    """State the payments that a restored node has forgotten.
 
     For 24 hours after a restore, rules with `per_day` leave payments to you, unless you state the missing
     amounts, with their fees. Repeat an option for each asset. You can state them only once.
