@@ -37,6 +37,7 @@ from tests.signers.pairing_relay import entry_of, origin_of, stranger
 from tests.signers.sign_requests import request_payment
 from tests.signers.web.page_client import LIMIT
 from tests.signers.world import ASK_POLICY, VAULT
+from tests.wire.outside_builders import approver
 from wire.holders.pairing import PairingProposal
 
 TYPED, SECRET = "typed by me", PASSWORD.value.decode()
@@ -176,6 +177,10 @@ class Scene:
         self.world.ask.policy = change.new_policy
         self.store.database.execute("DELETE FROM facts")
 
+    def list_approver(self):
+        self.world.approve(change_policy(self.world, approvers=(approver("Olga"),)), "a", "b")
+        self.world.announce()
+
     def obsolete_kit(self):
         self.patch(SavedCopy, "is_obsolete", True)
         return self.desktop("/app")
@@ -257,6 +262,7 @@ CASES = {
     "/policy/*": Case(
         lambda s: s.after(s.unread_policy, f"/policy/{VAULT}"), change=lambda s: list_payroll(s.world)
     ),
+    "/approver/*": Case(lambda s: s.after(s.list_approver, f"/policy/{VAULT}")),
     "/freeze/*": Case(lambda s: s.get(f"/freeze/{VAULT}"), {"reason": TYPED}),
     "/freeze-all": Case(lambda s: s.get("/freeze-all"), {"reason": TYPED}),
     "/erasures/*": Case(

@@ -357,7 +357,7 @@ def test_r42_the_form_sets_a_rule_for_payments_that_people_approve(holder, keyed
     assert "must be a whole number" in review(holder, outside_approvals="two")
     assert "needs action" in unescape(review(holder, outside_approvals="2", action="passkey"))
     page = review(holder, outside_approvals=" 2 ")
-    assert "after 2 of the Main holders have approved, with their own daily total" in page
+    assert "2 of the Main holders have approved (and at least their threshold), with their own daily" in page
     assert save(holder, page) == 303
     assert [rule.outside_approvals for rule in keyed.nodes["a"].policy().rules if rule.per_day] == [2]
     assert open_change(holder)["outside_approvals"] == "2"
