@@ -148,21 +148,23 @@ def test_statements_for_another_set_or_by_another_key_erase_nothing(waiting):
     save_backup(waiting, "c")
     exchange(waiting)
     (true,) = waiting.mailbox.saved[waiting.node_id("c")]
-    claim, sign_b, sign_c = (
-        replace(true, node_id=earlier.node_id),
-        *(waiting.nodes[x].identity.sign for x in "bc"),
-    )
+    claim, (share,) = replace(true, node_id=earlier.node_id), waiting.store("b").shares.active()
+
+    def by_b(**changes):
+        return waiting.nodes["b"].policy_sync._successors._sign_and_prove(replace(claim, **changes), share)
+
     waiting.mailbox.saved["forged"] = (
         earlier,
         true,
-        claim.signed_by(sign_c),
-        replace(claim, state="erased").signed_by(sign_b),
-        replace(claim, node_id="stranger").signed_by(sign_b),
-        replace(claim, group_id="unknown").signed_by(sign_b),
+        by_b().signed_by(waiting.nodes["c"].identity.sign),
+        replace(by_b(), proof=b""),
+        by_b(state="erased"),
+        by_b(node_id="stranger"),
+        by_b(group_id="unknown"),
     )
     waiting.announce("a")
     assert held_epochs(waiting, "a") == [1, 2, 3]
-    waiting.mailbox.saved["forged"] += (claim.signed_by(sign_b),)
+    waiting.mailbox.saved["forged"] += (by_b(),)
     waiting.announce("a")
     assert held_epochs(waiting, "a") == [3]
 
