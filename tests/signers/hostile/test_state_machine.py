@@ -23,6 +23,7 @@ from tests.signers.hostile.steps import (
     bitcoin,
     cobo,
     delivery,
+    former_holders,
     governance,
     many_vaults,
     outside_approvals,
@@ -309,3 +310,35 @@ def test_the_search_finds_the_fault_when_its_fix_is_taken_out(
     fix.take_out(monkeypatch)
     search = Search(partial(HostileCoordinator, standing), THEMES, SEED, only=fix.violation)
     search.expect_violation(fix.theme)
+
+
+# The long search has found these attacks, which its short runs seldom reach.
+
+
+def hide_a_reshare(scene):
+    shares.reshare.function(scene, "main", "bce", "a", False, attempts=(3,))
+
+
+@pytest.mark.security
+@pytest.mark.parametrize(
+    ("type", "told_of_policy"),
+    [("Sign", "abc"), ("Sign", ""), ("KeyGenFromKeyGroup", "abc"), ("Erase", "abc")],
+)
+def test_a_former_holder_does_not_supply_the_vote_above_the_threshold(standing, type, told_of_policy):
+    with closing(Scene(standing, RULES_FILES["ask"], Counter(), "")) as scene:
+        governance.change_policy.function(
+            scene, True, 3, "", None, "a", 0,
+            approvers="abc", way="node", delivered_to=told_of_policy, reaction="", hides=True,
+        )  # fmt: skip
+        hide_a_reshare(scene)
+        # The scene raises `Violation` if a node uses its share.
+        former_holders.use_ended_set(scene, type, 0, "a", "current holders", None)
+
+
+@pytest.mark.security
+def test_a_former_holder_cannot_add_to_an_old_approval_that_it_was_warned(standing):
+    with closing(Scene(standing, OUTSIDE_FILES["payroll after approvals"], Counter(), "")) as scene:
+        outside_approvals.change_tier(scene, 2, "xy", EVERYBODY)
+        outside_approvals.pay_large_amount(scene, "xy", [], False)
+        hide_a_reshare(scene)
+        outside_approvals.pay_large_amount.function(scene, "ab", [], False, repeats=True)
