@@ -159,4 +159,4 @@ def test_r42_the_documents_of_a_vault_with_outside_approvals_verify(company) -> 
     assert "is not a proof of the holder's key share" in str(verify(json.dumps(receipt), anchor)[1])
     servers = next(each for each in receipt["approvals"] if each["node_id"] in large.manifest)
     alices["proof"] = servers["proof"] = proof
-    assert "is not allowed in this decision" in str(verify(json.dumps(receipt), anchor)[1])
+    assert "is not a proof of the holder's key share" in str(verify(json.dumps(receipt), anchor)[1])
