@@ -18,6 +18,19 @@ find_python() {
     return 1
 }
 
+# Usage: exit_with_help MODULE ARGUMENT... If an argument asks for help, this prints it without installing anything.
+# MODULE is a Python program that needs no package. Without it, the help is the opening comment of the script.
+exit_with_help() {
+    module=$1
+    shift
+    for argument in "$@"; do
+        case $argument in -h | --help) ;; *) continue ;; esac
+        [ -z "$module" ] || { find_python && PYTHONPATH=$root exec "$PYTHON" -B -P -m "$module" --help; }
+        sed -n '2,/^[^#]/s/^# //p' "$0"
+        exit 0
+    done
+}
+
 # Usage: bootstrap ROOT LOCK... ROOT is the checkout, and each LOCK is a key of ENVIRONMENTS in bin/_bootstrap.py.
 bootstrap() {
     find_python || return 1

@@ -1,6 +1,5 @@
 """The command line of the demo."""
 
-import argparse
 import signal
 import sys
 import threading
@@ -9,9 +8,9 @@ from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
 
-import product
 from client import QuorateError
 from quickstart.anchors import TrustAnchors
+from quickstart.arguments import parse_arguments
 from quickstart.demo import Demo, DemoOptions
 from quickstart.errors import DemoFailed
 from quickstart.nodes import DemoNode, DemoNodeError
@@ -29,7 +28,7 @@ def main() -> int:
 
     The status is 0 on success, 1 on failure (with the reason on stderr), and 130 after an interruption.
     """
-    options, exit_after = _parse_arguments()
+    options, exit_after = _read_options()
     # Set the handler explicitly, because a shell that starts the demo in the background ignores SIGINT.
     signal.signal(signal.SIGINT, _handle_stop_signal)
     signal.signal(signal.SIGTERM, _handle_stop_signal)
@@ -64,54 +63,9 @@ def main() -> int:
             demo.processes.stop()
 
 
-def _parse_arguments() -> tuple[DemoOptions, bool]:
+def _read_options() -> tuple[DemoOptions, bool]:
     """Return the demo's options, and whether `--exit` was given."""
-    parser = argparse.ArgumentParser(
-        prog=product.command("quickstart"), description="Run a complete Quorate demo on this machine."
-    )
-    parser.add_argument(
-        "--exit",
-        action="store_true",
-        help="Stop all processes when the demo has finished. The exit status is 0 if it succeeded.",
-    )
-    parser.add_argument(
-        "--state",
-        type=Path,
-        default=product.state_folder() / "quickstart",
-        help="The folder for the demo's data. Default: %(default)s.",
-    )
-    parser.add_argument(
-        "--port",
-        type=_parse_port,
-        help=(
-            "The coordinator's port on 127.0.0.1, or 0 for any free port. Default: the port of the previous"
-            " run, or 8700."
-        ),
-    )
-    parser.add_argument(
-        "--approve",
-        choices=("auto", "manual"),
-        help=(
-            "Whether the nodes approve requests automatically, or you approve them manually. A state folder"
-            " keeps the mode of its first run. Default for a new folder: auto."
-        ),
-    )
-    parser.add_argument(
-        "--verbose",
-        action="store_true",
-        help="Also print ids, keys, addresses, the progress of each request, and commands to try.",
-    )
-    parser.add_argument(
-        "--no-chain",
-        action="store_true",
-        help="Do not install or start anvil. Payments are then signed, but not mined.",
-    )
-    parser.add_argument(
-        "--bitcoin",
-        action="store_true",
-        help="Also run bitcoind in regtest mode, with a deposit and a payment. The state folder keeps it.",
-    )
-    arguments = parser.parse_args()
+    arguments = parse_arguments()
     options = DemoOptions(
         arguments.state.resolve(),
         arguments.port,
@@ -122,13 +76,6 @@ def _parse_arguments() -> tuple[DemoOptions, bool]:
         bitcoin=arguments.bitcoin,
     )
     return options, arguments.exit
-
-
-def _parse_port(text: str) -> int:
-    port = int(text)
-    if not 0 <= port <= 65535:
-        raise argparse.ArgumentTypeError("the port must be between 0 and 65535")
-    return port
 
 
 def _handle_stop_signal(_number: int, _frame: FrameType | None) -> None:

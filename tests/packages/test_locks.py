@@ -66,11 +66,11 @@ def registry():
 
 
 @pytest.mark.security
-@pytest.mark.story
 def test_locking_ignores_versions_that_are_less_than_seven_days_old(registry, tmp_path):
     for name in ("bin", "requirements", "requirements/tests"):
         (tmp_path / name).mkdir()
-    shutil.copy(ROOT / "bin/lock", tmp_path / "bin")
+    for name in ("bin/lock", "bin/_common.sh"):
+        shutil.copy(ROOT / name, tmp_path / "bin")
     for name in (".venv-dev", ".venv-node"):
         (tmp_path / name).symlink_to(ROOT / name)
     for source in SOURCES:
