@@ -72,9 +72,7 @@ def _provide_nodes(stack: Stack, count: int) -> list[str]:
     if added:
         for name, code in zip(added, stack.python("-c", _CREATE_CODES, *added).split(), strict=True):
             node = stack.nodes[name] = DemoNode(name, stack.folder / "nodes" / name)
-            stack.node_ids[name] = node.create(
-                coordinator=stack.site_url, code=code, service=False, action="auto"
-            )
+            stack.node_ids[name] = node.create(coordinator=stack.url, code=code, service=False, action="auto")
         nodes = list(stack.nodes.values())
         in_parallel(lambda node: node.pin(nodes), nodes)
         for name in added:

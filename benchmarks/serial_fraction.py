@@ -83,7 +83,8 @@ def measure(commit_delay_us, seconds):
 
 with benchmark_stack(API_RATE="100000", API_BURST="100000") as stack, subprocess.Popen(
     [sys.executable, "-c", LISTENER],
-    env=os.environ | stack._environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+    env=os.environ | stack.processes.children["site"].environment,
+    stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
 ) as listener:
     vault_id, _ = stack.main_key("Serial", sign_throughput.HOLDERS)
     log = pathlib.Path(stack.sql("SHOW data_directory")[0][0]).with_name("log")

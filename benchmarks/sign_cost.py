@@ -114,7 +114,7 @@ def _fill(stack: Stack, requests: int) -> None:
     nodes = {name for name in stack.processes.children if name.startswith("node-")}
     for name in stack.processes.children.keys() - nodes:
         stack.processes.restart(name)
-    stack.wait_for(stack._response_key, "the coordinator")
+    stack.wait_for_response_key()
     for name in nodes:
         stack.processes.restart(name)
 
@@ -133,7 +133,7 @@ def _measure(stack: Stack, vault_id: str, scheme: str, seconds: float, callers: 
 
 
 def _print_footprint(stack: Stack) -> None:
-    ports = [urlsplit(url).port or 0 for url in (stack.database_url, stack.redis_url, stack.site_url)]
+    ports = [urlsplit(url).port or 0 for url in (stack.database_url, stack.redis_url, stack.url)]
     by_kind = defaultdict[str, list[list[float]]](list)
     for pid, process in running_processes().items():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The process has exited.
@@ -179,7 +179,7 @@ def running_processes() -> dict[int, Process]:
 def _listening(stack: Stack, count: int) -> Iterator[None]:
     """Keep the streams of `count` idle nodes open for the duration of the block."""
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    path, port = "/node/v1/stream", int(stack.site_url.rpartition(":")[2])
+    path, port = "/node/v1/stream", int(stack.url.rpartition(":")[2])
     connections = []
     for node_id, seed in json.loads(stack.python("-c", ENROL, str(count))).items():
         key, now = SigningKey(bytes.fromhex(seed)), time.time_ns() // 1_000_000

@@ -7,6 +7,8 @@ import tomllib
 from bin import _bootstrap
 
 CAMPAIGNS = tomllib.loads((_bootstrap.ROOT / "tests/campaigns/campaigns.toml").read_text("utf-8"))
+# pytest sets this variable to "no", unless a campaign has allowed its tests to install missing programs.
+INSTALL_VARIABLE = "QUORATE_TESTS_MAY_INSTALL"
 _USAGE = """\
 usage: bin/campaign NAME [ARGUMENT...]   runs a campaign
        bin/campaign --help NAME          says what it needs, and how to repeat a run
@@ -24,7 +26,8 @@ def main(arguments: list[str]) -> int:
             if failure := _bootstrap.main(CAMPAIGNS[name]["environments"]):
                 return failure
             command = ["sh", "-euc", CAMPAIGNS[name]["run"], name, *rest]
-            os.execvpe("sh", command, os.environ | {"PYTHON": sys.executable})  # noqa: S606
+            variables = {"PYTHON": sys.executable, INSTALL_VARIABLE: "yes"}
+            os.execvpe("sh", command, os.environ | variables)  # noqa: S606
         case _:
             print(
                 f"`{' '.join(arguments)}` names no campaign. Run bin/campaign to list them.", file=sys.stderr

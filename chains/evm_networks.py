@@ -1,6 +1,6 @@
 """The table of well-known EVM networks, with their names and native coins.
 
-The ids and coins are those of viem's chain list, with which `bin/test --all` compares them.
+The ids and coins are those of viem's chain list, with which a story compares them.
 """
 
 from collections.abc import Mapping

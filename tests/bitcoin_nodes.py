@@ -34,10 +34,14 @@ class RpcError(Exception):
     """The node has answered with an error."""
 
 
+def url_of(port):
+    return f"http://{_USER}:{_PASSWORD}@127.0.0.1:{port}"
+
+
 class RegtestNode(Server):
-    def __init__(self):
-        super().__init__(free_port(), private_folder(None))
-        self.url = f"http://{_USER}:{_PASSWORD}@127.0.0.1:{self.port}"
+    def __init__(self, port=0):
+        super().__init__(port or free_port(), private_folder(None))
+        self.url = url_of(self.port)
         self._coins, self._serial = deque(), count()
 
     def ping(self):
@@ -146,9 +150,9 @@ def install_btcd():
 
 
 @contextmanager
-def start_node(kind):
+def start_node(kind, port=0):
     """Run `Knots` or `Btcd` with a chain from which `pay` can spend."""
-    with running(kind) as node:
+    with running(lambda: kind(port)) as node:
         node.fill_faucet()
         yield node
 

@@ -1,12 +1,10 @@
-"""Project-wide pytest hooks and fixtures: cheap passwords, test order, and fast database cleanup."""
+"""Project-wide pytest hooks and fixtures: cheap passwords, and fast database cleanup."""
 
 import gc
 import os
 import secrets
 from collections.abc import Collection, Generator, Iterator
-from contextlib import suppress
 from contextvars import copy_context
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -30,13 +28,9 @@ from mpc.session import PairSetup, pair_setup_for
 from product import VERSION
 from quorate.restore import guard
 from signers.backups import file_format
-from signers.checks.share_sets import source_and_target
 from signers.store.engine import encryption
 from tests import fixture_cache
-from tests.group_ids import has_derived_or_test_id, is_bound_or_readable_id
 from tests.provider_notes import forget_providers
-from tests.run_plugin import is_collected
-from tests.scheduling import Scheduling, sort_key
 from tests.services import migrated_database
 from tests.services.databases import temporary_database
 from vaults.revocations import record
@@ -70,8 +64,6 @@ def pytest_configure() -> None:
     ServeStaticMiddleware.add_files_from_finders = _add_cached_static_files
 
     ceremony_context.pair_setup_for = _pair_setup
-    source_and_target.has_derived_id = has_derived_or_test_id
-    source_and_target.is_bound_group_id = is_bound_or_readable_id
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -102,50 +94,22 @@ def _add_cached_static_files(static_files: ServeStaticMiddleware) -> None:
     static_files.files.update(_files)
 
 
-@pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
-    return Scheduling(config, log)
-
-
 @pytest.hookimpl(wrapper=True)
-def pytest_collection(session: pytest.Session) -> Generator[None, object, object]:
+def pytest_collection() -> Generator[None, object, object]:
     """Disable garbage collection while pytest collects tests, where it took a third of the time."""
     gc.disable()
     try:
-        _precompile_test_modules(session.config)
         return (yield)
     finally:
         gc.freeze()
         # Django and the fixtures create many objects that live for one test, so fewer collections are enough.
-        gc.set_threshold(20_000, 20, 20)
+        gc.set_threshold(100_000, 20, 20)
         gc.enable()
-
-
-def _precompile_test_modules(config: pytest.Config) -> None:
-    """Import the second half of the test modules in every second worker.
-
-    In a fresh clone most of the collection time is spent compiling. The other workers compile the first half
-    meanwhile, and all workers share the bytecode.
-    """
-    worker = getattr(config, "workerinput", {"workerid": "gw0"})["workerid"]
-    if int(worker.removeprefix("gw")) % 2 and config.args_source is config.ArgsSource.TESTPATHS:
-        files = sorted(
-            set(config.rootpath.glob("tests/*/**/test_*.py")) - set(config.rootpath.glob("tests/live/*/*"))
-        )
-        files = [path for path in files if is_collected(config, path)]
-        for path in reversed(files[len(files) // 2 :]):
-            # Some modules are for other platforms. The collection reports the errors of the others.
-            with suppress(Exception):
-                import_module(".".join(path.relative_to(config.rootpath).with_suffix("").parts))
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
     if "unproved" in getattr(item, "fixturenames", ()):
         item.add_marker("unproved")
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    items.sort(key=lambda item: sort_key(item.nodeid))
 
 
 @pytest.fixture(scope="session")

@@ -4,6 +4,7 @@ back.
 
 import copy
 from collections.abc import Callable, Hashable, Iterator
+from itertools import compress
 from typing import Any
 
 from django.apps import apps
@@ -12,6 +13,8 @@ from django.contrib.contenttypes.models import ContentType
 from django.core.management.color import no_style
 from django.db import connection, transaction
 from django.db.models.sql import InsertQuery
+
+from quorate.restore import guard
 
 Statement = tuple[str, Any]
 
@@ -27,7 +30,8 @@ def cached_setup[T](make: Callable[..., T], *arguments: Hashable) -> T:
     """Return the result of `make(*arguments)` and restore the rows that it wrote. The database must be
     empty.
     """
-    key = PAIRED, make, *arguments
+    # Address counters belong to one database, and a test that migrates backwards changes its identity.
+    key = PAIRED, guard.database_identity(), make, *arguments
     if key not in _cache:
         made = make(*arguments)
         _cache[key] = copy.deepcopy(made), dump_rows()
@@ -35,6 +39,15 @@ def cached_setup[T](make: Callable[..., T], *arguments: Hashable) -> T:
     made, statements = _cache[key]
     load_rows(statements)
     return copy.deepcopy(made)
+
+
+def list_filled_models() -> list[Any]:
+    """Return the models that have rows. Most have none, and one query for all of them finds that out."""
+    models = apps.get_models(include_auto_created=True)
+    tables = (connection.ops.quote_name(each._meta.db_table) for each in models)
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT " + ", ".join(f"EXISTS (SELECT 1 FROM {each})" for each in tables))  # noqa: S608
+        return list(compress(models, cursor.fetchone()))
 
 
 def dump_rows() -> list[Statement]:
@@ -57,13 +70,10 @@ def _merge_statements(statements: list[Statement]) -> list[Statement]:
 
 def _inserts() -> Iterator[Statement]:
     """Yield statements that restore every current row and move the sequences past those rows."""
-    filled = []
-    for model in apps.get_models(include_auto_created=True):
-        rows = [] if model in _FILLED_BY_MIGRATIONS else list(model._base_manager.all())
-        if rows:
-            query = InsertQuery(model)
-            query.insert_values(model._meta.concrete_fields, rows, raw=True)
-            yield from query.get_compiler(connection=connection).as_sql()
-            filled.append(model)
+    filled = [each for each in list_filled_models() if each not in _FILLED_BY_MIGRATIONS]
+    for model in filled:
+        query = InsertQuery(model)
+        query.insert_values(model._meta.concrete_fields, list(model._base_manager.all()), raw=True)
+        yield from query.get_compiler(connection=connection).as_sql()
     for statement in connection.ops.sequence_reset_sql(no_style(), filled):
         yield statement, None

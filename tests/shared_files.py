@@ -23,8 +23,6 @@ _MAINTAINERS_FOLDER = Path(__file__).resolve().parents[2] / "shared"
 HAS_MAINTAINERS_FOLDER = _MAINTAINERS_FOLDER.is_dir()
 FOLDER = _MAINTAINERS_FOLDER if HAS_MAINTAINERS_FOLDER else LOCAL_FOLDER
 ORIGIN = f"Files from outside the repository, such as test vectors, come from {FOLDER}."
-# bin/test sets this variable to a file, to which each pytest run appends its skipped tests.
-LOG_VARIABLE = "QUORATE_MISSING_FILES_LOG"
 _MISSING = "missing file shared/"
 # How to get the files of each folder.
 SOURCES = {
@@ -81,11 +79,6 @@ def explain(missing: Mapping[str, str]) -> str:
     return "\n".join(lines)
 
 
-def read_log(log: Path) -> dict[str, str]:
-    """Return the missing file of each test that was skipped in the pytest runs that wrote to `log`."""
-    return dict(map(json.loads, log.read_text().splitlines())) if log.exists() else {}
-
-
 def _missing_file(report: pytest.TestReport) -> str:
     """Return the name of the file for whose lack a test was skipped, or else an empty string."""
     return report.longrepr[2].partition(_MISSING)[2] if isinstance(report.longrepr, tuple) else ""
@@ -106,8 +99,5 @@ def pytest_report_header() -> str:
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     skipped = terminalreporter.stats.get("skipped", ())
     missing = {report.nodeid: name for report in skipped if (name := _missing_file(report))}
-    if log := os.environ.get(LOG_VARIABLE):
-        with Path(log).open("a") as file:
-            file.writelines(f"{json.dumps(each)}\n" for each in missing.items())
-    elif missing:
+    if missing:
         terminalreporter.write_line(explain(missing))

@@ -346,6 +346,7 @@ def test_the_approvers_of_a_policy(pipeline, vault, manager, most):
     assert len(accepted(manager.put(f"/vaults/{empty.pk}/policy", policy))["policy"]["approvers"]) == most
 
 
+@pytest.mark.story
 def test_all_lists_of_a_vault_policy_at_once(pipeline, vault, ada):
     def rows(label, start, **fields):
         numbers = range(start, start + limit(label))

@@ -84,11 +84,8 @@ def test_every_case_runs_if_the_shared_file_exists(clone: Path, folder: str) -> 
     assert f"come from {clone.parent / folder}." in result.stdout
 
 
-def test_bin_test_adds_up_the_skips_of_its_stages(clone: Path) -> None:
-    log = clone / "log"
-    for options in (("-k", "loop"), ("-k", "not loop", "-p", "xdist.plugin", "--numprocesses=1")):
-        run_pytest(clone, *options, **{shared_files.LOG_VARIABLE: str(log)})
-    assert "3 tests were skipped" in shared_files.explain(shared_files.read_log(log))
+def test_the_skips_of_all_workers_are_added_up(clone: Path) -> None:
+    assert "3 tests were skipped" in run_pytest(clone, "-p", "xdist.plugin", "--numprocesses=2").stdout
 
 
 def test_no_test_hardcodes_the_path_of_the_shared_folder() -> None:

@@ -12,13 +12,7 @@ permissions:
 
 jobs:
   tests:
-    name: bin/test --part ${{ matrix.part }}
-    strategy:
-      fail-fast: false
-      matrix:
-        # Together, these parts are `bin/test --all`. Each takes about 15 minutes.
-        part: [checks, 1/8, 2/8, 3/8, 4/8, 5/8, 6/8, 7/8, 8/8]
-    timeout-minutes: 45
+    timeout-minutes: 60
     runs-on: ubuntu-24.04
     # The tests install Postgres, Redis and browsers under Debian's package names.
     container:
@@ -43,4 +37,4 @@ jobs:
       # The tests of a file that cannot be fetched are skipped, and the run names the file.
       - run: bin/fetch-vectors
         continue-on-error: true
-      - run: bin/test --part ${{ matrix.part }}
+      - run: .ci/run

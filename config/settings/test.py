@@ -1,4 +1,4 @@
-"""Settings for tests on real Postgres and Redis, whose URLs `bin/test` puts into the environment."""
+"""Settings for tests on real Postgres and Redis, whose URLs a pytest plugin puts into the environment."""
 
 import os
 

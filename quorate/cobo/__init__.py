@@ -8,6 +8,6 @@ An `Order` records the use of a `request_id`. With a callback it also stores the
 `worker.py` creates the transfer only after the callback has approved it. Until then, there is nothing that
 any other worker could sign.
 
-`bin/test --all tests/live/cobo` runs the three tested versions of Cobo's SDKs. After a change of the routes,
-run `python -m tests.interface.cobo_operations --update`.
+`bin/campaign stories tests/live/cobo` runs the three tested versions of Cobo's SDKs. After a change of the
+routes, run `python -m tests.interface.cobo_operations --update`.
 """

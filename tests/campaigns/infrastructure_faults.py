@@ -104,7 +104,7 @@ class _FaultCases:
     # Checks that the cases share.
 
     def ready(self) -> tuple[int, dict[str, str]]:
-        answer = urllib3.request("GET", f"{self._stack.site_url}/readyz?jobs=1", timeout=30)
+        answer = urllib3.request("GET", f"{self._stack.url}/readyz?jobs=1", timeout=30)
         return answer.status, answer.json()["checks"]
 
     def _is_well(self) -> None:

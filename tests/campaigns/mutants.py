@@ -229,6 +229,7 @@ def _try(
     print(f"=== {', '.join(modules)}", flush=True)
     command = [
         *(sys.executable, "-m", "pytest", "-q", "--numprocesses=0", "-p", "tests.campaigns.mutation_plugin"),
+        *("-m", "not story and not campaign"),
         *("--covers", str(covers), "--records", str(_RECORDS), *choice),
         *(f"--mutate={each}" for each in modules),
         *tests,

@@ -36,8 +36,6 @@ class Step:
     # These further arguments and variables make the step smaller.
     arguments: str = ""
     variables: Mapping[str, str] = field(default_factory=dict)
-    # These further names select the step.
-    aliases: tuple[str, ...] = ()
     # This is the estimated duration on two cores. Only short steps have an estimate.
     minutes: float = 0
 
@@ -52,7 +50,7 @@ class Step:
 _ORDER = list(dict.fromkeys(("stories", "upgrade", "package", *CAMPAIGNS)))
 STEPS = [
     Step("bin/quickstart --exit"),
-    Step("bin/test --all", aliases=("stories", "long-stories")),
+    Step("bin/test --all"),
     *(
         Step(f"bin/campaign {name} {arguments}".strip())
         for name in _ORDER
@@ -133,7 +131,7 @@ def main(
 def _find_steps(steps: Sequence[Step], left_out: Mapping[str, str], name: str) -> list[Step]:
     if name in left_out:
         raise Refusal(f"`--short` leaves out `{name}`. {left_out[name]} Use `bin/campaign {name}` instead.")
-    if not (found := [step for step in steps if name in (*step.title.split(), *step.aliases)]):
+    if not (found := [step for step in steps if name in step.title.split()]):
         raise Refusal(f"No step is called `{name}`. `--list` shows the steps.")
     return found
 

@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from tests.campaigns.releases import TODAY, Installation, Program, production_installation
+from tests.campaigns.releases import MixedInstallation, production_installation
+from tests.installation import TODAY, Program
 
 MAIN, RECOVERY = ("alice", "bob"), ("carol", "dave")
 
@@ -16,7 +17,7 @@ def recover_from_backups(before: Program, folder: Path, *, is_switched: bool) ->
         vault_id, main_id, recovery_id = _make_backed_up_vault(before, at)
         root_keys = at.root_keys(vault_id)
         at.start_coordinator(TODAY)
-        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
+        at.python("manage.py", "upgrade", "finish")
         at.start_nodes(TODAY, *MAIN)
         at.wait_for_versions(*MAIN)
         if is_switched:
@@ -41,7 +42,7 @@ def recover_from_backups(before: Program, folder: Path, *, is_switched: bool) ->
         assert "history: proved" in at.signer(TODAY, RECOVERY[0], "changes", "list")
 
 
-def _make_backed_up_vault(before: Program, at: Installation) -> tuple[str, str, str]:
+def _make_backed_up_vault(before: Program, at: MixedInstallation) -> tuple[str, str, str]:
     """Return the ids of a new vault and of its two groups, whose nodes have all stopped."""
     at.make_coordinator(before)
     at.start_coordinator(before)
@@ -49,7 +50,7 @@ def _make_backed_up_vault(before: Program, at: Installation) -> tuple[str, str, 
     at.start_nodes(before, *MAIN, *RECOVERY)
     vault_id, main_id = at.key_gen("Treasury", MAIN, 2)
     anchor = at.folder / "anchor.json"
-    at.wait_for("the anchor", lambda: vault_id in at.signer(before, MAIN[0], "anchor", "list"))
+    at.wait_for(lambda: vault_id in at.signer(before, MAIN[0], "anchor", "list"), "the anchor")
     anchor.write_text(at.signer(before, MAIN[0], "anchor", "export", vault_id))
     for name in RECOVERY:
         at.signer(before, name, "anchor", "pin", str(anchor), "--checked-how", "made on this machine")
@@ -59,11 +60,11 @@ def _make_backed_up_vault(before: Program, at: Installation) -> tuple[str, str, 
     password.write_text("a long password for the backups")
     password.chmod(0o600)
     for name in RECOVERY:
-        at.wait_for("the share", lambda name=name: recovery_id in at.signer(before, name, "keys"))
+        at.wait_for(lambda name=name: recovery_id in at.signer(before, name, "keys"), "the share")
         at.signer(before, name, "backup", "make", *_backup_arguments(at, name))
     at.stop_nodes(*MAIN, *RECOVERY)
     return vault_id, main_id, recovery_id
 
 
-def _backup_arguments(at: Installation, name: str) -> tuple[str, ...]:
+def _backup_arguments(at: MixedInstallation, name: str) -> tuple[str, ...]:
     return str(at.folder / f"{name}.quorate"), "--backup-password-file", str(at.folder / "backup.password")

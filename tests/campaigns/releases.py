@@ -1,34 +1,23 @@
 """Helpers that run released versions, taken from the git history, side by side with the current version."""
 
-import importlib.util
 import json
-import os
 import shutil
-import socket
-import sqlite3
 import subprocess
 import sys
 import tarfile
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-import psycopg
-import urllib3
-
 from benchmarks.sign_throughput import hash_of, verify
-from product import VERSION
-from quickstart.processes import ROOT, ProcessSupervisor, coordinator_command
+from quickstart.processes import ROOT
 from quickstart.wallets import USER, DemoWalletUser
+from tests.installation import TODAY, Installation, Program, production_environment
 from tests.services import provide_postgres, provide_redis
 from tests.services.migrated_database import client_environment, run_client
-from tests.waiting import wait_for
-from wire.intents.intent import PROVED_HISTORY_SINCE
-from wire.software_version import parse_version
 
 RELEASES = {
     "0.1.0": "550e1f50cdf70cc328e62b196d4637c722492107",
@@ -42,7 +31,6 @@ RELEASES = {
 }
 SCHEMES = ("ecdsa", "bip340", "ed25519")
 ENDED = ("Succeeded", "Failed", "Rejected", "Expired", "Cancelled", "Unsatisfiable")
-_PATIENCE_S = 240
 # Only entries that 0.1.0 knows. `demo` allows automatic approval because the coordinator is local (R11).
 _POLICY = """\
 version = 1
@@ -62,64 +50,6 @@ action = "ask"
 
 class ReleaseUnavailable(Exception):
     """A release cannot be checked out or installed. The message says how to fix that."""
-
-
-@dataclass(frozen=True)
-class Program:
-    """One version of the software: a checkout with its own environment."""
-
-    version: str
-    root: Path
-
-    @property
-    def proves_histories(self) -> bool:
-        """Return whether this version's new vaults have a proved history from their first key."""
-        return parse_version(self.version) >= parse_version(PROVED_HISTORY_SINCE)
-
-    def argv(self, *arguments: str) -> tuple[str, ...]:
-        # Some programs look for their modules in the folder where they are started.
-        return ("env", "-C", str(self.root), str(self.root / ".venv" / "bin" / "python"), *arguments)
-
-    def run(self, *arguments: str, environment: Mapping[str, str] | None = None) -> str:
-        """Run Python in this version and return its output. Raise AssertionError if it fails."""
-        done = subprocess.run(
-            self.argv(*arguments),
-            env={**os.environ, **(environment or {})},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert done.returncode == 0, f"{self.version}: {' '.join(arguments)}: {done.stderr or done.stdout}"
-        return done.stdout
-
-    def migrations(self) -> set[tuple[str, str]]:
-        """Return the (app, name) of each migration of the project's own apps."""
-        files = [
-            file
-            for apps in ("*", "quorate/*", "foundation/*")
-            for file in self.root.glob(f"{apps}/migrations/[0-9]*.py")
-        ]
-        labels = {"events": "webhooks"}
-        return {(labels.get(path.parts[-3], path.parts[-3]), path.stem) for path in files}
-
-    def client(self, *arguments: str) -> Any:
-        """Return this version's own API client. 0.1.0 has only a small one, in its demo."""
-        package = self.root / "client" / "__init__.py"
-        file = package if package.exists() else self.root / "quickstart" / "api.py"
-        name = f"client_{self.version.replace('.', '_')}"
-        if name not in sys.modules:
-            spec = importlib.util.spec_from_file_location(name, file)
-            assert spec is not None
-            assert spec.loader is not None
-            # The package's relative imports look it up by this name.
-            sys.modules[name] = importlib.util.module_from_spec(spec)
-            spec.loader.exec_module(sys.modules[name])
-        module = sys.modules[name]
-        return (module.Quorate if package.exists() else module.Api)(*arguments)
-
-
-TODAY = Program(VERSION, ROOT)
 
 
 def extract_release(version: str, folder: Path) -> None:
@@ -159,88 +89,29 @@ def checkout_release(version: str) -> Program:
     return Program(version, folder)
 
 
-class Installation:
-    """A coordinator and its nodes in one folder. Each process may run a different version.
+class MixedInstallation(Installation):
+    """An installation that is driven only by the commands and calls that every release has."""
 
-    `environment` is for the coordinator's processes. The folder is self-contained and can be moved while
-    nothing runs.
-    """
+    patience_s = 240
 
     def __init__(self, folder: Path, environment: Mapping[str, str] | None = None) -> None:
-        self.folder = folder
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            self.port = int(probe.getsockname()[1])
-        self.url = f"http://127.0.0.1:{self.port}"
-        self.processes = ProcessSupervisor(folder / "logs")
-        self._embedded = environment is None
-        self.environment = dict(environment or {"DJANGO_SETTINGS_MODULE": "config.settings.embedded"}) | {
-            "QUORATE_STATE": str(folder / "site"),
-            "QUORATE_PORT": str(self.port),
-        }
-        (folder / "nodes").mkdir(parents=True, exist_ok=True)
+        super().__init__(folder, environment and {"SERVICE_SIGNER": "poll", **environment})
         self.api: Any = None
         # The version that each node was last started as.
         self.programs: dict[str, Program] = {}
 
-    def close(self) -> None:
-        self.processes.stop()
-
     # coordinator
-
-    @property
-    def setup(self) -> dict[str, Any]:
-        found: dict[str, Any] = json.loads((self.folder / "setup.json").read_text())
-        return found
-
-    def make_coordinator(self, program: Program) -> None:
-        """Create the coordinator's database, an organisation, an API key and enrolment codes for the
-        nodes.
-        """
-        (self.folder / "setup.json").write_text(
-            self.run_on_coordinator(program, "-m", "quickstart.site_setup")
-        )
-
-    def run_on_coordinator(self, program: Program, *arguments: str) -> str:
-        """Run Python with the coordinator's environment variables, and return its output."""
-        return program.run(*arguments, environment=self.environment)
 
     def start_coordinator(self, program: Program, client: Program | None = None, **settings: str) -> None:
         """Migrate and restart the coordinator as `program`. `client` selects whose API client is used."""
         self.stop_coordinator()
-        self.run_on_coordinator(program, "manage.py", "migrate", "--no-input")
-        for name in ("site",) if self._embedded else ("site", "worker", "beat"):
-            self.restart(name, program, **settings)
+        self.python("manage.py", "migrate", "--no-input", program=program)
+        self.run_coordinator(program, **settings)
         self.api = self.client(client or program)
-
-    def stop_coordinator(self) -> None:
-        for name in ("site", "worker", "beat"):
-            self._end(name)
-
-    def restart(self, name: str, program: Program, **settings: str) -> None:
-        """Restart one of the coordinator's processes as `program`."""
-        self._end(name)
-        celery = ("-m", "celery", "-A", "config")
-        command = {
-            "site": coordinator_command(self.port)[1:],
-            "worker": (*celery, "worker", "--concurrency", "2", "--queues", "coordinator"),
-            "beat": (*celery, "beat"),
-        }[name]
-        self.processes.start(name, program.argv(*command), self.environment | settings)
 
     def client(self, program: Program) -> Any:
         """Return the API client of `program`, as soon as the coordinator responds."""
-        key = self.wait_for("the coordinator", self._response_key)
-        return program.client(f"{self.url}/v2", self.setup["api_secret"], key)
-
-    def _response_key(self) -> str | None:
-        try:
-            answer = urllib3.request(
-                "GET", f"{self.url}/.well-known/quorate-response-key", timeout=5.0, retries=False
-            )
-        except urllib3.exceptions.HTTPError:
-            return None
-        return str(answer.json()["public_key"]) if answer.status == 200 else None
+        return program.client(f"{self.url}/v2", self.setup["api_secret"], self.wait_for_response_key())
 
     def dump(self) -> Path:
         file = self.folder / "quorate.dump"
@@ -251,25 +122,17 @@ class Installation:
         """Stop the coordinator, restore a backup, and review access as the runbook says."""
         self.stop_coordinator()
         self.environment |= client_environment()
-        self._manage("restored", "load", str(file))
-        self._manage("restored", "access", "--reviewed")
-
-    def sql(self, query: str, *parameters: Any) -> list[tuple[Any, ...]]:
-        if self._embedded:
-            with closing(sqlite3.connect(self.folder / "site" / "coordinator.sqlite3")) as database:
-                return database.execute(query, parameters).fetchall()
-        with psycopg.connect(self.environment["DATABASE_URL"]) as connection:
-            return connection.execute(query, parameters).fetchall()
+        self.manage("restored", "load", str(file))
+        self.manage("restored", "access", "--reviewed")
 
     # nodes
 
     def signer(self, program: Program, name: str, *arguments: str) -> str:
         """Run a command of the node's command line, and return its output."""
-        return program.run("-m", "signers", *self._where(name), *arguments)
-
-    def _where(self, name: str) -> tuple[str, ...]:
-        nodes = self.folder / "nodes"
-        return ("--state", str(nodes / name), "--key-file", str(nodes / f"{name}.key"))
+        node = self.node(name)
+        return (
+            node.run_command(*arguments) if program == TODAY else program.run(*node.command(*arguments)[1:])
+        )
 
     def make_nodes(self, program: Program, names: Sequence[str]) -> None:
         """Create nodes, enrol them, and let them pin each other."""
@@ -302,10 +165,8 @@ class Installation:
     def start_nodes(self, program: Program, *names: str) -> None:
         """Restart the nodes as `program`."""
         for name in names:
-            self._end(f"node-{name}")
             self.programs[name] = program
-            arguments = ("-m", "signers", *self._where(name), "run", "--coordinator", self.url)
-            self.processes.start(f"node-{name}", program.argv(*arguments))
+            self.run_node(self.node(name), program)
         # The coordinator refuses a request while it takes the voters for outdated nodes.
         if "site" in self.processes.children:
             self.wait_for_versions(*names)
@@ -322,11 +183,11 @@ class Installation:
             )
 
         for name in names:
-            self.wait_for(f"{name}'s node", partial(has_reported, name))
+            self.wait_for(partial(has_reported, name), f"{name}'s node")
 
     def stop_nodes(self, *names: str) -> None:
         for name in names:
-            self._end(f"node-{name}")
+            self.end(f"node-{name}")
 
     def lose_nodes(self, *names: str) -> None:
         """Stop the nodes, and delete their stores and keys."""
@@ -338,29 +199,19 @@ class Installation:
     # wallets, as the demo makes them
 
     def start_wallet_signer(self, program: Program) -> None:
-        arguments = ("-m", "signers", *self._where("wallets"), "wallet-signer", "--coordinator", self.url)
-        self.processes.start("wallet-signer", program.argv(*arguments))
+        arguments = self.node("wallets").command("wallet-signer", "--coordinator", self.url)[1:]
+        self.launch("wallet-signer", program.argv(*arguments))
 
     def sign_with_wallet(self, device: Program, wallet: Mapping[str, str]) -> None:
         """Sign a message with a wallet. `device` is the version that runs on the user's device."""
         environment_id, message = wallet["environment_id"], f"by a device of {device.version}"
-        token = self._manage("wallets", "token", "--environment", environment_id, "--user", USER)["token"]
+        token = self.manage("wallets", "token", "--environment", environment_id, "--user", USER)["token"]
         user = DemoWalletUser(f"{self.url}/api/v0", environment_id, token, self.folder / "device")
         room = user.request(f"{wallet['wallet_id']}/signMessage", {"message": message})
         where = ("--state", str(user.device), "--key-file", f"{user.device}.key", "--relay", self.url)
         party = ("-m", "signers", "wallet-party", *where, "--room", room["roomId"], "--message", message)
         made = json.loads(device.run(*party))
         assert (made["wallet_id"], len(made["signature"])) == (wallet["wallet_id"], 128), made
-
-    def _manage(self, *arguments: str) -> dict[str, Any]:
-        answer: dict[str, Any] = json.loads(self.run_on_coordinator(TODAY, "manage.py", *arguments))
-        return answer
-
-    def _end(self, name: str) -> None:
-        if name in self.processes.children:
-            child = self.processes.children.pop(name)
-            child.process.terminate()
-            child.process.wait(60)
 
     # requests
 
@@ -423,7 +274,7 @@ class Installation:
     def approve(self, name: str, request_id: str) -> None:
         """Approve a request with the node's own command, as soon as the node has received it."""
         program = self.programs[name]
-        self.wait_for(f"{name}'s node", lambda: request_id in self.signer(program, name, "requests"))
+        self.wait_for(lambda: request_id in self.signer(program, name, "requests"), f"{name}'s node")
         self.signer(program, name, "approve", request_id, "--yes")
 
     def succeed(self, vault_id: str, type: str, by: Sequence[str] = (), **fields: Any) -> dict[str, Any]:
@@ -437,7 +288,7 @@ class Installation:
             request: dict[str, Any] = self.api.get(f"/requests/{request_id}")
             return request if request["state"] in ENDED else None
 
-        request: dict[str, Any] = self.wait_for(f"the {type}", ended)
+        request: dict[str, Any] = self.wait_for(ended, f"the {type}")
         assert request["state"] == "Succeeded", f"{type}: {request['state']}: {request['state_reason']}"
         return request
 
@@ -446,28 +297,13 @@ class Installation:
         vault = self.api.get(f"/wallets/mpc/vaults/{vault_id}")
         return {each["curve"]: each["root_pubkey"] for each in vault["root_pubkeys"]}
 
-    def wait_for(self, what: str, probe: Any) -> Any:
-        return wait_for(probe, what, _PATIENCE_S, logs_of=self.processes)
-
-
-def production_environment(database_url: str, redis_url: str) -> dict[str, str]:
-    return {
-        "DJANGO_SETTINGS_MODULE": "config.settings.production",
-        "DATABASE_URL": database_url,
-        "REDIS_URL": redis_url,
-        "SECRET_KEY": "an upgrade's only " * 4,
-        "RESPONSE_SIGNING_KEY": "5a" * 32,
-        "ALLOWED_HOSTS": "localhost,127.0.0.1",
-        "SERVICE_SIGNER": "poll",
-    }
-
 
 @contextmanager
-def production_installation(folder: Path) -> Iterator[Installation]:
+def production_installation(folder: Path) -> Iterator[MixedInstallation]:
     """Yield an installation like production: with Postgres, Redis, a Celery worker and beat."""
     with provide_postgres() as postgres, provide_redis() as redis:
         environment = production_environment(postgres.url, redis.url)
-        with closing(Installation(folder, environment)) as installation:
+        with closing(MixedInstallation(folder, environment)) as installation:
             yield installation
 
 
@@ -489,3 +325,11 @@ def pack(folder: Path, archive: Path) -> None:
     shutil.rmtree(folder / "logs", ignore_errors=True)
     with tarfile.open(archive, "w:xz", preset=9) as packed:
         packed.add(folder, ".")
+
+
+def run_stories(archive: Path, folder: Path, *stories: str) -> None:
+    """Run functions of tests/live/released/stories.py on a saved state."""
+    unpack(archive, folder / "state")
+    program = [sys.executable, "-m", "tests.live.released.stories", str(folder / "state")]
+    result = subprocess.run([*program, *stories], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stdout.count("passed: ")) == (0, len(stories)), result.stderr[-5000:]

@@ -34,6 +34,7 @@ def run_in_checkout(folder, files, command, *arguments):
         "bin/build": "#!/bin/sh\n",
         ".venv-dev/bin/python": f'#!/bin/sh\nexec "{sys.executable}" "$@"\n',
         "pytest.ini": "[pytest]\ntestpaths = tests\nmarkers = campaign\n",
+        "conftest.py": (ROOT / "tests/selection.py").read_text(),
         TABLE: (ROOT / TABLE).read_text(),
     }
     for name, text in (stand_ins | files).items():
@@ -68,7 +69,7 @@ def test_a_campaign_is_listed_and_names_only_things_that_exist(name, capsys):
     campaign = CAMPAIGNS[name]
     assert set(campaign["environments"]) <= set(ENVIRONMENTS)
     paths = re.findall(r"\btests[./][\w./]+", campaign["run"])
-    assert paths
+    assert paths or name == "stories"
     for path in (each.removesuffix(".py").replace(".", "/") for each in paths):
         assert (ROOT / path).is_dir() or (ROOT / f"{path}.py").is_file(), path
     assert main([]) == main(["--help", name]) == 0

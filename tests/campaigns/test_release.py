@@ -32,7 +32,7 @@ class Checkout:
 
     def run(self, *arguments):
         (self.root / "var/ran").write_text("")
-        steps = [Step("sh step a", aliases=("old-a",)), Step("sh step b"), Step("sh step c")]
+        steps = [Step("sh step a"), Step("sh step b"), Step("sh step c")]
         # The short steps have the same titles as the full steps.
         short_steps = [replace(steps[0], arguments="'x y'", variables={"SIZE": "5"}, minutes=3), *steps[1:]]
         code = main([*arguments], steps, self.root, short_steps)
@@ -138,14 +138,13 @@ def test_a_step_during_which_the_code_changed_is_repeated(checkout, change):
     assert checkout.run() == (0, "bc")
 
 
-def test_a_step_runs_once_under_any_of_its_names(checkout):
+def test_a_step_runs_once_although_it_is_named_twice(checkout):
     checkout.shell("echo 'exit 1' > var/a")
-    assert checkout.run("old-a") == checkout.run("old-a", "a") == (1, "a")
+    assert checkout.run("a", "a") == (1, "a")
 
 
-def test_the_full_check_runs_all_tests_under_the_released_step_names():
-    for name in ("bin/test", "stories", "long-stories"):
-        assert [step.command for step in release._find_steps(STEPS, {}, name)] == ["bin/test --all"]
+def test_the_full_check_runs_all_tests_and_then_the_stories():
+    assert [step.command for step in STEPS[1:3]] == ["bin/test --all", "bin/campaign stories"]
 
 
 def test_a_short_run_resumes_and_never_counts_as_a_full_run(checkout):

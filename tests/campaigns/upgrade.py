@@ -27,19 +27,19 @@ import pytest
 
 from benchmarks.sign_throughput import hash_of
 from product import PREVIOUS_VERSION
+from quickstart.nodes import DemoNodeError
 from quickstart.private_files import write_atomically
 from quickstart.processes import ProcessDied
 from tests.campaigns.released_backups import recover_from_backups
 from tests.campaigns.releases import (
     RELEASES,
-    TODAY,
-    Installation,
-    Program,
+    MixedInstallation,
     ReleaseUnavailable,
     checkout_release,
     pack,
     production_installation,
 )
+from tests.installation import TODAY, Program
 from tests.services import ServiceError
 from wire.software_version import parse_version
 
@@ -94,7 +94,7 @@ class Upgrade:
     line.
     """
 
-    def __init__(self, before: Program, at: Installation, say: Callable[[str], None]) -> None:
+    def __init__(self, before: Program, at: MixedInstallation, say: Callable[[str], None]) -> None:
         self._before, self._at, self._say = before, at, say
         self._policy_changes, self._nonces = 0, count()
         self._records: dict[str, list[Any]] = {}
@@ -140,12 +140,12 @@ class Upgrade:
         self._use_everything("mixed nodes")
         at.start_coordinator(self._before)
         self._read_every_request()
-        at.run_on_coordinator(self._before, "manage.py", "audit", "verify")
+        at.python("manage.py", "audit", "verify", program=self._before)
         at.sign(self._vault_id, ("alice", "bob"))
         self._start(self._before, "alice")
         self._use_everything("rolled back")
         at.start_coordinator(TODAY)
-        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
+        at.python("manage.py", "upgrade", "finish")
         self._use_everything("finished")
 
     def older_nodes_can_only_say_no(self) -> None:
@@ -160,24 +160,24 @@ class Upgrade:
         batch = {"scheme": "ed25519", "hash": hash_of("ed25519"), "items": [{"message": "00", "path": "m/0"}]}
         request_id = at.ask(vault_id, "Sign", sign=batch)
         at.approve("alice", request_id)
-        at.wait_for("bob's node", lambda: request_id in at.signer(before, "bob", "requests"))
+        at.wait_for(lambda: request_id in at.signer(before, "bob", "requests"), "bob's node")
         with pytest.raises(AssertionError, match="Nothing was migrated"):
-            at.run_on_coordinator(TODAY, "manage.py", "migrate")
+            at.python("manage.py", "migrate")
         at.stop_coordinator()
-        assert f"carol ({before.version})" in at.run_on_coordinator(TODAY, "manage.py", "migrate")
-        assert "is finished" in at.run_on_coordinator(TODAY, "manage.py", "upgrade", "status")
+        assert f"carol ({before.version})" in at.python("manage.py", "migrate")
+        assert "is finished" in at.python("manage.py", "upgrade", "status")
         at.start_coordinator(TODAY)
         log = at.processes.children["node-carol"].log
-        at.wait_for("the advice", lambda: "Upgrade this node" in log.read_text())
+        at.wait_for(lambda: "Upgrade this node" in log.read_text(), "the advice")
         with pytest.raises(Exception, match="software_too_old"):
             at.sign(self._vault_id)
         for name, decision in (("alice", "withdraw"), ("bob", "reject")):
             at.signer(before, name, decision, request_id, "--reason", "No.")
             query = "SELECT 1 FROM tss_approval WHERE node_id = %s AND decision = %s"
-            at.wait_for(f"{name}'s decision", partial(at.sql, query, at.node_id(name), decision))
+            at.wait_for(partial(at.sql, query, at.node_id(name), decision), f"{name}'s decision")
         if before.version != "0.1.0":  # That release cannot freeze.
             at.signer(before, "carol", "freeze", vault_id, "--yes")
-            at.wait_for("the freeze", lambda: at.sql("SELECT 1 FROM tss_freeze"))
+            at.wait_for(lambda: at.sql("SELECT 1 FROM tss_freeze"), "the freeze")
         for name in HOLDERS:
             at.write_policy(name, "PolicyChange")
 
@@ -207,18 +207,18 @@ class Upgrade:
             at.save_backup(name)
         erase = at.succeed(vault_id, "Erase", by=voters, target_group_id=group_id)
         explain = f"/requests/{erase['tss_request_id']}/explain"
-        at.wait_for("the erasure", lambda: not at.api.get(explain)["waiting_for"])
+        at.wait_for(lambda: not at.api.get(explain)["waiting_for"], "the erasure")
         at.succeed(vault_id, "PolicyChange", by=voters, policy={"creators": self._creators})
         for name in HOLDERS:
             at.write_policy(name, "PolicyChange")
-            at.wait_for("the policy", partial(self._policy_is_in_force, name))
+            at.wait_for(partial(self._policy_is_in_force, name), "the policy")
 
     def requests_are_compacted(self) -> None:
         """the coordinator and alice's node compact all requests: same receipts and timelines, signatures"""
         at = self._at
         signs = "SELECT id FROM tss_tssrequest WHERE type = 'Sign' AND state = 'Succeeded'"
         self._records = {request_id: self._read_record(request_id) for (request_id,) in at.sql(signs)}
-        at.run_on_coordinator(TODAY, "-c", _COMPACT_COORDINATOR)
+        at.python("-c", _COMPACT_COORDINATOR)
         assert at.sql(f"{signs} AND archive = ''") == []
         self._check_records()
         assert "event=compacted" in TODAY.run("-c", _COMPACT_NODE, str(at.folder / "nodes" / "alice"))
@@ -294,7 +294,7 @@ class Upgrade:
         """Check that the compacted requests read as they did before, and verify the audit chain."""
         for request_id, record in self._records.items():
             assert self._read_record(request_id) == record, f"request {request_id} has changed"
-        self._at.run_on_coordinator(TODAY, "manage.py", "audit", "verify")
+        self._at.python("manage.py", "audit", "verify")
 
     def _start(self, program: Program, *names: str) -> None:
         """Restart nodes as `program`, and wait until they have reported that version to the coordinator."""
@@ -314,9 +314,9 @@ def restore_dump(before: Program, folder: Path, say: Callable[[str], None]) -> N
         vault_id, _ = at.key_gen("of the released version", holders, 2)
         root_keys, dump = at.root_keys(vault_id), at.dump()
         at.stop_coordinator()
-        at.run_on_coordinator(TODAY, "manage.py", "migrate", "--no-input")
+        at.python("manage.py", "migrate", "--no-input")
         later = ("--name", "Later", "--admin-username", "zoe")
-        at.run_on_coordinator(TODAY, "manage.py", "create_organisation", *later)
+        at.python("manage.py", "create_organisation", *later)
         current = at.sql(tables)
         at.load(dump)
         assert (at.sql(tables), at.sql("SELECT count(*) FROM vaults_organisation")) == (current, [(1,)])
@@ -354,8 +354,9 @@ def check_demo(folder: Path, device: Program = TODAY) -> None:
     """the demo's key and wallet: signatures, Refresh, backups verified and restored"""
     record = json.loads((folder / "quickstart.json").read_text())
     vault_id = record["vault_id"]
-    with closing(Installation(folder)) as at:
-        at.start_coordinator(TODAY)
+    with closing(MixedInstallation(folder)) as at:
+        at.run_coordinator()
+        at.api = at.client(TODAY)
         at.start_nodes(TODAY, "alice", "carol", "dave", "service")
         root_keys = at.root_keys(vault_id)
         made = {each["curve"]: each["root_pubkey"] for each in record["results"][0]["root_pubkeys"]}
@@ -367,7 +368,7 @@ def check_demo(folder: Path, device: Program = TODAY) -> None:
         at.sign(vault_id, target_group_id=record["signing_group_id"])
         assert at.root_keys(vault_id) == root_keys
         at.start_wallet_signer(TODAY)
-        for program in (device, TODAY):
+        for program in dict.fromkeys((device, TODAY)):
             at.sign_with_wallet(program, record["waas"])
     for name in ("alice", "carol"):
         backup = folder / "backups" / f"{name}.quorate"
@@ -382,7 +383,7 @@ def save_state(before: Program, archive: Path) -> None:
     key.
     """
     with tempfile.TemporaryDirectory(prefix="quorate-state-") as folder:
-        with closing(Installation(Path(folder))) as at:
+        with closing(MixedInstallation(Path(folder))) as at:
             at.make_coordinator(before)
             at.start_coordinator(before)
             at.make_nodes(before, HOLDERS[:2])
@@ -433,7 +434,7 @@ def main() -> int:
     except (ReleaseUnavailable, ServiceError) as error:
         print(f"bin/campaign upgrade: {error}", file=sys.stderr)
         return 2
-    except (AssertionError, ProcessDied) as error:
+    except (AssertionError, DemoNodeError, ProcessDied) as error:
         print(f"BROKEN: {error}", file=sys.stderr)
         return 1
     say(f"all of it held ({time.monotonic() - began:.0f} s)")

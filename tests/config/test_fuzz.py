@@ -106,12 +106,12 @@ def _text(headers: dict[Any, Any]) -> dict[str, str]:
     }
 
 
-def fuzz(tenant: Tenant, *, each: int, number: int, step: int = 1) -> Counter[int]:
-    """Send `each` cases of every `step`-th operation in each mode, and count the responses by status."""
+def fuzz(tenant: Tenant, *, each: int, number: int) -> Counter[int]:
+    """Send `each` cases of every operation in each mode, and count the responses by status."""
     runner = Fuzz(tenant)
     schema = schemathesis.openapi.from_dict(document())
     schema.config.update(base_url=BASE_URL)
-    for result in itertools.islice(schema.get_all_operations(), 0, None, step):
+    for result in schema.get_all_operations():
         assert isinstance(result, Ok), result
         operation = result.ok()
         for mode in MODES:
@@ -135,11 +135,10 @@ def unlimited(settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"API_RATE": 0, "STREAM_S": 0}
 
 
-@pytest.mark.parametrize("step", [8, pytest.param(1, marks=pytest.mark.story)])
 @pytest.mark.usefixtures("unlimited")
-def test_valid_and_invalid_fuzzed_requests_get_documented_responses(tenant: Tenant, step: int) -> None:
-    statuses = fuzz(tenant, each=1, number=20_261_127, step=step)
-    assert statuses.total() >= 90 // step
+def test_valid_and_invalid_fuzzed_requests_get_documented_responses(tenant: Tenant) -> None:
+    statuses = fuzz(tenant, each=1, number=20_261_127)
+    assert statuses.total() >= 90
     assert {200, 400, 404} <= set(statuses)
 
 

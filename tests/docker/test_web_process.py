@@ -13,8 +13,6 @@ from quorate.accounts.services.lockout import MAX_ATTEMPTS_PER_IP
 from tests.docker.docker_files import compose
 from tests.services.server import free_port
 
-pytestmark = pytest.mark.story
-
 GATEWAY, OTHER_CONTAINER = "127.0.0.2", "127.0.0.3"
 PREPARE = "import django, quickstart.site_setup as demo; django.setup(); demo.prepare_database()"
 # This delays the start of each web process by more than uvicorn allows by default.
@@ -68,6 +66,7 @@ def try_wrong_code(port, source, client):
         return connection.getresponse().status
 
 
+@pytest.mark.story
 def test_web_processes_that_start_slowly_are_not_killed(web):
     _, log = web
     assert log.read_text().count("Started server process") == 2

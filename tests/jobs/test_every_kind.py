@@ -25,8 +25,8 @@ __all__ = ["backend", "bitcoin", "pipeline", "receiver"]
 
 pytestmark = pytest.mark.paired
 KINDS = {kind.name: kind for kind in jobs.list_kinds()}
-# These kinds also run on SQLite. Between them they have each type of lease and of due time.
-EMBEDDED = ("start_ceremony", "evm_transfers", "webhooks")
+# These kinds also run on SQLite. Between them they have both types of lease.
+EMBEDDED = ("start_ceremony", "webhooks")
 
 
 class Killed(BaseException):

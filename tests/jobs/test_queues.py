@@ -66,11 +66,11 @@ def test_a_full_queue_does_not_stop_the_periodic_tasks_of_another(monkeypatch):
 def test_a_key_is_generated_while_the_workers_for_chains_and_deliveries_are_stopped(tmp_path):
     def start_worker(queue):
         command = python_command("-m", "quorate", "worker", "--queues", queue)
-        stack.processes.start(queue, (*command, "--without-mingle"), stack._environment)
+        stack.processes.start(queue, (*command, "--without-mingle"), stack.environment)
 
     def wait_until_missing(*names):
         def is_reported():
-            answer = urllib3.request("GET", f"{stack.site_url}/readyz?jobs=1", retries=False)
+            answer = urllib3.request("GET", f"{stack.url}/readyz?jobs=1", retries=False)
             failing = {name: each for name, each in answer.json()["checks"].items() if each != "ok"}
             return (answer.status, failing) == (503 if names else 200, dict.fromkeys(names, "missing"))
 
@@ -91,7 +91,7 @@ def test_a_key_is_generated_while_the_workers_for_chains_and_deliveries_are_stop
         receiver.wait(1)
     finally:
         receiver.close()
-        stack.stop()
+        stack.close()
 
 
 @pytest.mark.core

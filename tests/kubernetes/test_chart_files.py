@@ -49,7 +49,6 @@ def test_the_ingress_routes_everything_except_readiness_and_metrics():
 
 
 @pytest.mark.security
-@pytest.mark.story
 def test_the_signer_enrols_without_its_code_in_any_argument(tmp_path):
     (tmp_path / "enrolment-code").write_text("-one-time-code\n")
     recorder = tmp_path / "quorate"

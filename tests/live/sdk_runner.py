@@ -120,7 +120,7 @@ def run(command: Sequence[str], parameters: dict[str, Any]) -> SdkOutput:
 def run_on_stack(stack: Stack, command: Sequence[str], **parameters: Any) -> SdkOutput:
     """Run an SDK scenario against the stack."""
     common = {
-        "host": f"{stack.site_url}/v2",
+        "host": f"{stack.url}/v2",
         "secret": stack.setup["api_secret"],
         "response_key": stack.response_key,
         "nodes": stack.node_ids,

@@ -3,38 +3,33 @@
 Each stack has its own database on the test run's Postgres server, and its own Redis server.
 """
 
-import json
 import os
-import signal
-import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
 import psycopg
 import redis
-import urllib3
 
 from client import Quorate
 from quickstart.nodes import DemoNode, in_parallel
-from quickstart.processes import ROOT, ProcessSupervisor, coordinator_command, python_command
+from quickstart.processes import ROOT, python_command
 from quickstart.site_setup import NODES
+from tests.installation import Installation, production_environment
 from tests.live.recording_proxy import RecordingProxy
 from tests.services import PgBouncer, migrated_database, provide_postgres, provide_redis
 from tests.services.clocks import Clock
-from tests.waiting import wait_for
+from tests.services.server import free_port
 
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
-RESPONSE_KEY_SEED = "5a" * 32
-_PATIENCE_S = 60.0
 
 
-class Stack:
-    """The processes of one installation. Call `start()` first and `stop()` last.
+class Stack(Installation):
+    """The processes of one installation. Call `start()` first and `close()` last.
 
     * `proxied` puts a recording proxy in front of each node.
     * `service_database` runs the service signer on this database, with `quorate service-signer`.
@@ -59,47 +54,43 @@ class Stack:
         pooler: PgBouncer | None = None,
         **settings: str,
     ) -> None:
-        self.folder = folder
-        self._resources = ExitStack()
-        self._clocks = clocks or {}
+        self._resources, clocks = ExitStack(), clocks or {}
         self.postgres = (
-            self._resources.enter_context(provide_postgres(durable=True, clock=self._clocks.get("postgres")))
+            self._resources.enter_context(provide_postgres(durable=True, clock=clocks.get("postgres")))
             if own_postgres
             else None
         )
         self._server_url = self.postgres.url if self.postgres else os.environ["DATABASE_URL"]
         self.database_name = f"live_{os.getpid()}_{time.monotonic_ns()}"
-        self.database_url = with_path(self._server_url, self.database_name)
         # A separate Redis keeps another stack's worker from taking this stack's tasks.
-        self.redis = self._resources.enter_context(provide_redis(self._clocks.get("redis")))
+        self.redis = self._resources.enter_context(provide_redis(clocks.get("redis")))
         self.redis_url = self.redis.url
-        self.processes = ProcessSupervisor(folder / "logs")
-        self.nodes = {name: DemoNode(name, folder / "nodes" / name) for name in (*NODES, "service")}
+        database_url = pooler.url(self.database_name) if pooler else self.database_url
+        super().__init__(folder, production_environment(database_url, self.redis_url))
+        self.nodes = {name: self.node(name) for name in (*NODES, "service")}
         self.nodes["service"].database = service_database
         for name in in_postgres:
             self.nodes[name].database = with_path(self._server_url, f"{self.database_name}_{name}")
         self.node_ids: dict[str, str] = {}
-        self.port = _free_port()
-        self.site_url = f"http://127.0.0.1:{self.port}"
         # The port for a chain that a test may start.
-        self.ethereum_port = _free_port()
+        self.ethereum_port = free_port()
         self.proxies: dict[str, RecordingProxy] = {}
         self._proxied = proxied
-        self._web_processes = web_processes
-        self._environment = {
-            "DJANGO_SETTINGS_MODULE": "config.settings.production",
-            "SECRET_KEY": "live tests only " * 4,
-            "ALLOWED_HOSTS": "127.0.0.1,localhost",
+        self.web_options += ("--workers", str(web_processes)) if web_processes > 1 else ()
+        self.variables_of = {name: clock.environment for name, clock in clocks.items()}
+        self.environment |= {
             "WEBAUTHN_RP_ID": "localhost",
             "WEBAUTHN_ORIGINS": f"http://localhost:{self.port}",
-            "RESPONSE_SIGNING_KEY": RESPONSE_KEY_SEED,
             "WEBHOOK_NETWORKS": "127.0.0.0/8",
             "ETHEREUM_NODES": f"1=http://127.0.0.1:{self.ethereum_port}",
             "DEPOSIT_SCAN_INTERVAL_S": "1",
-            "DATABASE_URL": pooler.url(self.database_name) if pooler else self.database_url,
-            "REDIS_URL": self.redis_url,
             **settings,
         }
+
+    @property
+    def database_url(self) -> str:
+        """Return the database's own URL, which does not lead through a pooler."""
+        return with_path(self._server_url, self.database_name)
 
     def start(self) -> None:
         with psycopg.connect(self._server_url, autocommit=True) as connection:
@@ -108,34 +99,16 @@ class Stack:
                 if node.database and node.name != "service":
                     connection.execute(f'CREATE DATABASE "{self.database_name}_{node.name}"')
         migrated_database.restore(self.database_url)
-        setup = subprocess.run(
-            python_command("-m", "quickstart.site_setup"),
-            cwd=ROOT,
-            env={**os.environ, **self._environment},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert setup.returncode == 0, setup.stderr
-        self.setup: dict[str, Any] = json.loads(setup.stdout)
-        many = ("--workers", str(self._web_processes)) if self._web_processes > 1 else ()
-        web = coordinator_command(self.port, *many, "--timeout-graceful-shutdown", "2")
-        self.processes.start("site", web, self._environment_of("site"))
-        worker = python_command("-m", "celery", "-A", "config", "worker", "--loglevel", "INFO")
-        options = ("--concurrency", "2", "--queues", "coordinator", "--without-gossip", "--without-mingle")
-        self.processes.start("worker", (*worker, *options), self._environment_of("worker"))
-        beat = python_command("-m", "celery", "-A", "config", "beat")
-        self.processes.start("sweeper", beat, self._environment_of("sweeper"))
-        key = self.wait_for(self._response_key, "the coordinator")
-        self.api = Quorate(f"{self.site_url}/v2", self.setup["api_secret"], key)
-        self.response_key = key
-        (self.folder / "nodes").mkdir(parents=True)
+        self.make_coordinator()
+        self.run_coordinator()
+        self.response_key = self.wait_for_response_key()
+        self.api = Quorate(f"{self.url}/v2", self.setup["api_secret"], self.response_key)
         if self._proxied:
-            self.proxies = {name: RecordingProxy(self.site_url) for name in self.nodes}
+            self.proxies = {name: RecordingProxy(self.url) for name in self.nodes}
 
         def create(node: DemoNode) -> str:
             return node.create(
-                coordinator=self._coordinator(node.name),
+                coordinator=self._url_for(node.name),
                 code=self.setup["codes"][node.name],
                 service=node.name == "service",
                 action="auto",
@@ -147,12 +120,8 @@ class Stack:
         for node in nodes:
             self.start_node(node.name)
 
-    def _coordinator(self, name: str) -> str:
-        return self.proxies[name].url if self._proxied else self.site_url
-
-    def _environment_of(self, process: str) -> dict[str, str]:
-        clock = self._clocks.get(process)
-        return self._environment | (clock.environment if clock else {})
+    def _url_for(self, name: str) -> str:
+        return self.proxies[name].url if self._proxied else self.url
 
     def start_node(self, name: str) -> None:
         node = self.nodes[name]
@@ -163,31 +132,18 @@ class Stack:
                 "SERVICE_SIGNER_STATE": str(node.folder),
                 "SERVICE_SIGNER_KEY_FILE": str(node.key_file),
             }
-            self.processes.start(
-                f"node-{name}", python_command("-m", "quorate", "service-signer"), environment
-            )
-            return
-        self.processes.start(f"node-{name}", node.command("run", "--coordinator", self._coordinator(name)))
+            self.launch(f"node-{name}", python_command("-m", "quorate", "service-signer"), environment)
+        else:
+            self.run_node(node, coordinator=self._url_for(name))
 
-    def stop(self) -> None:
-        self.processes.stop()
+    def close(self) -> None:
+        super().close()
         for proxy in self.proxies.values():
             proxy.close()
         if self.postgres is None:
             with psycopg.connect(self._server_url, autocommit=True) as connection:
                 connection.execute(f'DROP DATABASE IF EXISTS "{self.database_name}" WITH (FORCE)')
         self._resources.close()
-
-    def kill(self, name: str) -> None:
-        """Send SIGKILL to the process and its children, as if the machine lost power."""
-        child = self.processes.children[name]
-        os.killpg(child.pid, signal.SIGKILL)
-        child.process.wait(10)
-
-    def restart(self, name: str) -> None:
-        self.processes.restart(name)
-        if name == "site":
-            self.wait_for(self._response_key, "the coordinator")
 
     def vault(self, name: str) -> str:
         vault = self.api.post("/wallets/mpc/vaults", {"name": name, "vault_type": "Org-Controlled"})
@@ -276,12 +232,6 @@ class Stack:
         result: dict[str, Any] = self.wait_for(probe, f"request {request_id} to end")
         return result
 
-    def sql(self, query: str, *parameters: Any) -> list[tuple[Any, ...]]:
-        """Run a statement directly on the coordinator's database."""
-        with psycopg.connect(self.database_url, autocommit=True) as connection:
-            cursor = connection.execute(query, parameters)
-            return cursor.fetchall() if cursor.description else []
-
     def stored_keys(self, name: str) -> set[tuple[str, str, str]]:
         """Return vault id, curve and root extended public key of every key in a node's store (R3)."""
         return {
@@ -295,31 +245,13 @@ class Stack:
         epochs = [key["epoch"] for key in self.nodes[name].held_keys() if key["group_id"] == group_id]
         return max(epochs, default=0)
 
-    def manage(self, *arguments: str) -> dict[str, Any]:
-        """Run a management command and return its JSON output."""
-        printed: dict[str, Any] = json.loads(self.python("manage.py", *arguments))
-        return printed
-
-    def python(self, *arguments: str) -> str:
-        """Run Python in the coordinator's environment and return its output."""
-        done = subprocess.run(
-            python_command(*arguments),
-            cwd=ROOT,
-            env={**os.environ, **self._environment},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
     def shell(self, script: str) -> None:
         """Run a shell script in the coordinator's environment, as its operator would."""
         path = f"{ROOT / 'bin'}{os.pathsep}{os.environ['PATH']}"
         done = subprocess.run(
             ["sh", "-eu", "-c", script],
             cwd=self.folder,
-            env={**os.environ, **self._environment, "PATH": path},
+            env={**os.environ, **self.environment, "PATH": path},
             capture_output=True,
             text=True,
             check=False,
@@ -329,36 +261,15 @@ class Stack:
     def flush_redis(self) -> None:
         redis.Redis.from_url(self.redis_url).flushdb()
 
-    def wait_for(self, probe: Callable[[], Any], what: str, seconds: float = _PATIENCE_S) -> Any:
-        return wait_for(probe, what, seconds, logs_of=self.processes)
-
-    def _response_key(self) -> str | None:
-        try:
-            answer = urllib3.request(
-                "GET", f"{self.site_url}/.well-known/quorate-response-key", timeout=2.0, retries=False
-            )
-        except urllib3.exceptions.HTTPError:
-            return None
-        return str(answer.json()["public_key"]) if answer.status == 200 else None
-
 
 @contextmanager
 def running_stack(folder: Path, **options: Any) -> Iterator[Stack]:
     """Yield a started stack, and stop it when the block ends."""
-    stack = Stack(folder, **options)
-    try:
+    with closing(Stack(folder, **options)) as stack:
         stack.start()
         yield stack
-    finally:
-        stack.stop()
 
 
 def with_path(url: str, path: str) -> str:
     parts = urlsplit(url)
     return urlunsplit((parts.scheme, parts.netloc, f"/{path}", parts.query, ""))
-
-
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])

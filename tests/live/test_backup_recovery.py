@@ -82,7 +82,7 @@ def test_backups_alone_recover_the_root_key_after_the_installation_is_lost(
         logs = list(secret_search.logs(stack))
         left = [path.name for name in MAIN for path in stack.nodes[name].folder.glob("drill-*")]
     finally:
-        stack.stop()
+        stack.close()
     assert left == []
     shutil.rmtree(stack.folder / "nodes")
 

@@ -134,7 +134,6 @@ def test_the_recovery_group_restores_a_main_group_that_lost_two_of_three_nodes(
     succeeded(stack, vault_id, stack.native(vault_id, "Refresh", main))
 
 
-@pytest.mark.story
 def test_a_reshare_changes_holders_and_threshold_and_keeps_the_root_keys(stack: Stack) -> None:
     vault_id, main = stack.main_key("grows", MAIN)
     keys = root_keys(stack, vault_id)
@@ -149,7 +148,6 @@ def test_a_reshare_changes_holders_and_threshold_and_keeps_the_root_keys(stack: 
     assert root_keys(stack, vault_id) == keys
 
 
-@pytest.mark.story
 def test_a_promoted_group_becomes_main_and_can_give_shares_to_a_new_group(stack: Stack) -> None:
     vault_id, main = stack.main_key("promotes", MAIN)
     signing = share_with(stack, vault_id, main, ["carol", "dave", "erin"], "SigningGroup")
@@ -287,7 +285,6 @@ def test_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(s
     stack.wait_for(lambda: vault_id not in bob.run_command("quarantine", "list"), "the quarantine to end")
 
 
-@pytest.mark.story
 def test_r16_the_nodes_of_an_erased_group_erase_their_shares(stack: Stack) -> None:
     vault_id, main = stack.main_key("Erased", MAIN)
     signing = share_with(stack, vault_id, main, ["carol", "dave"], "SigningGroup")

@@ -9,17 +9,13 @@ import psycopg
 import pytest
 
 from product import PREVIOUS_VERSION
-from tests.campaigns.releases import (
-    TODAY,
-    ReleaseUnavailable,
-    checkout_release,
-    production_installation,
-)
+from tests.campaigns.releases import ReleaseUnavailable, checkout_release, production_installation
 from tests.campaigns.upgrade import Upgrade
+from tests.installation import TODAY
 from tests.live.differential.anvil import anvil
 from vaults.upgrades import needs_downtime
 
-pytestmark = [pytest.mark.story, pytest.mark.timeout(1200), pytest.mark.released]
+pytestmark = pytest.mark.timeout(1200)
 
 HOLDERS = ("alice", "bob")
 LIST_TASKS = """
@@ -36,11 +32,13 @@ def released(version):
         pytest.skip(str(error))
 
 
+@pytest.mark.released
 def test_only_the_migrations_of_the_previous_release_need_downtime():
     previous = released(PREVIOUS_VERSION)
     assert {key for key in TODAY.migrations() if needs_downtime(*key)} == previous.migrations()
 
 
+@pytest.mark.released
 def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sends(tmp_path):
     environment = {"DJANGO_SETTINGS_MODULE": "config.settings.embedded", "QUORATE_STATE": str(tmp_path)}
     known, ours = (
@@ -50,6 +48,7 @@ def test_the_workers_of_both_releases_know_every_task_that_the_other_release_sen
     assert ours == known != set()
 
 
+@pytest.mark.story
 def test_an_older_release_is_stopped_and_migrated_and_its_nodes_can_only_say_no(tmp_path):
     with production_installation(tmp_path) as at:
         upgrade = Upgrade(released("0.7.0"), at, print)
@@ -58,7 +57,8 @@ def test_an_older_release_is_stopped_and_migrated_and_its_nodes_can_only_say_no(
         upgrade.everything_is_upgraded()
 
 
-def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_a_rollback(tmp_path):
+@pytest.mark.released
+def test_deposits_keep_running_through_a_rolling_upgrade_and_a_rollback_and_a_restore(tmp_path):
     previous, addresses, holders = released(PREVIOUS_VERSION), [], (*HOLDERS, "carol")
 
     def confirmed():
@@ -71,19 +71,20 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
         chain.ask(
             "eth_sendTransaction", {"from": chain.ask("eth_accounts")[0], "to": address, "value": "0x1"}
         )
-        at.wait_for(f"the deposit of {body}", lambda: address in confirmed())
+        at.wait_for(lambda: address in confirmed(), f"the deposit of {body}")
 
     def roll(program, *names):
         for name in names:
-            at.restart(name, program)
+            at.start_part(name, program)
         at.api = at.client(previous)
         receive_deposit()
 
     def upgrade(program, *arguments):
-        return at.run_on_coordinator(program, "manage.py", "upgrade", *arguments)
+        return at.python("manage.py", "upgrade", *arguments, program=program)
 
     with anvil(tmp_path / "anvil.log", "--block-time", "1") as chain, production_installation(tmp_path) as at:
         at.environment |= {"ETHEREUM_NODES": f"1={chain.url}", "ETHEREUM_CONFIRMATIONS": "1=1"}
+        at.environment["DEPOSIT_SCAN_INTERVAL_S"] = "2"
         at.make_coordinator(previous)
         at.start_coordinator(previous)
         at.make_nodes(previous, holders)
@@ -102,11 +103,12 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
         roll(previous, "site")
         roll(previous, "worker")
         # A new beat keeps an old worker busy, and then workers of both releases share the leases.
-        roll(TODAY, "beat")
+        roll(TODAY, "sweeper")
         second = TODAY.argv("-m", "celery", "-A", "config", "worker", "--hostname", "second@%h", "-l", "INFO")
         log = at.processes.start("second", second, at.environment).log
-        at.wait_for("the second worker", lambda: " ready." in log.read_text())
+        at.wait_for(lambda: " ready." in log.read_text(), "the second worker")
         at.key_gen("Beside an old worker", HOLDERS, 2)
+        dump = at.dump()
         roll(TODAY, "site")
         assert "lost its lease" not in log.read_text()
         roll(TODAY, "worker")
@@ -114,8 +116,14 @@ def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_
         receive_deposit()
         at.sign(vault_id, schemes=("ed25519",))
         assert sorted(confirmed()) == sorted(addresses)
+        at.end("second")
+        at.load(dump)
+        at.run_coordinator()
+        at.sign(vault_id, schemes=("ed25519",))
+        assert addresses[0] in confirmed()
 
 
+@pytest.mark.story
 def test_a_recovery_succeeds_from_a_group_that_0_7_0_has_deleted(tmp_path):
     previous, board = released("0.7.0"), ("carol", "dave")
     with production_installation(tmp_path) as at:
@@ -124,7 +132,7 @@ def test_a_recovery_succeeds_from_a_group_that_0_7_0_has_deleted(tmp_path):
         at.make_nodes(previous, (*HOLDERS, *board))
         at.start_nodes(previous, *HOLDERS, *board)
         vault_id, main_id = at.key_gen("Treasury", HOLDERS, 2)
-        at.wait_for("the anchor", lambda: vault_id in at.signer(previous, "alice", "anchor", "list"))
+        at.wait_for(lambda: vault_id in at.signer(previous, "alice", "anchor", "list"), "the anchor")
         (anchor := tmp_path / "anchor").write_text(at.signer(previous, "alice", "anchor", "export", vault_id))
         for name in board:
             at.signer(previous, name, "anchor", "pin", str(anchor), "--checked-how", "made on this machine")
@@ -133,8 +141,8 @@ def test_a_recovery_succeeds_from_a_group_that_0_7_0_has_deleted(tmp_path):
         at.api.post(f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups/{group_id}/delete")
         at.lose_nodes(*HOLDERS)
         at.start_coordinator(TODAY)
-        key = at.run_on_coordinator(TODAY, "manage.py", "create_api_key", "--name=admin", "--member=admin")
-        admin = TODAY.client(f"{at.url}/v2", json.loads(key)["api_secret"], at._response_key())
+        key = at.python("manage.py", "create_api_key", "--name=admin", "--member=admin")
+        admin = TODAY.client(f"{at.url}/v2", json.loads(key)["api_secret"], at.wait_for_response_key())
         admin.post(f"/vaults/{vault_id}/groups/{group_id}/undelete")
         for name in board:
             at.write_policy(name, "Recovery")
@@ -151,7 +159,7 @@ def migrate_behind_a_long_transaction(at):
         writer.execute("SET idle_in_transaction_session_timeout = 0")
         writer.execute("LOCK rpc_asked IN ROW EXCLUSIVE MODE")
         migration = at.processes.start("migrate", TODAY.argv("-u", "manage.py", "migrate"), at.environment)
-        at.wait_for("a retry", lambda: "Trying again" in migration.log.read_text() or not migration.running)
+        at.wait_for(lambda: "Trying again" in migration.log.read_text() or not migration.running, "a retry")
         at.api.post("/wallets/mpc/vaults", {"name": "Meanwhile", "vault_type": "Org-Controlled"})
     assert migration.process.wait() == 0, migration.log_tail()
     assert "upgrade finish" in at.processes.children.pop("migrate").log_tail()

@@ -37,7 +37,7 @@ def test_the_service_signer_stores_its_share_in_its_own_database(tmp_path: Path,
         vault_id = stack.vault("with the service")
         request_id = stack.key_gen(vault_id, stack.group(vault_id, MEMBERS, 2))
         assert stack.finished(vault_id, request_id)["status"] == "Success"
-        ready_url = f"{stack.site_url}/readyz?jobs=1"
+        ready_url = f"{stack.url}/readyz?jobs=1"
         stack.wait_for(lambda: urllib3.request("GET", ready_url).status == 200, "every check to be ok")
         assert stack.manage("audit", "verify")["rows"] > 0
         stack.wait_for(lambda: stack.stored_keys("service"), "the service signer to hold the key")
@@ -50,6 +50,6 @@ def test_the_service_signer_stores_its_share_in_its_own_database(tmp_path: Path,
         tables = {row[0] for row in stack.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")}
         assert "share_sets" not in tables
     finally:
-        stack.stop()
+        stack.close()
         with psycopg.connect(server, autocommit=True) as connection:
             connection.execute(f'DROP DATABASE IF EXISTS "{database}" WITH (FORCE)')

@@ -16,24 +16,22 @@ have a demo's rules. `made.json` has each vault's id, groups and root keys.
 
 import json
 import sqlite3
-import subprocess
-import sys
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from product import ROOT
-from tests.campaigns.releases import TODAY, Installation, unpack
+from tests.campaigns.releases import MixedInstallation, run_stories, unpack
+from tests.installation import TODAY
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.released, pytest.mark.story]
+pytestmark = [pytest.mark.timeout(600), pytest.mark.released]
 ARCHIVE = Path(__file__).parent / "released" / "unproved-0.7.0.tar.xz"
 
 
 @pytest.fixture
 def at(tmp_path):
     unpack(ARCHIVE, tmp_path / "state")
-    with closing(Installation(tmp_path / "state")) as installation:
+    with closing(MixedInstallation(tmp_path / "state")) as installation:
         yield installation
 
 
@@ -57,8 +55,8 @@ def test_unproved_vaults_sign_and_complete_their_stalled_ceremony(at, made):
 
     assert read_state() == "Failed"
     at.start_nodes(TODAY, "carol")
-    at.wait_for("the stalled Refresh", lambda: read_state() == "Succeeded")
-    at.wait_for("carol's new share", lambda: at.signer(TODAY, "carol", "keys").count("epoch 2") == 2)
+    at.wait_for(lambda: read_state() == "Succeeded", "the stalled Refresh")
+    at.wait_for(lambda: at.signer(TODAY, "carol", "keys").count("epoch 2") == 2, "carol's new share")
     at.sign(stalled["vault_id"], ("alice", "carol"), ["ecdsa"])
 
 
@@ -73,13 +71,6 @@ def test_the_backups_and_the_older_databases_of_unproved_vaults_open(at, made):
             assert database.execute("SELECT COUNT(*) FROM tss_shareset").fetchone() == (groups,)
 
 
-def run_stories(archive, tmp_path, *stories):
-    unpack(archive, tmp_path / "state")
-    program = [sys.executable, "-m", "tests.live.released.unproved_stories", str(tmp_path / "state")]
-    result = subprocess.run([*program, *stories], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert (result.returncode, result.stdout.count("passed: ")) == (0, len(stories)), result.stderr[-5000:]
-
-
 def test_unproved_vaults_switch_refresh_and_recover_after_each_kind_of_loss(tmp_path):
     run_stories(
         ARCHIVE,
@@ -91,8 +82,3 @@ def test_unproved_vaults_switch_refresh_and_recover_after_each_kind_of_loss(tmp_
         "the_database_is_restored",
         "the_database_is_restored_and_main_is_lost",
     )
-
-
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0"])
-def test_a_vault_of_a_release_before_proofs_switches_refreshes_and_recovers(tmp_path, version):
-    run_stories(ARCHIVE.with_name(f"{version}.tar.xz"), tmp_path, "a_release_before_proofs")

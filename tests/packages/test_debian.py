@@ -71,7 +71,7 @@ def test_a_second_installer_waits_and_neither_lets_services_start(start_installe
 def test_a_program_is_not_used_while_an_installer_may_be_configuring_it(start_installer):
     installer = start_installer()
     assert installer.stdout.readline() == NO_SERVICES
-    user = start_installer("from tests.services import programs; programs._provide('sh', 'dash', 'PATH')")
+    user = start_installer("from tests.services import programs; programs.provide('sh')")
     assert user.stdout.readline().startswith("Waiting for another bin/ command")
     finish(installer)
     finish(user)

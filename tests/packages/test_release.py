@@ -36,7 +36,6 @@ def release(tmp_path_factory):
 
 
 @pytest.mark.security
-@pytest.mark.story
 def test_a_build_in_another_folder_at_another_time_has_the_same_hashes(release, tmp_path):
     clone = tmp_path / "another folder"
     run("git", "clone", "--quiet", "--shared", ROOT, clone)
@@ -74,7 +73,6 @@ def test_the_source_archive_has_the_code_of_the_wheel(release):
 
 
 @pytest.mark.security
-@pytest.mark.story
 def test_the_sbom_has_the_wheel_and_every_locked_dependency(release):
     sbom = json.loads((release / f"{NAME}.cdx.json").read_text())
     lock, components = (release / "requirements.txt").read_text(), sbom["components"]
@@ -90,7 +88,6 @@ def test_the_sbom_has_the_wheel_and_every_locked_dependency(release):
 
 
 @pytest.mark.security
-@pytest.mark.story
 def test_the_lock_has_the_hash_of_each_adapted_coincurve(release):
     hashes = {sha256(wheel.read_bytes()).hexdigest() for wheel in release.glob("coincurve-*.whl")}
     assert len(hashes) == 5

@@ -1,6 +1,6 @@
 """Tests of the signer package on a machine without the coordinator: the node takes part in a key generation.
 
-bin/test --all installs a wheel next to the tests' own dependencies. bin/campaign package lets pip install all
+The story installs a wheel next to the tests' own dependencies. bin/campaign package lets pip install all
 dependencies.
 """
 

@@ -65,7 +65,6 @@ def test_a_transaction_sends_equal_tasks_once_and_a_rollback_suppresses_none(tas
     assert tasks == [("a", 1), ("a", 2), ("a", 1)]
 
 
-@pytest.mark.embedded
 def test_resending_a_thousand_missed_events_needs_one_task_and_few_statements(pipeline, tasks):
     owner, since = pipeline.coordinator.organisation, timezone.now() - timedelta(seconds=1)
     event = {"organisation_id": owner.pk, "type": "mpc_vaults.deleted", "data": {"data_type": "MPCVault"}}
@@ -128,7 +127,6 @@ def add_vaults(coordinator, count):
         coordinator.succeeded(signing, type="KeyGenFromKeyGroup", source_group_id=str(main.pk))
 
 
-@pytest.mark.embedded
 def test_a_batch_of_transfers_and_its_repetition_make_no_query_for_each_row(pipeline):
     subscribe(pipeline, "quorate.transfer.created")
 
@@ -146,7 +144,6 @@ def test_a_batch_of_transfers_and_its_repetition_make_no_query_for_each_row(pipe
     assert Delivery.objects.count() == 13
 
 
-@pytest.mark.embedded
 def test_replacing_a_node_everywhere_makes_no_query_for_each_vault(pipeline):
     subscribe(pipeline, "quorate.group.holder_changed")
     coordinator, counts = pipeline.coordinator, []

@@ -4,8 +4,8 @@ uses them.
     with provide_postgres() as postgres, provide_redis() as redis:
         ... postgres.url, redis.url
 
-The server programs come from the machine, or else from Debian packages (`programs`). bin/test and the pytest
-plugin (`plugin`) use these same two functions.
+The server programs come from the machine, or else from Debian packages (`programs`). The pytest plugin
+(`plugin`) uses these same two functions.
 """
 
 from tests.services.pgbouncer import PgBouncer, provide_pgbouncer

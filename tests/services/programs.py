@@ -1,6 +1,7 @@
 """Locates external programs on the machine, or gets them from Debian packages.
 
-Root installs a missing package. Any other user unpacks it into the cache.
+Root installs a missing package. Any other user unpacks it into the cache. A test does neither, unless
+`bin/campaign` has started it.
 """
 
 import os
@@ -12,9 +13,24 @@ from pathlib import Path
 
 from bin import _debian
 from bin._bootstrap import CACHE, file_lock
+from bin._campaign import INSTALL_VARIABLE
 from tests.services.server import ServiceError
 
 UNPACKED = CACHE / "debian"
+# The Debian packages that have another name than their program.
+_PACKAGES = {
+    "aws": "awscli",
+    "gcc": "build-essential",
+    "mvn": "maven",
+    "pkcs11-tool": "opensc",
+    "postgres": "postgresql",
+    "promtool": "prometheus",
+    "qemu-system-x86_64": "qemu-system-x86",
+    "softhsm2-util": "softhsm2",
+    "systemd-analyze": "systemd",
+    "tinyproxy": "tinyproxy-bin",
+    "tpm2_unseal": "tpm2-tools",
+}
 
 
 @dataclass(frozen=True)
@@ -43,136 +59,144 @@ class Programs:
 @cache
 def postgres() -> Programs:
     """Locate the newest available Postgres (14 or later)."""
-    return _provide("postgres", "postgresql", "DATABASE_URL")
+    return provide("postgres")
 
 
 @cache
 def redis() -> Programs:
     """Locate the Redis server."""
-    return _provide("redis-server", "redis-server", "REDIS_URL")
+    return provide("redis-server")
 
 
 @cache
 def pgbouncer() -> Programs:
     """Locate PgBouncer."""
-    return _provide("pgbouncer", "pgbouncer", "PATH")
+    return provide("pgbouncer")
 
 
 @cache
 def chromium() -> Programs:
     """Locate Chromium, for the browser tests."""
-    return _provide("chromium", "chromium", "PATH")
+    return provide("chromium")
 
 
 @cache
 def firefox() -> Programs:
     """Locate Firefox, for the tests of the browser wallet."""
-    return _provide("firefox-esr", "firefox-esr", "PATH")
+    return provide("firefox-esr")
 
 
 @cache
 def pipx() -> Programs:
     """Locate pipx, for the tests of installations that it made."""
-    return _provide("pipx", "pipx", "PATH")
+    return provide("pipx")
 
 
 @cache
 def systemd_analyze() -> Programs:
     """Locate systemd-analyze, which validates units without running them."""
-    return _provide("systemd-analyze", "systemd", "PATH")
+    return provide("systemd-analyze")
 
 
 @cache
 def proxy(name: str) -> Programs:
     """Locate nginx, caddy or haproxy, for the proxy configurations of the manual."""
-    return _provide(name, name, "PATH")
+    return provide(name)
 
 
 @cache
 def tinyproxy() -> Programs:
     """Locate tinyproxy, a forward proxy for the tests of HTTPS_PROXY."""
-    return _provide("tinyproxy", "tinyproxy-bin", "PATH")
+    return provide("tinyproxy")
 
 
 @cache
 def promtool() -> Programs:
     """Locate promtool, which validates Prometheus files."""
-    return _provide("promtool", "prometheus", "PATH")
+    return provide("promtool")
 
 
 @cache
 def buildah() -> Programs:
     """Locate buildah, which builds and runs images without a container engine."""
-    return _provide("buildah", "buildah", "PATH")
+    return provide("buildah")
 
 
 @cache
 def debootstrap() -> Programs:
     """Locate debootstrap, which installs a Debian system into a folder."""
-    return _provide("debootstrap", "debootstrap", "PATH")
+    return provide("debootstrap")
 
 
 @cache
 def qemu() -> Programs:
     """Locate QEMU, which emulates an x86-64 machine."""
-    return _provide("qemu-system-x86_64", "qemu-system-x86", "PATH")
+    return provide("qemu-system-x86_64")
 
 
 @cache
 def maven() -> Programs:
     """Locate Maven, which downloads Keycloak. Debian's package brings Java with it."""
-    return _provide("mvn", "maven", "PATH")
+    return provide("mvn")
 
 
 @cache
 def key_storage_tool(name: str) -> Programs:
     """Locate a program of the manual's recipes for key storage, or of their software stand-ins."""
-    packages = {
-        "tpm2_unseal": "tpm2-tools",
-        "softhsm2-util": "softhsm2",
-        "pkcs11-tool": "opensc",
-        "aws": "awscli",
-    }
-    return _provide(name, packages.get(name, name), "PATH")
+    return provide(name)
 
 
 @cache
 def faketime() -> Path:
     """Return the path of libfaketime, which gives a process its own clock."""
-    program = _provide("faketime", "faketime", "PATH").folder / "faketime"
+    program = provide("faketime").folder / "faketime"
     return next(program.parent.parent.glob("lib/*/faketime/libfaketimeMT.so.1"))
 
 
 def provide_spin() -> tuple[Programs, Programs]:
     """Return the model checker Spin, and the C compiler that builds its verifiers."""
-    return _provide("spin", "spin", "PATH"), _provide("gcc", "build-essential", "PATH")
+    return provide("spin"), provide("gcc")
 
 
-def _provide(program: str, package: str, variable: str) -> Programs:
-    if found := _find(program, Path("/")):
-        _debian.wait_for_installer()
+def provide(program: str) -> Programs:
+    """Locate a program. If it is missing, install it, unless plain pytest has started this process."""
+    if not _locate(program):
+        install(program)
+    _debian.wait_for_installer()
+    if found := _locate(program):
         return found
-    if not _debian.is_available():
-        raise ServiceError(f"no {program} on this machine: install it, or set {variable}")
+    raise ServiceError(f"The Debian package {_package_of(program)} has brought no {program}.")
+
+
+def install(*programs: str) -> None:
+    """Install the Debian packages of the missing programs, or raise ServiceError."""
     with file_lock("services.lock"):
-        unpacked = UNPACKED / package
-        if found := _find(program, Path("/")) or _find(program, unpacked):
-            _debian.wait_for_installer()
-            return found
+        if not (packages := [_package_of(each) for each in programs if not _locate(each)]):
+            return
+        missing = f"This machine lacks {', '.join(packages)}."
+        if os.environ.get(INSTALL_VARIABLE) == "no" or not _debian.is_available():
+            raise ServiceError(
+                f"{missing} Please install that. On Debian, `bin/test --all` installs what its tests need,"
+                " and `bin/campaign` what a campaign needs. DATABASE_URL and REDIS_URL can name servers."
+            )
+        _debian.print_progress(f"Getting the Debian packages {', '.join(packages)} ...")
         try:
             if os.geteuid() == 0:
-                _debian.print_progress(f"Installing the Debian package {package} ...")
-                _debian.install([package])
-            else:
-                _debian.print_progress(f"Downloading the Debian package {package} into {unpacked} ...")
-                shutil.rmtree(unpacked, ignore_errors=True)
-                _debian.unpack([package], unpacked)
+                _debian.install(packages)
+                return
+            for package in packages:
+                shutil.rmtree(UNPACKED / package, ignore_errors=True)
+                _debian.unpack([package], UNPACKED / package)
         except _debian.DebianError as error:
-            raise ServiceError(f"no {program} on this machine; set {variable}, or: {error}") from error
-        found = _find(program, Path("/")) or _find(program, unpacked)
-        if found is None:
-            raise ServiceError(f"the Debian package {package} brought no {program}; set {variable}")
-        return found
+            raise ServiceError(f"{missing} {error}") from error
+
+
+def _package_of(program: str) -> str:
+    return _PACKAGES.get(program, program)
+
+
+def _locate(program: str) -> Programs | None:
+    return _find(program, Path("/")) or _find(program, UNPACKED / _package_of(program))
 
 
 def _find(program: str, root: Path) -> Programs | None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from tests import fixture_cache
 from tests.signers.fake_coordinator import Group, Request
+from tests.signers.group_ids import with_derived_id
 from wire.ceremonies.ceremony_context import protocol_for
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
@@ -95,15 +96,16 @@ class RequestBuilder:
 
     def share_to(
         self,
-        group_id: str,
         names: Sequence[str],
         threshold: int = 2,
         role: str = "signing",
         source: str = GROUP,
+        *,
+        group_id: str = "",
         **changes: Any,
     ) -> Request:
-        """Create a KeyGenFromKeyGroup request for a new group."""
-        manifest = self._roster(group_id, role, 1, threshold, names)
+        """Create a KeyGenFromKeyGroup request for a new group. `group_id` replaces its derived id."""
+        manifest = self._first_roster(group_id, role, threshold, names)
         return self._from(KEY_GEN_FROM_KEY_GROUP, source, manifest, **changes)
 
     def refresh(self, group_id: str = GROUP, **changes: Any) -> Request:
@@ -142,10 +144,10 @@ class RequestBuilder:
         )
 
     def recovery_into(
-        self, group_id: str, names: Sequence[str], source: str, old_main: str = GROUP, **changes: Any
+        self, names: Sequence[str], source: str, old_main: str = GROUP, *, group_id: str = "", **changes: Any
     ) -> Request:
         """Create a Recovery request into a new Main group that replaces the lost group."""
-        manifest = self._roster(group_id, "main", 1, 2, names)
+        manifest = self._first_roster(group_id, "main", 2, names)
         retires = self._in_place(self._group(old_main))["retires"]
         return self._from(RECOVERY, source, manifest, retires=retires, **changes)
 
@@ -178,6 +180,10 @@ class RequestBuilder:
     def _roster(self, group_id: str, role: str, epoch: int, threshold: int, names: Sequence[str]) -> Manifest:
         cards: tuple[HolderCard, ...] = tuple(map(self._world.card, names))
         return Manifest(ORGANISATION, VAULT, group_id, role, epoch, threshold, cards)
+
+    def _first_roster(self, group_id: str, role: str, threshold: int, names: Sequence[str]) -> Manifest:
+        roster = self._roster(group_id, role, 1, threshold, names)
+        return roster if group_id else with_derived_id(roster, self._world.mailbox.groups)
 
     def _in_place(self, group: Group) -> dict[str, Any]:
         retired = RetiredSets(

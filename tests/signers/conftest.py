@@ -14,8 +14,11 @@ from signers.store.store import NodeStore
 from tests import fixture_cache
 from tests.services.databases import temporary_database
 from tests.signers.earlier_release import unsealed_nodes
+from tests.signers.group_ids import colliding_group_ids
 from tests.signers.vault_history import Member, VaultHistory, build_three_group_vault
 from tests.signers.world import World
+
+__all__ = ["colliding_group_ids"]
 
 
 @pytest.fixture(params=["proved", pytest.param("unproved", marks=pytest.mark.unproved)])

@@ -6,9 +6,23 @@ from functools import cache
 from pathlib import Path
 
 from signers.platforms import files
+from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.engine.opening import DATABASE_FILE, ensure_private_folder
+from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
 from signers.workflow.node import open_store
+
+# The lowest cost that libsodium allows, because these tests are not about password strength.
+CHEAP = KdfCost(operations=1, memory=8192)
+SECRET = UnlockSecret("password", b"correct horse battery")
+
+
+def create_node_store(folder: Path, identity: NodeIdentity, kind: str) -> tuple[NodeStore, DataKey]:
+    """Return the open store of a new node, which `SECRET` unlocks, and its data key."""
+    store, keyring = create_empty_store(folder), Keyring.create(SECRET, cost=CHEAP)
+    data_key = keyring.unlock(SECRET)
+    store.create_identity(identity.card(kind), identity.sealed(data_key), keyring)
+    return store, data_key
 
 
 def create_empty_store(folder: Path) -> NodeStore:

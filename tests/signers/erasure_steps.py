@@ -7,7 +7,7 @@ from signers.backups import backup_restore, file_format
 from signers.checks.share_sets import retired_shares
 from signers.workflow.node import open_store
 from tests.signers.backup_files import PASSWORD, confirm_copy
-from tests.signers.proved_vaults import NEW, SPARE, Withholding, with_intent
+from tests.signers.proved_vaults import SPARE, Withholding, with_intent
 from tests.signers.world import CHEAP, GROUP, SECRET
 
 
@@ -52,7 +52,7 @@ def withhold_recovery(world):
         response |= {"messages": messages, "ended": [], "certificates": [], "closed": []}
 
     with Withholding(world, "fgxy") as withheld:
-        box.tamper, request = drop_last_round, world.ask.recovery_into(NEW, "xy", SPARE)
+        box.tamper, request = drop_last_round, world.ask.recovery_into("xy", SPARE)
         world.approve(request)
         for name in "fgxy" * 10:
             if request.digest not in box.entries:

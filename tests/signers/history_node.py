@@ -11,8 +11,7 @@ from signers.store.tables.anchors import first_anchor
 from signers.store.tables.sessions import RUNNING, SessionRecord
 from signers.store.tables.shares import FINAL, ShareRecord
 from tests import fixture_cache
-from tests.signers.empty_store import create_empty_store
-from tests.signers.vault_history import SECRET
+from tests.signers.empty_store import SECRET, create_empty_store
 from tests.wire.builders import NOW, VAULT, encryption_key, signing_key
 from tests.wire.history.entry_builders import Built
 from wire.trust_anchor import TrustAnchor

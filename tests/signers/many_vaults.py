@@ -6,7 +6,7 @@ from typing import Any
 from tests.signers.builders import RequestBuilder, key_gen, vault_policy
 from tests.signers.fake_coordinator import Request
 from tests.signers.world import World
-from wire.holders.manifest import Manifest, derive_group_id
+from wire.holders.manifest import Manifest
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE
 
@@ -50,8 +50,7 @@ class VaultRequests(RequestBuilder):
         self.policy: VaultPolicy = first.policy
 
     def new_group(self, names: str) -> Request:
-        group_id = derive_group_id(self.id, "signing", map(self._world.node_id, names), "000")
-        return self.share_to(group_id, names, source=self.main)
+        return self.share_to(names, source=self.main)
 
     def change_policy(self, **changes: Any) -> Request:
         self._world.mailbox.requests[-1] = request = self.policy_change(self.main, **changes)

@@ -10,14 +10,14 @@ import pytest
 from signers.checks.history.proved_history import parse_entry
 from signers.coordinator.responses import HistoryDocuments
 from tests import fixture_cache
-from tests.group_ids import numbered_group_id
 from tests.signers.earlier_release import is_unproved, learn_change, learn_sets, unsealed_nodes
 from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.group_ids import fixed_group_id
 from tests.signers.holder_actions import change_policy
 from tests.signers.world import GROUP, VAULT, World
 from wire.intents.intent import GroupReference, HistoryLink, NamedSet
 
-SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (numbered_group_id(number) for number in range(7))
+SIGNING, SPARE = fixed_group_id(VAULT, "st", "signing"), fixed_group_id(VAULT, "fg", "recovery")
 
 
 @cache
@@ -26,10 +26,10 @@ def _template(base_folder, is_proved, is_paired) -> World:
 
     `is_paired` only keeps the vaults of tests that are marked `paired` apart in the cache.
     """
-    made = World(Path(mkdtemp(prefix="history", dir=base_folder)) / "world", "abcdstfgxy")
+    made = World(Path(mkdtemp(prefix="history", dir=base_folder)) / "world", "abcdstfgxy", is_fixed=True)
     made.keygen("abcd", history=HistoryLink() if is_proved else None)
-    made.run(made.ask.share_to(SIGNING, "st"))
-    made.run(made.ask.share_to(SPARE, "fg", role="recovery"))
+    made.run(made.ask.share_to("st"))
+    made.run(made.ask.share_to("fg", role="recovery"))
     made.announce()
     learn_sets(made, "" if is_proved else "abcdstfg", GROUP, SIGNING)
     made.close()

@@ -136,7 +136,6 @@ def end_sessions(url: str) -> None:
         )
 
 
-@pytest.mark.story
 def test_a_node_reconnects_and_keeps_its_lock_after_losing_its_database_session(
     world: ServiceWorld, database_url: str
 ) -> None:
@@ -151,7 +150,6 @@ def test_a_node_reconnects_and_keeps_its_lock_after_losing_its_database_session(
     second.close()
 
 
-@pytest.mark.story
 def test_a_node_ends_when_another_process_has_taken_over(world: ServiceWorld, database_url: str) -> None:
     node, store = world.nodes["s"], world.store("s")
     assert store.database.lock()
@@ -221,7 +219,6 @@ def test_a_transaction_interrupted_by_a_lost_connection_writes_nothing(
     assert (store.setting("first"), store.setting("second")) == ("", "")
 
 
-@pytest.mark.story
 def test_a_node_refuses_a_pooler(tmp_path: Path, database_url: str) -> None:
     """In transaction mode the lock would belong to whoever asks next."""
     with provide_pgbouncer(database_url) as pooler:

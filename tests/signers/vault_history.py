@@ -23,7 +23,7 @@ from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
 from signers.errors import RefusalError
-from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
+from signers.store.engine.encryption import DataKey
 from signers.store.engine.opening import open_database
 from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
@@ -33,11 +33,12 @@ from signers.store.tables.shares import FINAL, ShareRecord, share_associated_dat
 from signers.workflow.node import SignerNode
 from signers.workflow.shares.share_lifecycle import record_certified_set
 from tests.signers.builders import first_link, next_request_date, now_ms
-from tests.signers.empty_store import create_empty_store
+from tests.signers.empty_store import create_node_store
+from tests.signers.group_ids import fixed_group_id, fixed_identity, with_derived_id
 from wire.ceremonies.ceremony_context import protocol_for, session_context
 from wire.history import proofs
 from wire.holders.holder_card import HolderCard
-from wire.holders.manifest import Manifest
+from wire.holders.manifest import Manifest, derive_group_id
 from wire.intents.intent import (
     CURVES,
     ERASE,
@@ -67,10 +68,10 @@ from wire.policy.vault_policy import CREATORS, VaultPolicy
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import APPROVE, NodeApproval
 
-ORGANISATION, VAULT = "org-1", "vault-1"
-MAIN, SIGNING, SPARE = "main-1", "signing-1", "recovery-1"
+ORGANISATION, VAULT = "org-1", "7e57ab1e-0000-4000-8000-000000000001"
+MAIN = "main-1"
+SIGNING, SPARE = fixed_group_id(VAULT, "de", "signing"), fixed_group_id(VAULT, "fgh", "recovery")
 DAY = 24 * 3600 * 1000
-SECRET = UnlockSecret("password", b"correct horse battery")
 RULES = parse_policy(
     {"version": 7, "rule": [{"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask"}]},
     "https://example.com",
@@ -167,6 +168,7 @@ class Proposal:
         """Return a copy with another target manifest and a matching intent."""
         target = replace(
             self.intent.target,
+            group_id=manifest.group_id,
             role=manifest.role,
             epoch=manifest.epoch,
             manifest_hash=manifest.hash(),
@@ -179,9 +181,18 @@ class Proposal:
 class VaultHistory:
     """A vault's nodes by name, and its groups' share sets by group id."""
 
-    def __init__(self, folder: Path, names: Sequence[str], kinds: dict[str, str] | None = None) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        names: Sequence[str],
+        kinds: dict[str, str] | None = None,
+        *,
+        is_fixed: bool = False,
+    ) -> None:
         self._folder = folder
-        self.members = {name: _member(folder / name, (kinds or {}).get(name, "api")) for name in names}
+        self.members = {
+            name: _member(folder / name, (kinds or {}).get(name, "api"), is_fixed) for name in names
+        }
         for name in names:
             self.pin(name, *names)
         self.sets: dict[str, HeldSet] = {}
@@ -251,8 +262,20 @@ class VaultHistory:
     def key_gen(self, names: Sequence[str], threshold: int = 2) -> Proposal:
         return self._propose(KEY_GEN, self.manifest(MAIN, names, threshold, "main", 1))
 
-    def share_to(self, group: str, names: Sequence[str], threshold: int, role: str = "signing") -> Proposal:
-        return self._propose(KEY_GEN_FROM_KEY_GROUP, self.manifest(group, names, threshold, role, 1), MAIN)
+    def group_id(self, names: Sequence[str], role: str = "signing") -> str:
+        """Return the id of the first group of these nodes."""
+        return derive_group_id(VAULT, role, self.ids(names), "000")
+
+    def _first_roster(self, group_id: str, names: Sequence[str], threshold: int, role: str) -> Manifest:
+        roster = self.manifest(group_id, names, threshold, role, 1)
+        return roster if group_id else with_derived_id(roster, self.sets)
+
+    def share_to(
+        self, names: Sequence[str], threshold: int, role: str = "signing", *, group_id: str = ""
+    ) -> Proposal:
+        return self._propose(
+            KEY_GEN_FROM_KEY_GROUP, self._first_roster(group_id, names, threshold, role), MAIN
+        )
 
     def refresh(self, group: str = MAIN) -> Proposal:
         held = self.sets[group]
@@ -280,8 +303,8 @@ class VaultHistory:
             RECOVERY, manifest, source, retires=(held.retired(),), replaces=self.replaced(replaces)
         )
 
-    def recover_into(self, group: str, names: Sequence[str], threshold: int, source: str = SPARE) -> Proposal:
-        manifest = self.manifest(group, names, threshold, "main", 1)
+    def recover_into(self, names: Sequence[str], threshold: int, source: str = SPARE) -> Proposal:
+        manifest = self._first_roster("", names, threshold, "main")
         return self._propose(RECOVERY, manifest, source, retires=(self.sets[MAIN].retired(),))
 
     def change_role(self, group: str, source: str = MAIN, old_main: str = "retired") -> Proposal:
@@ -535,20 +558,18 @@ def build_three_group_vault(folder: Path) -> VaultHistory:
 
     Each threshold is 2. Nodes x and y have only the anchor.
     """
-    vault = VaultHistory(folder, "abcdefghxy")
+    vault = VaultHistory(folder, "abcdefghxy", is_fixed=True)
     vault.run(vault.key_gen("abc"))
     vault.give_anchor("a", *"defghxy")
-    vault.run(vault.share_to(SIGNING, "de", 2), "ab")
-    vault.run(vault.share_to(SPARE, "fgh", 2, "recovery"), "ab")
+    vault.run(vault.share_to("de", 2), "ab")
+    vault.run(vault.share_to("fgh", 2, "recovery"), "ab")
     return vault
 
 
-def _member(folder: Path, kind: str) -> Member:
-    store, identity = create_empty_store(folder), NodeIdentity.generate()
-    keyring = Keyring.create(SECRET, cost=KdfCost(operations=1, memory=8192))
-    data_key = keyring.unlock(SECRET)
-    card = identity.card(kind)
-    store.create_identity(card, identity.sealed(data_key), keyring)
+def _member(folder: Path, kind: str, is_fixed: bool) -> Member:
+    identity = fixed_identity(folder.name) if is_fixed else NodeIdentity.generate()
+    store, data_key = create_node_store(folder, identity, kind)
+    card = store.card()
     RequestChecks(store, data_key)  # A node's first checks initialise its store.
     store.close()
     return Member(folder, data_key, identity, card)

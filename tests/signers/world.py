@@ -13,13 +13,13 @@ from click.testing import CliRunner, Result
 from signers.cli.commands import main
 from signers.coordinator.responses import NodeSyncResponse
 from signers.store.backup_records import BACKUP, record_backup_event
-from signers.store.engine.encryption import KdfCost, UnlockSecret
 from signers.store.engine.opening import open_database
+from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.pins import Pin
 from signers.store.tables.requests import REFUSED
-from signers.workflow.node import SignerNode, create_node
+from signers.workflow.node import SignerNode
 from tests.signers.builders import (
     DAY,
     GROUP,
@@ -31,19 +31,16 @@ from tests.signers.builders import (
     vault_policy,
 )
 from tests.signers.earlier_release import is_unproved, unsealed_nodes
-from tests.signers.empty_store import create_empty_store
+from tests.signers.empty_store import CHEAP, SECRET, create_node_store
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Mailbox, MailboxTransport, Request
+from tests.signers.group_ids import fixed_identity
 from wire.holders.holder_card import HolderCard
-from wire.holders.manifest import Manifest
+from wire.holders.manifest import Manifest, derive_group_id
 from wire.intents.intent import REQUEST_TYPES
 from wire.policy.default_policy import default_policy
 from wire.policy.vault_policy import VaultPolicy
 
-__all__ = ["DAY", "GROUP", "ORGANISATION", "VAULT", "World", "now_ms"]
-
-# The lowest cost that libsodium allows, because these tests are not about password strength.
-CHEAP = KdfCost(operations=1, memory=8192)
-SECRET = UnlockSecret("password", b"correct horse battery")
+__all__ = ["CHEAP", "DAY", "GROUP", "ORGANISATION", "SECRET", "VAULT", "World", "now_ms"]
 
 ASK_POLICY = f"""
 version = 7
@@ -59,17 +56,27 @@ DEMO_POLICY = (
 
 
 class World:
-    """A set of nodes by name. `sync` lets each node sync once, in order."""
+    """A set of nodes by name. `sync` lets each node sync once, in order.
 
-    def __init__(self, folder: Path, names: Sequence[str], kinds: dict[str, str] | None = None) -> None:
+    With `is_fixed`, each node has the `fixed_identity` of its name.
+    """
+
+    def __init__(
+        self,
+        folder: Path,
+        names: Sequence[str],
+        kinds: dict[str, str] | None = None,
+        *,
+        is_fixed: bool = False,
+    ) -> None:
         self.folder = folder
         self.mailbox = Mailbox()
         self.ask = RequestBuilder(self)
         self.names = list(names)
         self.nodes: dict[str, SignerNode] = {}
         for name in names:
-            store = create_empty_store(self.state(name))
-            create_node(store, SECRET, (kinds or {}).get(name, "api"), CHEAP)
+            identity = fixed_identity(name) if is_fixed else NodeIdentity.generate()
+            store, _ = create_node_store(self.state(name), identity, (kinds or {}).get(name, "api"))
             store.set_setting("coordinator", "http://127.0.0.1:1")
             store.set_setting("organisation_id", ORGANISATION)
             (self.state(name) / "policy.toml").write_text(ASK_POLICY)
@@ -87,6 +94,10 @@ class World:
 
     def node_id(self, name: str) -> str:
         return self.nodes[name].identity.node_id
+
+    def group_id(self, names: Sequence[str], role: str = "signing") -> str:
+        """Return the id that `ask` gives to the first group of these nodes."""
+        return derive_group_id(VAULT, role, map(self.node_id, names), "000")
 
     def store(self, name: str) -> NodeStore:
         return self.nodes[name].store

@@ -248,7 +248,6 @@ def test_a_successful_sign_request_enqueues_no_job(
 
 
 @pytest.mark.released
-@pytest.mark.story
 def test_open_jobs_survive_the_job_table_migration_in_both_directions(
     coordinator: SimulatedCoordinator,
 ) -> None:

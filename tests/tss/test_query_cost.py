@@ -37,7 +37,6 @@ def many_pending_requests(db: None) -> SimulatedCoordinator:
     return coordinator
 
 
-@pytest.mark.story
 def test_sweeps_syncs_and_request_pages_scan_no_large_table(
     many_pending_requests: SimulatedCoordinator,
 ) -> None:

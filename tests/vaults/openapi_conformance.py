@@ -69,6 +69,14 @@ def resolve_reference(node: dict[str, Any]) -> dict[str, Any]:
 def _validator(template: str, method: str, status: int) -> Any:
     response = resolve_reference(document()["paths"][template][method]["responses"][str(status)])
     schema = response["content"]["application/json"]["schema"]
+    # With all of the document's schemas, building the validators would take a hundredth of the tests' time.
+    used, pending = {}, [schema]
+    while pending:
+        for name in (
+            set(re.findall(r'"#/components/schemas/([^"/]+)', json.dumps(pending.pop()))) - used.keys()
+        ):
+            used[name] = document()["components"]["schemas"][name]
+            pending.append(used[name])
     return jsonschema_rs.Draft202012Validator(
-        {**schema, "components": document()["components"]}, validate_formats=True
+        {**schema, "components": {"schemas": used}}, validate_formats=True
     )

@@ -8,15 +8,17 @@ import sqlite3
 import subprocess
 import sys
 from contextlib import ExitStack, closing
+from unittest.mock import Mock
 
 import pytest
 from django.core.management.commands import migrate
-from django.db import connection, migrations, models
+from django.db import connection, migrations, models, transaction
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.state import ModelState, ProjectState
 from django.db.utils import ConnectionHandler
 
 from quickstart.processes import ROOT
+from tests.campaigns.releases import unpack
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from vaults.migration_executor import FastExecutor, fast_migrations
@@ -41,7 +43,7 @@ class Database:
             command, cwd=ROOT, env=os.environ | settings, capture_output=True, text=True, check=False
         )
         assert done.returncode == status, done.stderr
-        return json.loads(_TIME.sub("TIME", done.stdout) or "[]")
+        return json.loads(_TIME.sub("TIME", done.stdout.rpartition("\n")[2]) or "[]")
 
     def dump(self):
         """Return the lines of a dump with the whole schema and all rows, but without times."""
@@ -68,14 +70,25 @@ def databases(request, tmp_path):
 
 
 @pytest.mark.released
-def test_the_statements_the_schema_and_the_rows_are_those_of_djangos_migrate(databases):
-    expected, actual = databases
+def test_an_upgrade_has_the_statements_the_schema_and_the_rows_of_djangos_migrate(tmp_path):
+    for name in ("expected", "actual"):
+        unpack(ROOT / "tests/live/released/0.7.0.tar.xz", tmp_path / name)
+    compare(*(Database(tmp_path / name / "site", "") for name in ("expected", "actual")))
+
+
+@pytest.mark.story
+def test_a_new_database_has_the_statements_the_schema_and_the_rows_of_djangos_migrate(databases):
+    compare(*databases)
+
+
+def compare(expected, actual):
     statements = expected.migrate("django")
-    assert any("tss_tssrequest" in statement for statement in statements)
+    assert any("tss_" in statement for statement in statements)
     assert actual.migrate("quorate") == statements
     assert actual.dump() == expected.dump()
 
 
+@pytest.mark.story
 def test_migrate_finishes_after_it_was_killed_and_after_each_migration_has_failed_once(databases):
     expected, actual = databases
     expected.migrate("quorate")
@@ -96,9 +109,9 @@ def refer_to(name, kind=models.ForeignKey, **options):
     return name.lower(), kind(f"shop.{name}", models.CASCADE, **options)
 
 
-def migrate_on(database, operations):
+def migrate_on(database, operations, *, atomic=True):
     migration = migrations.Migration("0001_initial", "shop")
-    migration.operations = operations
+    migration.operations, migration.atomic = operations, atomic
     executor = FastExecutor(database)
     executor.loader.graph = type(executor.loader.graph)()
     executor.loader.graph.add_node(("shop", migration.name), migration)
@@ -171,6 +184,18 @@ def test_a_column_that_a_nested_operation_adds_is_the_last_on_sqlite():
             "code",
             "count",
         ]
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize("atomic", [True, False])
+def test_a_migration_that_is_not_recorded_leaves_nothing_behind_on_sqlite(monkeypatch, atomic):
+    settings = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
+    with closing(ConnectionHandler(settings)["default"]) as database:
+        monkeypatch.setattr(transaction, "get_connection", lambda using=None: database)
+        monkeypatch.setattr(FastExecutor, "record_migration", Mock(side_effect=KeyboardInterrupt))
+        with pytest.raises(KeyboardInterrupt):
+            migrate_on(database, [create("A", key())], atomic=atomic)
+        assert database.introspection.table_names() == ["django_migrations"]
 
 
 def test_djangos_command_gets_its_own_executor_back():

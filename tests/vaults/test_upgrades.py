@@ -14,7 +14,8 @@ from foundation.audit.sequencer import current_rows
 from foundation.runtime.retired_columns import DropRetiredColumn, RetireField
 from product import PREVIOUS_VERSION, VERSION
 from quorate.dashboard import tasks
-from tests.campaigns.releases import RELEASES, TODAY
+from tests.campaigns.releases import RELEASES
+from tests.installation import TODAY
 from tests.tss.simulation import SimulatedCoordinator
 from tests.vaults.additive_migrations import find_breaking
 from vaults import metrics, upgrades

@@ -1,16 +1,15 @@
 """The bundles for Linux and Windows, built by bin/bundle, unpacked and started as a holder does."""
 
-import shutil
 import subprocess
 from contextlib import closing
 
 import pytest
 
-from bin import _debian
 from bin._bootstrap import BootstrapError
 from bin._bundle import pack
 from bin._wine import WINE_ONLY_DLL
 from product import NODE_PAGE_PORT, RECOVERY_SCRIPTS
+from tests.services import programs
 from tests.services.browser import chromium, tab
 from tests.signers.desktop.browser_steps import join, press, see
 from tests.signers.desktop.computer import Computer, install
@@ -21,9 +20,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 
 def make_signing_certificate(folder):
-    if not shutil.which("osslsigncode"):
-        _debian.install(["osslsigncode"])
-    _debian.wait_for_installer()
+    programs.provide("osslsigncode")
     file = folder / "team.pem"
     options = "req -x509 -newkey rsa:2048 -nodes -subj /CN=Team -addext extendedKeyUsage=codeSigning"
     subprocess.run(["openssl", *options.split(), "-keyout", file, "-out", file], check=True)

@@ -43,7 +43,7 @@ def stack(windows, tmp_path_factory):
         stack.start()
         yield stack
     finally:
-        stack.stop()
+        stack.close()
 
 
 def sign(stack, vault_id):

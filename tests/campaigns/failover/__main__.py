@@ -19,7 +19,8 @@ from quickstart.processes import ROOT, ProcessDied
 from tests.campaigns.failover import network
 from tests.campaigns.failover.cases import CASES, UPGRADE, Result, run_case
 from tests.campaigns.failover.topology import Topology
-from tests.campaigns.releases import RELEASES, TODAY, checkout_release
+from tests.campaigns.releases import RELEASES, checkout_release
+from tests.installation import TODAY
 from tests.services import programs
 
 _PREVIOUS = [version for version in RELEASES if version != TODAY.version][-1]

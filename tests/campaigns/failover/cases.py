@@ -17,7 +17,7 @@ from tests.campaigns.failover.network import Machine
 from tests.campaigns.failover.payer import Payer
 from tests.campaigns.failover.topology import Topology, fetch_status
 from tests.campaigns.failover.verdicts import Outage, find_resumption, judge_alerts, judge_health_checks
-from tests.campaigns.releases import TODAY, Program
+from tests.installation import TODAY, Program
 from tests.waiting import wait_for
 
 # This case has a topology of its own, which starts with the previous release.

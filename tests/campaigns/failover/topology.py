@@ -18,7 +18,7 @@ from tests.campaigns.failover.load_balancer import URL, LoadBalancer
 from tests.campaigns.failover.network import GATEWAY, Machine, build_network
 from tests.campaigns.failover.postgres_cluster import PostgresCluster
 from tests.campaigns.failover.redis_cluster import RedisCluster
-from tests.campaigns.releases import TODAY, Program
+from tests.installation import TODAY, Program
 from tests.live.differential.anvil import PACKAGES
 from tests.services import programs
 from tests.waiting import wait_for

@@ -109,7 +109,6 @@ def test_every_descriptor_of_the_registry_can_be_loaded(registry):
     assert all(load_descriptor(path).deployments for path in paths)
 
 
-@pytest.mark.story
 def test_every_descriptor_can_join_an_address_book_and_has_a_preview(registry):
     # The files in ercs/ are templates, which other files complete.
     paths = [

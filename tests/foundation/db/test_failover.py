@@ -71,7 +71,6 @@ def test_sessions_that_the_server_ended_fail_no_query():
         assert query(database) == 1
 
 
-@pytest.mark.story
 def test_a_silent_first_host_is_left_and_not_tried_again(settings):
     direct = os.environ["DATABASE_URL"]
     with link_to(direct) as (first, _):
@@ -89,7 +88,6 @@ def test_a_silent_first_host_is_left_and_not_tried_again(settings):
             assert first.accepted == attempts
 
 
-@pytest.mark.story
 def test_a_waiting_query_gets_a_connection_after_the_pool_has_given_up(caplog):
     class RestartWhenThePoolGivesUp:
         def filter(self, record):

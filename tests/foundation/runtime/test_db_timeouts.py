@@ -102,7 +102,6 @@ connection.close_pool()
 """
 
 
-@pytest.mark.story
 def test_migrations_run_without_deadlines_and_a_relay_gets_them_back_afterwards(owner_url, tmp_path):
     with psycopg.connect(owner_url) as session:
         session.execute("ALTER ROLE CURRENT_USER SET statement_timeout = '15s'")

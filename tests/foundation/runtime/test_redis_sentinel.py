@@ -108,7 +108,6 @@ def test_hosts_may_be_names_or_ipv6_addresses_with_or_without_a_port():
     ]
 
 
-@pytest.mark.story
 def test_tasks_wakeups_rate_limits_and_heartbeats_follow_a_failover(settings, tmp_path):
     with provide_sentinel() as group:
         url = normalize_redis_url(group.url)

@@ -1,6 +1,6 @@
 """Cobo's JavaScript SDK creates and reshares a key on a live stack, with only its base path changed.
 
-Node.js and the SDK come from the environment that bin/test --all creates, not from the machine.
+Node.js and the SDK come from the environment that bin/campaign stories creates, not from the machine.
 """
 
 import pytest

@@ -16,7 +16,7 @@ from tests.live.sdk_runner import (
 )
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 JOINING = ["dave", "erin", "service"]
 

@@ -13,7 +13,7 @@ from quickstart.processes import ROOT
 from tests.live.ceremonies import succeeded
 from tests.live.stack import Stack
 
-pytestmark = [pytest.mark.story, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 MAIN = ["alice", "bob", "carol"]
 RULES = {"creators": {type: ["admin", "robot"] for type in ("Import", "Export", "Refresh", "Sign", "KeyGen")}}

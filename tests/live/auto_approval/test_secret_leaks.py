@@ -70,19 +70,16 @@ def secrets_of_a_ceremony(
     return found
 
 
-@pytest.mark.story
 @pytest.mark.security
 def test_no_secret_appears_in_the_database_or_mailbox(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.database_dump(stack)) == set()
 
 
-@pytest.mark.story
 @pytest.mark.security
 def test_no_secret_appears_in_redis(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.redis_dump(stack)) == set()
 
 
-@pytest.mark.story
 @pytest.mark.security
 def test_no_secret_appears_in_the_logs(stack: Stack, search: SecretSearch) -> None:
     for name in ("site", "worker"):
@@ -91,14 +88,12 @@ def test_no_secret_appears_in_the_logs(stack: Stack, search: SecretSearch) -> No
     assert search.find(secret_search.logs(stack)) == set()
 
 
-@pytest.mark.story
 @pytest.mark.security
 def test_no_secret_appears_in_http_traffic(stack: Stack, search: SecretSearch) -> None:
     assert any(proxy.traffic for proxy in stack.proxies.values())
     assert search.find(secret_search.traffic(stack)) == set()
 
 
-@pytest.mark.story
 @pytest.mark.parametrize("process", ["site", "worker"])
 def test_no_secret_appears_in_the_memory_of_the_web_process_or_worker(
     stack: Stack, search: SecretSearch, process: str

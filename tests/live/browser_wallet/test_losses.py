@@ -39,54 +39,53 @@ SET_UPS = ["default", "private window", "own store"]
 
 
 @pytest.fixture
-def stack(tmp_path):
+def installation(tmp_path):
     with running_wallet_stack(tmp_path) as running:
         yield running
 
 
-def run_rounds(project, stack, application, *, set_ups=SET_UPS, servers=None, **schedule):
-    servers = servers or Servers(stack, makes_backups=OLD_BACKUP in schedule["faults"])
+def run_rounds(project, installation, application, *, set_ups=SET_UPS, servers=None, **schedule):
+    servers = servers or Servers(installation, makes_backups=OLD_BACKUP in schedule["faults"])
     with serving(servers) as url:
         urls = {"servers": url, "signer": servers.signer_url}
         project.run(CHEAP_SCRYPT, "losses/main.mjs", setUps=set_ups, **urls, **schedule, **application)
 
 
-@pytest.mark.story
 @pytest.mark.timeout(900)
 @pytest.mark.security
-def test_every_shown_address_signs_and_no_revoked_device_does(project, stack):
-    application, rules = add_application(stack), stack.folder / "wallets" / "wallets.toml"
+def test_every_shown_address_signs_and_no_revoked_device_does(project, installation):
+    application, rules = add_application(installation), installation.folder / "wallets" / "wallets.toml"
     # The signer starts like an existing set-up, which is possible only until it has copied a wallet.
     text = rules.read_text()
     write_atomically(rules, text.replace("second_store", "# second_store"))
-    servers = Servers(stack, makes_backups=False)
+    servers = Servers(installation, makes_backups=False)
     project.run(CHEAP_SCRYPT, "no_second_store.mjs", signer=servers.signer_url, **application)
     write_atomically(rules, text)
-    run_rounds(project, stack, application, servers=servers, seed="1", users=3, faults=FAULTS_IN_CI)
+    run_rounds(project, installation, application, servers=servers, seed="1", users=3, faults=FAULTS_IN_CI)
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_the_same_after_every_fault_in_a_random_order(project, stack):
+def test_the_same_after_every_fault_in_a_random_order(project, installation):
     seed = os.environ.get("WALLET_SEED") or secrets.token_hex(4)
     faults = FAULTS * int(os.environ.get("WALLET_REPEATS", "3"))
     random.Random(seed).shuffle(faults)
     users = int(os.environ.get("WALLET_USERS", "8"))
-    run_rounds(project, stack, add_application(stack), seed=seed, users=users, faults=faults)
+    run_rounds(project, installation, add_application(installation), seed=seed, users=users, faults=faults)
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
 @pytest.mark.parametrize("seed", SEEDS)
-def test_no_entrance_loses_a_wallet_if_one_store_fails_during_dynamics_refresh(project, stack, seed):
-    draw, application = random.Random(seed), add_application(stack)
-    servers, wallets = Servers(stack, makes_backups=False), []
+def test_no_entrance_loses_a_wallet_if_one_store_fails_during_dynamics_refresh(project, installation, seed):
+    draw, application = random.Random(seed), add_application(installation)
+    servers, wallets = Servers(installation, makes_backups=False), []
     # The sweep copies wallets.toml with the application's issuer.
     servers.sweep()
     entrances = cycle(draw.sample(sorted(ENTRANCES), len(ENTRANCES)))
     for number, (store, kind) in enumerate(draw.sample(ONE_STORE, len(ONE_STORE))):
         servers.copy_stores()
-        wallets.append(ENTRANCES[next(entrances)](project, stack, application))
+        wallets.append(ENTRANCES[next(entrances)](project, installation, application))
         # One wallet is newer than every copy, and an older one is refreshed too.
         steps = {each: draw.randint(0, REFRESH_STEPS) for each in (wallets[-1], draw.choice(wallets))}
         print(f"{store} {kind}:", [(each.entrance, done) for each, done in steps.items()])
@@ -115,16 +114,23 @@ def test_no_entrance_loses_a_wallet_if_one_store_fails_during_dynamics_refresh(p
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_default_set_up_loses_no_wallet_if_any_one_store_is_put_back(project, stack, seed):
+def test_the_default_set_up_loses_no_wallet_if_any_one_store_is_put_back(project, installation, seed):
     faults = random.Random(seed).sample(PUT_BACK, len(PUT_BACK))
     set_ups = ["private window", "default", "private window"]
-    run_rounds(project, stack, add_application(stack), set_ups=set_ups, seed=seed, users=3, faults=faults)
+    run_rounds(
+        project,
+        installation,
+        add_application(installation),
+        set_ups=set_ups,
+        seed=seed,
+        users=3,
+        faults=faults,
+    )
 
 
-@pytest.mark.story
 @pytest.mark.timeout(900)
 @pytest.mark.security
-def test_the_signer_refills_the_backups_of_both_rules(project, stack):
-    application, servers = add_application(stack), Servers(stack, makes_backups=False)
+def test_the_signer_refills_the_backups_of_both_rules(project, installation):
+    application, servers = add_application(installation), Servers(installation, makes_backups=False)
     with serving(servers) as url:
         project.run(CHEAP_SCRYPT, "restores.mjs", servers=url, signer=servers.signer_url, **application)

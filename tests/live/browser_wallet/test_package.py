@@ -42,7 +42,6 @@ def test_a_live_signature_recovers_to_the_wallets_address(project, application):
     assert get_wallet_chain("EVM").address(key.format()) == signed["address"]
 
 
-@pytest.mark.story
 @pytest.mark.parametrize(
     "script", ["device_sets", "lifecycle", "lying_coordinator", "bans", "secrets", "damage"]
 )
@@ -51,7 +50,6 @@ def test_the_device_keeps_its_promises(project, application, script):
     project.run(CHEAP_SCRYPT, "--test-skip-pattern=^campaign:", f"{script}.mjs", **application)
 
 
-@pytest.mark.story
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     "options",
@@ -68,7 +66,6 @@ def test_each_cheating_peer_of_the_python_tests_gets_the_same_verdict(project, t
     project.run("attacks.mjs", attacks=tmp_path / "attacks")
 
 
-@pytest.mark.story
 @pytest.mark.security
 def test_a_page_opens_one_wallet_that_the_signer_has_confirmed(project, application):
     project.run(CHEAP_SCRYPT, "opening.mjs", **application)

@@ -33,7 +33,7 @@ def shell(vault: LiveVault, tmp_path: Path) -> Callable[..., str]:
     keys = vault.stack.api.get(f"/wallets/mpc/vaults/{vault.id}")["root_pubkeys"]
     for shown, real in (
         ("xpub661...", next(each["root_pubkey"] for each in keys if each["curve"] == "SECP256K1")),
-        ("https://quorate.example.com", vault.stack.site_url),
+        ("https://quorate.example.com", vault.stack.url),
         ("SECRET_HEX", vault.stack.setup["api_secret"]),
         ("52ab...", vault.stack.response_key),
         ("Treasury", vault.id),

@@ -11,7 +11,7 @@ import pytest
 from chains.addresses import evm_checksum_address
 from quickstart.nodes import DemoNode
 from quickstart.processes import ROOT
-from tests.live.chains.ethereum import AnvilChain, foundry_program
+from tests.live.chains.ethereum import AnvilChain
 from tests.live.chains.external_clients import RpcPayment
 from tests.live.stack import Stack
 
@@ -102,16 +102,6 @@ def approvers(stack: Stack) -> Iterator[ManualApprovers]:
     yield people
     for node in people.nodes:
         node.write_policy("auto")
-
-
-@pytest.fixture(scope="package")
-def ethereum(stack: Stack) -> AnvilChain:
-    """The stack's chain. It runs until the stack stops, because the coordinator remembers used nonces."""
-    child = stack.processes.children.get("anvil") or stack.processes.start(
-        "anvil", (str(foundry_program("anvil")), "--port", str(stack.ethereum_port), "--chain-id", "1")
-    )
-    stack.wait_for(lambda: "Listening on" in child.log.read_text(), "anvil")
-    return AnvilChain(f"http://127.0.0.1:{stack.ethereum_port}")
 
 
 @pytest.fixture(scope="package")

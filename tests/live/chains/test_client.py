@@ -26,7 +26,7 @@ class DocsExamples:
 
     def __init__(self, vault: LiveVault, ethereum: AnvilChain) -> None:
         real = {
-            "https://quorate.example.com": vault.stack.site_url,
+            "https://quorate.example.com": vault.stack.url,
             "https://ethereum.example.com": ethereum.url,
             "52ab...": vault.stack.response_key,
             '"Treasury"': f'"{vault.id}"',

@@ -66,7 +66,7 @@ def test_a_durable_nonce_payment_executes_after_its_blockhash_has_expired(
 
     account, payee = SolanaAccount.make(vault.address("sol")["address"]), Pubkey.new_unique()
     real = {
-        "https://quorate.example.com": vault.stack.site_url,
+        "https://quorate.example.com": vault.stack.url,
         "KEY:SECRET": vault.stack.manage("rpc", "add", "--vault", vault.id, "--name", language)["token"],
         '"VAULT"': f'"{vault.id}"',
         '"ADDRESS"': f'"{account.key}"',

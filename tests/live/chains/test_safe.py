@@ -40,7 +40,7 @@ def test_a_safe_executes_a_payment_that_the_vault_signed_as_its_owner(
     for each in (owner, safe):
         ethereum.fund(each)
     real = {
-        "https://quorate.example.com": vault.stack.site_url,
+        "https://quorate.example.com": vault.stack.url,
         "https://ethereum.example.com": ethereum.url,
         "52ab...": vault.stack.response_key,
         '"Treasury"': f'"{vault.id}"',

@@ -108,7 +108,7 @@ class Clients:
         self._treasury, self._miner, self._proxy, self._counts = treasury, miner, proxy, counts
         self._stack, self.stopped = treasury.stack, threading.Event()
         key = self._stack.manage("rpc", "add", "--vault", treasury.vault_id, "--name", "chaos")
-        self._rpc_url = f"{self._stack.site_url}/rpc/{treasury.vault_id}/1"
+        self._rpc_url = f"{self._stack.url}/rpc/{treasury.vault_id}/1"
         self._http = httpx2.Client(auth=tuple(key["token"].split(":")), timeout=60, trust_env=False)
 
     def close(self) -> None:

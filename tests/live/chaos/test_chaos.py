@@ -9,6 +9,7 @@ from tests.live.chaos.campaign import run_campaign
 from tests.live.chaos.deposits import MODES, run_deposit_campaign
 
 
+@pytest.mark.story
 def test_the_records_equal_the_chain_after_every_kind_of_fault(tmp_path):
     run_campaign(tmp_path, "brief", transfers=17, accounts=5)
 

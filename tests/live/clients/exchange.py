@@ -49,7 +49,7 @@ class Exchange:
     def environment(self) -> dict[str, str]:
         """Return the variables that the manual's examples read."""
         return {
-            "QUORATE_URL": self.stack.site_url,
+            "QUORATE_URL": self.stack.url,
             "API_SECRET": self.stack.setup["api_secret"],
             "RESPONSE_KEY": self.stack.response_key,
             "VAULT_XPUB": self.xpub,

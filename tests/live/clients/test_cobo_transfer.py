@@ -17,7 +17,7 @@ pytestmark = pytest.mark.story
 def customer(exchange):
     stack = exchange.stack
     key = stack.manage("create_api_key", "--name", "Cobo backend", "--scopes", ",".join(WALLET_SCOPES))
-    connect = partial(running_sdk, NEWEST, host=f"{stack.site_url}/v2", response_key=stack.response_key)
+    connect = partial(running_sdk, NEWEST, host=f"{stack.url}/v2", response_key=stack.response_key)
     with connect(secret=stack.setup["api_secret"]) as admin, connect(secret=key["api_secret"]) as sdk:
         yield Customer(stack, exchange.chain, admin, sdk)
     for name in HOLDERS:

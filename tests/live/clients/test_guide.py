@@ -99,7 +99,7 @@ def test_both_python_clients_reach_every_endpoint(exchange, kind, index):
     exchange.approve_everything()
     stack = exchange.stack
     with asyncio.Runner() as runner:
-        awaited = AsyncQuorate(stack.site_url, stack.setup["api_secret"], stack.response_key)
+        awaited = AsyncQuorate(stack.url, stack.setup["api_secret"], stack.response_key)
         quorate, result = (awaited, runner.run) if kind == "asyncio" else (stack.api, lambda value: value)
         vault = result(quorate.vault("Treasury", xpub=exchange.xpub))
         own = result(vault.allocate_address(kind))

@@ -18,7 +18,6 @@ from vaults.scopes import ALL_SCOPES
 from vaults.services import generate_api_key
 
 __all__ = ["bitcoin", "pipeline"]
-pytestmark = pytest.mark.story
 
 
 def run_script(project, name, **options):
@@ -34,6 +33,7 @@ def test_the_typescript_client_passes_the_shared_vectors_and_distrusts_the_coord
     run_script(project, "mocked.mjs", given=json.dumps(VECTORS))
 
 
+@pytest.mark.story
 def test_the_manuals_examples_sign_and_pay(project, exchange):
     exchange.approve_everything()
     for index in (0, 3):
@@ -47,17 +47,20 @@ def test_the_manuals_examples_sign_and_pay(project, exchange):
     assert exchange.token_balance(PAYEE) - tokens == 250_500_000
 
 
+@pytest.mark.story
 def test_r35_nodes_verify_requests_and_replacements_from_the_typescript_client(project, exchange):
     exchange.require_requester()
     run_script(project, "replacements.ts", **exchange.environment)
 
 
+@pytest.mark.story
 def test_the_typescript_client_cancels_a_request_that_awaits_approval(project, exchange):
     for name in HOLDERS:
         exchange.stack.nodes[name].write_policy("ask")
     run_script(project, "cancel.ts", **exchange.environment)
 
 
+@pytest.mark.story
 def test_the_typescript_client_reaches_every_endpoint(project, exchange):
     exchange.approve_everything()
     exchange.chain.fund(evm_address(exchange.xpub, 6000))
@@ -66,6 +69,7 @@ def test_the_typescript_client_reaches_every_endpoint(project, exchange):
     run_script(project, "endpoints.ts", **exchange.environment)
 
 
+@pytest.mark.story
 @pytest.mark.paired
 def test_the_typescript_client_pays_on_bitcoin(project, bitcoin):
     bitcoin.fund("1")

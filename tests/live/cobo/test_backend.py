@@ -39,7 +39,7 @@ def connect(stack):
     secret = stack.manage("create_api_key", "--name", "backend", "--scopes", ",".join(WALLET_SCOPES))[
         "api_secret"
     ]
-    return partial(running_sdk, host=f"{stack.site_url}/v2", secret=secret, response_key=stack.response_key)
+    return partial(running_sdk, host=f"{stack.url}/v2", secret=secret, response_key=stack.response_key)
 
 
 def check_reading(customer):

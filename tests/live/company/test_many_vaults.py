@@ -46,7 +46,7 @@ class Company:
         self.stack, self.size, self.actions, self._patience = stack, size, Counter(), 60 + 30 * size
         names = [*MAIN, *SIGNING, *RECOVERY, SUCCESSOR]
         self.members = json.loads(stack.python("-c", PREPARE, *names))
-        self.api = Quorate(f"{stack.site_url}/v2", self.members.pop("secret"), stack.response_key)
+        self.api = Quorate(f"{stack.url}/v2", self.members.pop("secret"), stack.response_key)
         stack.nodes = {name: DemoNode(name, stack.folder / "nodes" / name) for name in names}
         self.ids = dict(zip(names, in_parallel(self._enrol, names), strict=True))
         for name in names:
@@ -57,7 +57,7 @@ class Company:
         node = self.stack.nodes[name]
         node.run_command("init", "--kind", "api")
         shutil.copy(ROOT / "signers/checks/policy.example.toml", node.folder / "policy.toml")
-        node.run_command("enrol", self.stack.site_url, self.members[name]["code"])
+        node.run_command("enrol", self.stack.url, self.members[name]["code"])
         return json.loads(node.run_command("info", "--json"))["card"]["node_id"]
 
     def wait_for(self, probe, what):
@@ -131,7 +131,7 @@ def empty_stack(tmp_path):
         stack.start()
         yield stack
     finally:
-        stack.stop()
+        stack.close()
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.timeout(600)
 HELD = "bob"
 MEMBERS = ["alice", "bob", "carol"]
 VICTIMS = ("site", "worker", "node-carol", f"node-{HELD}")
-# bin/test --all runs each victim and each round once; bin/campaign kill-matrix runs the others.
+# The stories run each victim and each round once; bin/campaign kill-matrix runs the others.
 KILLS = [
     pytest.param(
         victim,

@@ -7,9 +7,8 @@ from tests.live.stack import Stack
 
 pytestmark = pytest.mark.timeout(600)
 
-SHORT = Cell("Refresh", "site", "deal")
 CELLS = (
-    SHORT,
+    Cell("Refresh", "site", "deal"),
     Cell("Refresh", "postgres", "activated"),
     Cell("Refresh", "carol", "prepared"),
     Cell("Recovery", "worker", "approval"),
@@ -29,10 +28,7 @@ def test_the_whole_matrix_has_at_least_sixty_cells() -> None:
     assert set(CELLS) <= set(all_cells())
 
 
-@pytest.mark.parametrize(
-    "cell",
-    [pytest.param(each, marks=() if each == SHORT else pytest.mark.story) for each in CELLS],
-    ids=str,
-)
+@pytest.mark.story
+@pytest.mark.parametrize("cell", CELLS, ids=str)
 def test_one_epoch_stays_usable_in_every_cell_of_the_kill_matrix(matrix: KillMatrix, cell: Cell) -> None:
     assert isinstance(matrix.run(cell), CellOutcome)

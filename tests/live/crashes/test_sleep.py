@@ -52,7 +52,7 @@ def assert_reconnected_without_a_timeout(laptop):
 
 @pytest.mark.parametrize("connection", ["stream", "long poll"])
 def test_an_approved_request_waits_for_a_sleeping_node(stack, smtp, connection):
-    url = stack.site_url if connection == "stream" else stack.proxies["bob"].url
+    url = stack.url if connection == "stream" else stack.proxies["bob"].url
     with on_laptop(stack, "bob", url) as bob:
         vault_id, _ = stack.main_key(connection, ["alice", "bob"])
         smtp.messages.clear()

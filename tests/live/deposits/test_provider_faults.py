@@ -8,8 +8,6 @@ from quorate.networks.providers import failover, pacing
 from tests.live.deposits.exchange import CONFIRMATIONS, TRACE_METHODS, fail
 from tests.quorate.payments.fake_chain import ETHER
 
-pytestmark = pytest.mark.story
-
 RECEIPTS, LOGS, BLOCK = "eth_getBlockReceipts", "eth_getLogs", "eth_getBlockByNumber"
 OTHER_HASH, NO_BLOOM = f"0x{'11' * 32}", f"0x{'00' * 256}"
 NO_RECEIPTS = {RECEIPTS: fail(code=-32601), "eth_getTransactionReceipt": lambda *_: None}

@@ -18,7 +18,7 @@ from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.tss.request_helpers import overwrite_policy
 from tests.tss.simulation import SYSTEM
 
-pytestmark = pytest.mark.parametrize("mode", ["selective", pytest.param("full", marks=pytest.mark.story)])
+pytestmark = pytest.mark.parametrize("mode", ["selective", "full"])
 
 
 @pytest.mark.parametrize("missing", [(), ("eth_getBlockReceipts",), ("eth_getBlockReceipts", "eth_getLogs")])

@@ -31,6 +31,7 @@ def scan_until_stopped(exchange, steps):
     return False
 
 
+@pytest.mark.story
 @pytest.mark.parametrize("mode", ["full", "selective"])
 def test_the_next_worker_completes_a_pass_that_was_stopped_at_any_step(exchange):
     exchange.chain.ask("anvil_setCode", WALLET, f"0x5f5f5f5f3473{exchange.address[2:]}5af1")

@@ -43,10 +43,10 @@ def deploy_six_decimal_token(chain, name, symbol):
 
 
 @contextmanager
-def anvil(log, *options, chain_id=1):
+def anvil(log, *options, chain_id=1, port=0):
     """Run anvil on loopback, with its output in the file `log`."""
     (program,) = PACKAGES.glob("@foundry-rs/anvil-*/bin/anvil")
-    command = [program, "--host", "127.0.0.1", "--port", "0", "--chain-id", str(chain_id), *options]
+    command = [program, "--host", "127.0.0.1", "--port", str(port), "--chain-id", str(chain_id), *options]
     with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
         try:
             while not (found := re.search(r"Listening on (\S+)\n", log.read_text())):

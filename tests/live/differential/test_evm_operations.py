@@ -24,7 +24,6 @@ def model(tmp_path):
         yield EvmOperations(running, tmp_path)
 
 
-@pytest.mark.story
 def test_r34_operations_are_decoded_as_the_chain_executes_them(model):
     run_cases(model, "brief", 200)
 

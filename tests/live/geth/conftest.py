@@ -26,7 +26,7 @@ _PATIENCE_S = 180
 class GethStack(Stack):
     def __init__(self, folder):
         super().__init__(folder, proxied=False)
-        self._environment["ETHEREUM_NODES"] = f"{CHAIN_ID}=http://127.0.0.1:{self.ethereum_port}"
+        self.environment["ETHEREUM_NODES"] = f"{CHAIN_ID}=http://127.0.0.1:{self.ethereum_port}"
 
 
 @pytest.fixture(scope="package")
@@ -36,7 +36,7 @@ def stack(tmp_path_factory):
         stack.start()
         yield stack
     finally:
-        stack.stop()
+        stack.close()
 
 
 @pytest.fixture(scope="package")

@@ -24,7 +24,7 @@ def stack(tmp_path_factory):
         made.start()
         yield made
     finally:
-        made.stop()
+        made.close()
 
 
 def unit_command(machine, heading):

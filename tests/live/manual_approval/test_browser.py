@@ -12,7 +12,7 @@ from tests.services.browser import PHONE, chromium, tab
 from tests.signers.cli.running import confirm_page
 from wire.holders.fingerprint import grouped_code
 
-pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 NAMES = ["alice", "bob", "carol"]
 _SET_BOOK = """
@@ -48,6 +48,7 @@ def inbox_row(at, request_id):
     return at.page.get_by_role("heading").filter(has=at.page.locator(f'a[href*="{request_id}"]'))
 
 
+@pytest.mark.story
 def test_desktop_and_phone_pages_follow_a_key_generation_to_its_success(
     stack: Stack, browser: Browser, amy: StorageState
 ) -> None:
@@ -96,6 +97,7 @@ def test_desktop_and_phone_pages_follow_a_key_generation_to_its_success(
             at.check()
 
 
+@pytest.mark.story
 def test_a_rejection_shows_on_the_open_page(stack: Stack, browser: Browser, amy: StorageState) -> None:
     vault_id = stack.vault("Savings")
     request_id = stack.key_gen(vault_id, stack.group(vault_id, NAMES, 2))

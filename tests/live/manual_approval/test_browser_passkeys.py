@@ -20,7 +20,7 @@ from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
 from tests.services.browser import DESKTOP, PHONE, Tab, chromium, tab
 
-pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 NAMES = ["alice", "bob", "carol"]
 _PATIENCE_MS = 60_000
@@ -95,6 +95,7 @@ def _offer_only_rs256(route: Route) -> None:
     route.fulfill(response=answer, json=options)
 
 
+@pytest.mark.story
 def test_a_windows_hello_passkey_can_approve_a_key_generation(stack: Stack, tmp_path: Path) -> None:
     """Before alice's card asks for hers."""
     with chromium() as browser, _registered(stack, browser, tmp_path, "wendy", "bob", hello=True) as at:
@@ -134,6 +135,7 @@ def _key_by_passkey(stack: Stack, desk: Tab, vault: str, holder: str) -> None:
     desk.check()
 
 
+@pytest.mark.story
 def test_an_approver_takes_the_three_key_requests_through_the_admins_table(stack, passkey_tab):
     key_gen, vault_id = _request_key_gen(stack, "Through the admin")
     main = stack.request(vault_id, key_gen)["target_key_share_holder_group_id"]
@@ -192,6 +194,7 @@ def _follow_in_admin(stack, desk, vault_id, request_id, others):
     see("Success")
 
 
+@pytest.mark.story
 def test_a_passkey_rejection_replayed_as_an_approval_is_refused(stack: Stack, passkey_tab: Tab) -> None:
     """The rejection is lost on its way; who recorded it calls it an approval, to coordinator and node."""
     page, node = passkey_tab.page, stack.nodes["alice"]
@@ -240,6 +243,7 @@ def test_a_passkey_rejection_replayed_as_an_approval_is_refused(stack: Stack, pa
     passkey_tab.check()
 
 
+@pytest.mark.story
 def test_r10_a_passkey_vote_for_a_swapped_request_does_not_make_the_node_approve(
     stack: Stack, passkey_tab: Tab
 ) -> None:
@@ -287,6 +291,7 @@ def test_r10_a_passkey_vote_for_a_swapped_request_does_not_make_the_node_approve
     passkey_tab.check()
 
 
+@pytest.mark.story
 def test_a_request_can_be_rejected_on_a_phone_with_nothing_cut_off(stack: Stack, passkey_tab: Tab) -> None:
     """The whole way from the inbox to a rejection, 390 pixels wide (`Tab.keep` refuses what is cut off)."""
     page = passkey_tab.page

@@ -37,7 +37,7 @@ def nodes(stack: Stack) -> Iterator[dict[str, DemoNode]]:
         found[name] = DemoNode(name, stack.folder / "nodes" / name)
         code = stack.manage("create_enrolment_code", "--name", name)["code"]
         stack.node_ids[name] = found[name].create(
-            coordinator=stack.site_url, code=code, service=False, action="ask"
+            coordinator=stack.url, code=code, service=False, action="ask"
         )
     with _set_manual_policy(found):
         for name in JOINING:

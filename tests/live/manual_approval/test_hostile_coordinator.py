@@ -157,9 +157,7 @@ def test_a_node_refuses_an_approval_that_was_given_for_a_different_roster(stack:
 def test_r1_two_service_members_of_three_are_refused_by_the_nodes(stack: Stack) -> None:
     second = DemoNode("service2", stack.folder / "nodes" / "service2")
     code = stack.manage("create_enrolment_code", "--service", "--name", "service2")["code"]
-    stack.node_ids["service2"] = second.create(
-        coordinator=stack.site_url, code=code, service=True, action="ask"
-    )
+    stack.node_ids["service2"] = second.create(coordinator=stack.url, code=code, service=True, action="ask")
     stack.nodes["alice"].pin([second])
     vault_id = stack.vault("two services")
     group_id = stack.group(vault_id, ["service", "service2", "alice"], 2)

@@ -19,7 +19,6 @@ pytestmark = pytest.mark.timeout(600)
 SCHEMES = ["ecdsa", "bip340", "ed25519"]
 
 
-@pytest.mark.story
 def test_a_vault_signs_with_every_scheme(stack: Stack) -> None:
     vault_id = vault_with_key(stack, "signing")
     made = {scheme: request_signature(stack, vault_id, scheme, PATHS) for scheme in SCHEMES}

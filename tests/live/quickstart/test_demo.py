@@ -34,7 +34,7 @@ from tests.live.quickstart.demo_process import (
 )
 from tests.waiting import wait_for
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.timeout(600), pytest.mark.story]
 
 
 @pytest.fixture(scope="module")
@@ -135,7 +135,6 @@ def test_the_demo_backups_reveal_the_private_key_of_the_printed_root_key(
     assert HDKey.from_string(xprv[1]).to_public().to_base58() == keys["SECP256K1"]
 
 
-@pytest.mark.story
 def test_the_printed_commands_refresh_the_demo_wallet(second_run: SecondRun) -> None:
     refresh, party, backup = [
         line.split("]", 1)[1].strip()
@@ -189,7 +188,6 @@ def test_a_second_run_repeats_no_step_and_keeps_the_state(
     assert any("steps are not repeated" in line for line in second_run.output)
 
 
-@pytest.mark.story
 def test_the_printed_admin_login_works(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
     data = read_state_file(finished_demo[0])
     browser = log_in(data, "".join(second_run.output))
@@ -233,7 +231,6 @@ def test_the_readme_example_gets_a_signature(finished_demo: tuple[Path, str], se
     assert len(bytes.fromhex(output)) == 65
 
 
-@pytest.mark.story
 def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
     finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
@@ -255,7 +252,6 @@ def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
     assert f"{results['vault']['vault_id']}, copied from alice's node" in said
 
 
-@pytest.mark.story
 def test_a_failed_process_is_reported_with_its_log(
     finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
@@ -274,7 +270,6 @@ def wait_for_child_processes(process: subprocess.Popen[str]) -> list[psutil.Proc
     return children
 
 
-@pytest.mark.story
 @pytest.mark.parametrize(
     ("number", "ignore_interrupts"),
     [(signal.SIGTERM, False), (signal.SIGINT, False), (signal.SIGINT, True)],
@@ -290,7 +285,6 @@ def test_signals_stop_every_child(
         assert not alive
 
 
-@pytest.mark.story
 def test_kill_9_leaves_no_child(finished_demo: tuple[Path, str]) -> None:
     with running_demo(finished_demo[0]) as process:
         children = wait_for_child_processes(process)
@@ -299,7 +293,6 @@ def test_kill_9_leaves_no_child(finished_demo: tuple[Path, str]) -> None:
         assert not alive
 
 
-@pytest.mark.story
 def test_the_demo_starts_after_its_user_has_changed_the_groups(finished_demo):
     state = finished_demo[0]
     with running_demo(state) as process:

@@ -16,7 +16,7 @@ from tests.quorate.console.health_tiles import parse_health_tiles
 from tests.services.browser import Tab, chromium, tab
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 STEP = re.compile(r"\[ *[\d.]+s\] (.*)")
 TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text()
@@ -63,12 +63,14 @@ def test_each_step_prints_one_line_and_the_ending_with_the_link_at_most_six(firs
     assert len(ending) <= 6
 
 
+@pytest.mark.story
 def test_the_tutorial_quotes_the_output(first_run):
     quoted = re.search(r"^```text\n(.*?)\n```$", TUTORIAL, re.M | re.S)[1]
     output = "\n".join(first_run[1])
     assert [line for line in quoted.splitlines() if "http" not in line and line not in output] == []
 
 
+@pytest.mark.story
 @pytest.mark.parametrize("host", ["localhost", "127.0.0.1"])
 def test_only_the_printed_link_logs_in(first_run, host):
     link = find_link(first_run[1]).replace("localhost", host)
@@ -99,6 +101,7 @@ def request_payment(page, amount):
         page.get_by_role("button", name=button).click(timeout=120_000)
 
 
+@pytest.mark.story
 def test_the_tutorial_leads_to_a_confirmed_payment_and_a_recovery(first_run):
     data, lines = first_run
     chain, clicked = AnvilChain(data["chain_url"]), []

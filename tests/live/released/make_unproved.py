@@ -44,7 +44,7 @@ TIER = [{"above": {"ETH": "5"}, "approvals": 3}]
 
 
 class Builder(CoordinatorWithRealNodes):
-    """A coordinator whose nodes are stored where `tests.campaigns.releases.Installation` expects them."""
+    """A coordinator whose nodes are stored where `tests.installation.Installation` expects them."""
 
     def add_node(self, name):
         secret, store = make_key_file(self.folder / f"{name}.key"), open_store(self.folder / name)

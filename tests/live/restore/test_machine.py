@@ -11,7 +11,8 @@ import pytest
 import redis
 
 from client import ApiError, Quorate, QuorateError
-from tests.campaigns.releases import TODAY, Installation, production_environment
+from tests.campaigns.releases import MixedInstallation
+from tests.installation import TODAY, production_environment
 from tests.services import provide_postgres, provide_redis
 from tests.services.migrated_database import client_environment
 from tss.ceremonies.outages import SILENCE
@@ -39,7 +40,9 @@ class Machine:
             self.postgres.url, f"redis://quorate:secret@127.0.0.1:{self.redis.port}"
         )
         environment |= {"ROUND_TIMEOUT_S": str(ROUND_TIMEOUT_S), "DATABASE_ADMIN_URL": self.postgres.url}
-        self.at = at = stack.enter_context(closing(Installation(folder, environment | client_environment())))
+        self.at = at = stack.enter_context(
+            closing(MixedInstallation(folder, environment | client_environment()))
+        )
         at.make_coordinator(TODAY)
         at.start_coordinator(TODAY)
         self.api = self.connect(at.setup["api_secret"])
@@ -47,7 +50,7 @@ class Machine:
         at.start_nodes(TODAY, *HOLDERS)
 
     def connect(self, secret):
-        return Quorate(self.at.url, secret, self.at._response_key())
+        return Quorate(self.at.url, secret, self.at.wait_for_response_key())
 
     def make_vault(self, name="Treasury"):
         vault_id, _ = self.at.key_gen(name, HOLDERS, 2)
@@ -56,7 +59,7 @@ class Machine:
         return vault_id
 
     def manage(self, *arguments):
-        return json.loads(self.at.run_on_coordinator(TODAY, "manage.py", *map(str, arguments)))
+        return json.loads(self.at.python("manage.py", *map(str, arguments)))
 
     def shut_down(self):
         self.at.stop_coordinator()
@@ -83,17 +86,17 @@ class Machine:
             return self.api.post(f"/vaults/{vault_id}/addresses", {"external_id": customer})
 
     def allocate(self, vault_id, customer):
-        return self.at.wait_for("an address", lambda: self.try_allocation(vault_id, customer))
+        return self.at.wait_for(lambda: self.try_allocation(vault_id, customer), "an address")
 
     def let_nodes_witness(self):
         """Sign the checkpoint that beat signs once a minute, and wait until the nodes have it."""
-        sequence = int(self.at.run_on_coordinator(TODAY, "manage.py", "shell", "-v0", "-c", SIGN_CHECKPOINT))
+        sequence = int(self.at.python("manage.py", "shell", "-v0", "-c", SIGN_CHECKPOINT))
         query = "SELECT DISTINCT node_id FROM audit_checkpointwitness WHERE sequence >= %s"
-        self.at.wait_for("the nodes' statements", lambda: len(self.at.sql(query, sequence)) == len(HOLDERS))
+        self.at.wait_for(lambda: len(self.at.sql(query, sequence)) == len(HOLDERS), "the nodes' statements")
 
     def wait_until_restored(self):
         query = "SELECT 1 FROM payments_vaultrestore WHERE ended_at IS NULL"
-        self.at.wait_for("the end of the state Restored", lambda: not self.at.sql(query))
+        self.at.wait_for(lambda: not self.at.sql(query), "the end of the state Restored")
 
 
 @pytest.fixture
@@ -115,7 +118,7 @@ def test_everything_comes_back_by_itself_after_a_long_reboot_and_a_failover(mach
         at.ask(new, "KeyGen", target_group_id=group)
     bob.send_signal(signal.SIGCONT)
     running = "SELECT 1 FROM tss_ceremony WHERE state = 'open'"
-    at.wait_for("a ceremony", lambda: at.sql(running))
+    at.wait_for(lambda: at.sql(running), "a ceremony")
     bob.send_signal(signal.SIGSTOP)
     # A graceful shutdown would wait for a request that the frozen node has only begun to send.
     at.processes.children["site"].process.kill()
@@ -126,7 +129,7 @@ def test_everything_comes_back_by_itself_after_a_long_reboot_and_a_failover(mach
     time.sleep(ROUND_TIMEOUT_S + 1)
     machine.boot()
     unfinished = "SELECT 1 FROM tss_tssrequest WHERE state NOT IN ('Succeeded', 'Failed')"
-    at.wait_for("the KeyGens", lambda: not at.sql(unfinished))
+    at.wait_for(lambda: not at.sql(unfinished), "the KeyGens")
     assert at.sql("SELECT state, count(*) FROM tss_ceremony GROUP BY 1") == [("succeeded", 21)]
     assert not at.sql("SELECT type FROM webhooks_outboxevent WHERE type LIKE %s", "%failed")
     addresses.add(machine.allocate(vault_id, "after the reboot")["address"])
@@ -173,7 +176,7 @@ def test_a_snapshot_of_the_machine_revives_no_key_and_repeats_no_address(machine
             f"/vaults/{vault_id}/requests", {"type": "Sign", "sign": at.describe_batch("ed25519", b"theft")}
         )
     assert machine.try_allocation(vault_id, "second") is None
-    at.wait_for("the closed gate", lambda: at.sql("SELECT 1 FROM payments_accesscheck WHERE awaits_operator"))
+    at.wait_for(lambda: at.sql("SELECT 1 FROM payments_accesscheck WHERE awaits_operator"), "the closed gate")
     assert key["api_public_key"] in str(machine.manage("restored", "access"))
     machine.manage(*revoke)
     machine.manage("restored", "access", "--reviewed")
@@ -201,7 +204,7 @@ def test_a_backup_that_is_older_than_a_vault_costs_no_key(machine, tmp_path):
     machine.manage("restored", "load", file, "--without-vault", "Newer")
     machine.manage("restored", "access", "--reviewed")
     at.start_coordinator(TODAY)
-    at.wait_for("the nodes' offer", lambda: at.sql("SELECT 1 FROM tss_offeredkey"))
+    at.wait_for(lambda: at.sql("SELECT 1 FROM tss_offeredkey"), "the nodes' offer")
     assert root_keys["SECP256K1"] in at.signer(TODAY, "alice", "keys")
     machine.manage("restored", "accept", "--root-key", root_keys["SECP256K1"], "--name", "Newer")
     machine.wait_until_restored()

@@ -18,7 +18,7 @@ from tests.quorate.webhooks.receiver import Receiver
 
 SEEDS = [int(each) for each in os.environ.get("QUORATE_RESTORE_SEEDS", "").split()] or range(1, 37)
 # In this seed, the command is forgotten, two nodes sleep, and the restore loses a top-up and a cancellation.
-STORY_SEED = 11
+USUAL_SEED = 11
 
 
 @pytest.mark.django_db(transaction=True)
@@ -29,7 +29,7 @@ STORY_SEED = 11
         pytest.param(
             network,
             each,
-            marks=pytest.mark.story if (network, each) == ("evm", STORY_SEED) else pytest.mark.campaign,
+            marks=() if (network, each) == ("evm", USUAL_SEED) else pytest.mark.campaign,
         )
         for network in ("evm", "bitcoin")
         for each in SEEDS

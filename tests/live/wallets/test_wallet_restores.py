@@ -11,7 +11,7 @@ from quickstart.nodes import DemoNode
 from tests.live.wallets.wallet_stack import ELSEWHERE, Phone, RoomsApi, assert_signs
 from tests.signers.wallets.state_device import UserWallet
 
-pytestmark = [pytest.mark.story, pytest.mark.timeout(600), pytest.mark.security]
+pytestmark = [pytest.mark.timeout(600), pytest.mark.security]
 
 
 def test_the_second_store_alone_restores_the_signer_and_the_coordinators_copy(coordinator):

@@ -29,7 +29,6 @@ def events(process: subprocess.Popen[str]) -> Iterator[tuple[Any, Any]]:
         yield event["event"], event["data"]
 
 
-@pytest.mark.story
 def test_the_sdk_refreshes_a_wallet_and_stores_and_recovers_its_backup(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")

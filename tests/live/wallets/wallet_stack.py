@@ -1,24 +1,17 @@
 """A coordinator and a wallet signer in real processes, on the embedded settings."""
 
-import json
-import os
 import secrets
-import signal
-import subprocess
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import jwt
-import urllib3
 from nacl.signing import VerifyKey
 
 from mpc.base58 import b58decode
 from quickstart.nodes import DemoNode
-from quickstart.processes import ROOT, ProcessSupervisor, coordinator_command, python_command
 from quickstart.wallets import OPERATIONS, DemoWalletService, DemoWalletUser
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
@@ -27,42 +20,23 @@ from signers.store.engine.encryption import DataKey
 from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
-from tests.services.server import free_port
-from tests.waiting import wait_for
+from tests.installation import Installation
 from wire.wallets.wallet_order import DOMAIN
 
-_PATIENCE_S = 60.0
 ELSEWHERE = {"location": "external", "passwordEncrypted": True}
 
 
-class WalletStack:
-    """The processes of the coordinator and the wallet signer. Call `start()` first and `stop()` last."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.port = free_port()
-        self.url = f"http://127.0.0.1:{self.port}"
-        self.processes = ProcessSupervisor(folder / "logs")
-        self._starter = ThreadPoolExecutor(1)
-        self._environment = {
-            "DJANGO_SETTINGS_MODULE": "config.settings.embedded",
-            "QUORATE_STATE": str(folder / "site"),
-        }
+class WalletStack(Installation):
+    """The processes of the coordinator and the wallet signer. Call `start()` first and `close()` last."""
 
     def start(self) -> None:
-        setup = self._run(python_command("-m", "quickstart.site_setup"))
-        command = coordinator_command(self.port, "--timeout-graceful-shutdown", "2")
-        self.processes.start("site", command, self._environment)
-        self.wait_for(self._answers, "the coordinator")
+        self.make_coordinator()
+        self.run_coordinator()
         service = DemoWalletService(DemoNode("wallets", self.folder / "wallets"), self.processes, self.manage)
         operations = (*OPERATIONS, "import", "export")
-        self.environment_id, self.token = service.create(self.url, setup, operations)
+        self.environment_id, self.token = service.create(self.url, self.setup, operations)
         self.signer_id = service.node_id()
         service.start(self.url)
-
-    def stop(self) -> None:
-        self.processes.stop()
-        self._starter.shutdown()
 
     def user(self, name: str = "phone") -> DemoWalletUser:
         """Return the demo's user on the device `name`."""
@@ -70,44 +44,12 @@ class WalletStack:
             f"{self.url}/api/v0", self.environment_id, self.token, self.folder / name, self.signer_id
         )
 
-    def manage(self, *arguments: str) -> Any:
-        return self._run(python_command("manage.py", *arguments))
-
-    def kill(self, name: str) -> None:
-        """Send SIGKILL to the process."""
-        child = self.processes.children[name]
-        os.killpg(child.pid, signal.SIGKILL)
-        child.process.wait(10)
-
-    def restart(self, name: str) -> None:
-        # Use a long-lived thread, because the kernel ends a child when the thread that started it exits.
-        self._starter.submit(self.processes.restart, name).result()
-        self.wait_for(self._answers, "the coordinator")
-
-    def wait_for(self, probe: Callable[[], Any], what: str) -> Any:
-        return wait_for(probe, what, _PATIENCE_S, logs_of=self.processes)
-
-    def _answers(self) -> bool:
-        try:
-            return urllib3.request("GET", f"{self.url}/livez", retries=False, timeout=2).status == 200
-        except urllib3.exceptions.HTTPError:
-            return False
-
-    def _run(self, command: Sequence[str]) -> Any:
-        environment = {**os.environ, **self._environment}
-        done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)
-
 
 @contextmanager
 def running_wallet_stack(folder: Path) -> Iterator[WalletStack]:
-    coordinator = WalletStack(folder)
-    try:
+    with closing(WalletStack(folder)) as coordinator:
         coordinator.start()
         yield coordinator
-    finally:
-        coordinator.stop()
 
 
 class Phone:

@@ -63,7 +63,6 @@ def test_a_login_with_an_invalid_passkey_assertion_is_refused_and_audited(
     assert audit_events()[-1] == "login.denied"
 
 
-@pytest.mark.embedded
 def test_a_challenge_is_valid_once_for_one_purpose_and_until_it_expires(alice: BrowserUser) -> None:
     _, options = alice.call("/account/login/options", {})
     body = {"credential": alice.device.get(options)}
@@ -126,7 +125,6 @@ def test_a_malformed_credential_is_refused_with_its_field_name(
 
 
 @pytest.mark.core
-@pytest.mark.embedded
 def test_a_password_login_needs_an_unused_totp_code(alice: BrowserUser) -> None:
     assert log_in_with_password(alice, "") == 403
     code = set_up_totp(alice).now()
@@ -165,7 +163,6 @@ def test_the_totp_secret_is_not_stored_in_plain_text(alice: BrowserUser) -> None
     assert totp.secret.encode() not in bytes(OneTimeCodes.objects.get().sealed)
 
 
-@pytest.mark.embedded
 def test_repeated_failures_lock_the_password_login_but_not_the_passkey_login(alice: BrowserUser) -> None:
     code = set_up_totp(alice)
     for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
@@ -177,7 +174,6 @@ def test_repeated_failures_lock_the_password_login_but_not_the_passkey_login(ali
     assert log_in_with_password(alice, code.now()) == 302
 
 
-@pytest.mark.embedded
 def test_a_locked_username_gets_429_with_retry_after(alice: BrowserUser) -> None:
     form = {"username": "alice", "password": "wrong", "code": "000000", "csrfmiddlewaretoken": alice.token()}
     answers = [alice.client.post("/account/login", form) for _ in range(6)]
@@ -190,7 +186,6 @@ def test_repeated_login_failures_lock_the_ip_address(alice: BrowserUser) -> None
     assert alice.log_in()[0] == 429
 
 
-@pytest.mark.embedded
 def test_a_recovery_code_works_once_and_removes_the_old_passkeys(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
@@ -251,7 +246,6 @@ def test_removing_a_passkey_deletes_it_and_is_audited(alice: BrowserUser) -> Non
     assert audit_events()[-1] == "passkey.removed"
 
 
-@pytest.mark.embedded
 def test_a_demoted_member_is_logged_out_immediately(alice: BrowserUser) -> None:
     assert alice.client.get("/account/passkeys").status_code == 200
     vaults.change_role(actor=SYSTEM, member=alice.member, role="auditor")

@@ -130,7 +130,6 @@ def test_r10_a_node_adds_its_own_approval_after_the_passkey_vote_of_its_owner(
     assert ceremony.messages.filter(round=0).count() == 1, node.store.log_entries()
 
 
-@pytest.mark.story
 def test_r33_a_passkey_added_after_key_generation_needs_the_confirmation_code_to_sign(
     db: None, template: Path, tmp_path: Path
 ) -> None:
@@ -162,7 +161,6 @@ def test_r33_a_passkey_added_after_key_generation_needs_the_confirmation_code_to
     real.close()
 
 
-@pytest.mark.story
 def test_any_holder_can_freeze_a_vault_and_a_vote_of_the_main_group_unfreezes_it(
     db: None, template: Path, tmp_path: Path
 ) -> None:

@@ -35,7 +35,6 @@ def assert_taken(bitcoin, external_id):
 
 
 @pytest.mark.security
-@pytest.mark.embedded
 def test_an_id_stays_taken_through_a_speed_up_and_a_cancellation(bitcoin):
     bitcoin.fund("1", "1", "1")
     created = bitcoin.post(**batch("a", None, "b", external_id="june")).json

@@ -65,7 +65,6 @@ def test_a_rescan_shows_its_size_first_and_then_the_progress_of_its_headers(old,
 
 
 @pytest.mark.security
-@pytest.mark.embedded
 @pytest.mark.parametrize("is_of_0_6", [False, True])
 def test_cancelling_drops_the_unverified_coins_and_restores_the_coverage(old, is_of_0_6):
     before = read_books(old)

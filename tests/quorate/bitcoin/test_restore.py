@@ -188,7 +188,6 @@ def test_lost_orders_without_an_amount_come_back_and_are_not_repeated(bitcoin):
 
 
 @pytest.mark.security
-@pytest.mark.embedded
 def test_a_restore_unfreezes_no_coin(bitcoin):
     earlier, undone = bitcoin.fund("1", "3")
     bitcoin.freeze(earlier)

@@ -40,7 +40,6 @@ def list_messages(backend, query=""):
     return [(each["status"], each["result"]) for each in page["data"]]
 
 
-@pytest.mark.embedded
 def test_each_kind_of_transaction_waits_for_a_signed_callback(backend, receiver):
     for done, kind in enumerate(KINDS):
         id = backend.create(kind, request_id=kind)

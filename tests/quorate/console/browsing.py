@@ -8,7 +8,6 @@ from io import IOBase
 from typing import Any
 from urllib.parse import urlsplit
 
-from django.apps import apps
 from django.contrib.contenttypes.models import ContentType
 from django.contrib.sessions.models import Session
 from django.core.files import File
@@ -21,6 +20,7 @@ from django.utils.html import strip_tags
 
 from foundation.audit.sequencer import append_pending, current_rows
 from quorate.accounts.models import Submission
+from tests.fixture_cache import list_filled_models
 from tss.models import TssRequest
 from vaults.models import Group
 
@@ -55,7 +55,7 @@ def database_snapshot() -> str:
     append_pending()  # A page that shows audit events does this too.
     rows = {
         model._meta.label: list(model._default_manager.order_by("pk").values())
-        for model in apps.get_models()
+        for model in list_filled_models()
         if model not in (Session, ContentType, Submission)
     }
     return json.dumps(rows, default=repr)

@@ -23,7 +23,7 @@ from tss.models import RequestType, TssRequest
 from vaults import services as vaults
 from vaults.models import Vault
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.story]
 
 # Of programs and of the project's own rules; ids and the like are in what is folded.
 API_WORDS = re.compile(
@@ -75,7 +75,6 @@ def test_the_root_url_leads_to_the_login_and_to_the_inbox(
         at.check()
 
 
-@pytest.mark.story
 @pytest.mark.parametrize("username", ["root", "adele", "ann"])
 def test_every_page_passes_the_browser_checks_and_shows_no_raw_api_terms(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState], username: str
@@ -105,7 +104,6 @@ def commit_change(vault, **columns):
         thread.submit(lambda: connection.close()).result()
 
 
-@pytest.mark.story
 @pytest.mark.parametrize(
     ("link", "column", "value"),
     [("Switch to a proved history", "history_tip", ""), ("Settle the conflict", "history_conflict", True)],
@@ -125,7 +123,6 @@ def test_the_history_forms_pass_the_browser_checks(live_coordinator, browser, se
         commit_change(vault, **{column: getattr(vault, column)})
 
 
-@pytest.mark.story
 def test_every_type_of_request_fits_three_screens_of_a_phone(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
@@ -139,7 +136,6 @@ def test_every_type_of_request_fits_three_screens_of_a_phone(
     assert max(heights.values()) <= 3 * PHONE["height"], heights
 
 
-@pytest.mark.story
 def test_admin_tables_and_their_rows_pass_the_browser_checks(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
@@ -161,7 +157,6 @@ def test_admin_tables_and_their_rows_pass_the_browser_checks(
         at.check()
 
 
-@pytest.mark.story
 def test_the_tab_order_starts_with_the_skip_link_and_follows_the_navigation(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
@@ -173,7 +168,6 @@ def test_the_tab_order_starts_with_the_skip_link_and_follows_the_navigation(
     assert places == sorted(places)
 
 
-@pytest.mark.story
 def test_the_400_403_404_and_500_pages_pass_the_browser_checks(
     live_coordinator: PopulatedServer,
     browser: Browser,
@@ -201,7 +195,6 @@ def test_the_400_403_404_and_500_pages_pass_the_browser_checks(
         at.check()
 
 
-@pytest.mark.story
 def test_a_user_without_an_organisation_sees_a_permission_error(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
@@ -211,7 +204,6 @@ def test_a_user_without_an_organisation_sees_a_permission_error(
         at.check()
 
 
-@pytest.mark.story
 def test_a_login_form_submitted_without_its_cookie_says_that_it_has_expired(
     live_coordinator: PopulatedServer, browser: Browser
 ) -> None:
@@ -235,7 +227,6 @@ def _fresh_key(coordinator: SimulatedCoordinator, name: str = "Fresh") -> TssReq
     return coordinator.request(coordinator.new_group(vault=vault))
 
 
-@pytest.mark.story
 def test_a_live_page_reports_the_passkey_state_a_lost_connection_and_an_expired_login(
     live_coordinator: PopulatedServer,
     browser: Browser,
@@ -292,7 +283,6 @@ def test_a_live_page_reports_the_passkey_state_a_lost_connection_and_an_expired_
         at.check()
 
 
-@pytest.mark.story
 def test_a_new_user_sets_up_an_authenticator_app_and_changes_the_password(
     live_coordinator: PopulatedServer, browser: Browser
 ) -> None:
@@ -330,7 +320,6 @@ def test_a_new_user_sets_up_an_authenticator_app_and_changes_the_password(
         at.check()
 
 
-@pytest.mark.story
 def test_the_freeze_button_freezes_the_vault(
     live_coordinator: PopulatedServer,
     browser: Browser,

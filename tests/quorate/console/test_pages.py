@@ -25,6 +25,7 @@ from tests.quorate.console.browsing import (
     database_snapshot,
     page_urls,
     read_page,
+    words,
 )
 from tests.quorate.console.conftest import browser_of
 from tests.services.browser import LEAKED_REPR
@@ -227,3 +228,9 @@ def test_every_response_has_the_content_security_policy_header(coordinator: Simu
     for address in ("/admin/login/", "/livez", "/nowhere", "/static/console/live.js"):
         assert Browser().get(address).headers[HEADER] == POLICY
     assert "config.middleware.csp.ContentSecurityPolicyMiddleware" in settings.MIDDLEWARE
+
+
+def test_a_user_without_an_organisation_gets_a_permission_error(coordinator):
+    User.objects.create(username="new")
+    response = browser_of("new").get("/", follow=True)
+    assert "new does not have permission to view this page" in words(response, 403)

@@ -44,7 +44,6 @@ def fund_two_addresses(pipeline, vault):
     return deposit(first, ETHER, token=""), deposit(first, 10**9), deposit(second, 10**9)
 
 
-@pytest.mark.embedded
 def test_both_searches_find_a_deposit_and_no_list_or_form_shows_its_sender(pipeline, vault, ada):
     address = allocate(vault, "customer-1", "Acme <b>")
     found, other = deposit(address, 1250 * 10**6), deposit(pipeline.sender, sender=RECIPIENT)
@@ -152,7 +151,6 @@ def test_any_address_is_found_watched_and_paid_from_by_its_index(vault, ada):
     assert Transfer.objects.get().account.address == address
 
 
-@pytest.mark.embedded
 def test_the_form_starts_one_sweep_that_funds_and_empties_the_chosen_addresses(pipeline, vault, ada):
     customers = Customers(pipeline)
     deposit(pipeline.sender)

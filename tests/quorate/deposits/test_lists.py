@@ -20,7 +20,6 @@ def open_tab(browser, vault, **query):
     return browser.get(reverse("admin:transfers", args=[vault.pk]), query)
 
 
-@pytest.mark.embedded
 def test_a_search_finds_whole_numbers_in_labels_and_an_amount_of_each_asset(vault, ada, monkeypatch):
     monkeypatch.setattr(selectors, "_MAX_ADDRESS_IDS", 1)
     first = deposit(allocate(vault, "a-1", "Order #77 (AB)"), 5 * 10**6)
@@ -59,7 +58,6 @@ def test_a_request_between_deposits_is_on_its_page(pipeline, vault, ada, monkeyp
     assert [[row.source for row in rows] for rows in pages] == [[newer, request], [older, transfer]]
 
 
-@pytest.mark.embedded
 def test_queues_have_pages_and_only_the_first_100_accounts_are_cached(pipeline, vault, ada, monkeypatch):
     monkeypatch.setattr(nonce_queues, "_QUEUES_PER_PAGE", 2)
     customer, last = allocate(vault, "customer-1"), accounts.sender_at(vault, 99).address
@@ -88,7 +86,6 @@ def test_the_sweep_form_reveals_a_lookalike_label(vault, ada):
     assert "[U+0430]" in ada.get(reverse("desk:sweep", args=[vault.pk]), {"asset": f"1-{TOKEN}"}).text
 
 
-@pytest.mark.embedded
 def test_each_account_has_its_own_queue(pipeline, vault, ada):
     address = allocate(vault, "customer")
     for sender in (pipeline.sender, address, address):
@@ -97,7 +94,6 @@ def test_each_account_has_its_own_queue(pipeline, vault, ada):
     assert [[line.transfer.nonce for line in each.lines] for each in queues] == [[0, 1], [0]]
 
 
-@pytest.mark.embedded
 def test_both_searches_find_a_deposit_by_all_words_of_its_row(vault, ada):
     address = allocate(vault, "CUST-0077", "Žofia Nováková")
     found, coin = deposit(address, 3_141_500), deposit(address, ETHER, token="")

@@ -42,7 +42,6 @@ def sign_requests():
     return TssRequest.objects.filter(type="Sign").order_by("created_at")
 
 
-@pytest.mark.embedded
 def test_one_call_funds_and_empties_each_address_once_with_two_requests(customers, pipeline):
     started = customers.post()
     assert (started.status, states(started.json), sign_requests().count()) == (201, ["Pending"] * 3, 0)
@@ -69,7 +68,6 @@ def test_one_call_funds_and_empties_each_address_once_with_two_requests(customer
         assert found["not_creditable_reason"] == ("own_address" if transfer.token else "gas")
 
 
-@pytest.mark.embedded
 def test_a_minimum_selects_the_customers_highest_balances(customers, pipeline, vault, monkeypatch):
     deposit(pipeline.sender, 10**12)
     for amount in (999, 1001, 10_000):
@@ -152,7 +150,6 @@ def test_a_failing_or_lagging_provider_only_delays_a_sweep(customers, pipeline):
     assert states(customers.finish(started)) == ["Confirmed"] * 3
 
 
-@pytest.mark.embedded
 @pytest.mark.parametrize("ended", ["gas", "transfers"])
 def test_a_request_that_ends_unsigned_stops_the_later_batches(customers, pipeline, monkeypatch, ended):
     monkeypatch.setattr(worker, "MAX_ROWS", 1)
@@ -275,7 +272,6 @@ def test_an_invalid_sweep_is_refused_at_once(customers, pipeline, monkeypatch):
     assert not Sweep.objects.exists()
 
 
-@pytest.mark.embedded
 def test_a_minimum_selects_a_full_sweep_of_equal_balances(customers, vault):
     rows = WatchedAddress.objects.bulk_create(
         WatchedAddress(vault=vault, index=index, address=f"0x{index:040x}") for index in range(200, 1400)

@@ -25,8 +25,6 @@ from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Member, Vault
 
-pytestmark = pytest.mark.embedded
-
 
 @pytest.fixture
 def pending_request(coordinator: SimulatedCoordinator) -> TssRequest:

@@ -26,8 +26,6 @@ from vaults import services as vaults
 from vaults.models import REMINDER_FIELDS, Vault
 from vaults.scopes import ALL_SCOPES, KEY_CHANGE_SCOPE, MANAGE_SCOPE, PAY_SCOPE
 
-pytestmark = pytest.mark.embedded
-
 
 @pytest.fixture
 def waiting(coordinator):

@@ -17,7 +17,7 @@ from tests.quorate.payments.fake_chain import ETHER, GWEI
 from tss.models import TssRequest
 from wire.signing.transfer_request import EvmCall
 
-pytestmark = [pytest.mark.paired, pytest.mark.embedded]
+pytestmark = pytest.mark.paired
 
 HIGH_FEES = {"max_fee_per_gas": str(100 * GWEI), "max_priority_fee_per_gas": str(10 * GWEI)}
 

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.paired
 SIMULATED = ["evm", "bitcoin"]
 REAL = [
     pytest.param("anvil", marks=pytest.mark.story),
-    pytest.param("btcd", marks=pytest.mark.story),
+    pytest.param("btcd"),
     pytest.param("knots", marks=pytest.mark.campaign),
 ]
 on_all_nodes = pytest.mark.parametrize("network", SIMULATED + REAL, indirect=True)
@@ -55,7 +55,6 @@ def pay(network):
     return network.state(transfer)
 
 
-@pytest.mark.embedded
 @on_all_nodes
 def test_a_stalled_first_url_gives_no_estimate_and_swallows_no_payment(network):
     assert network.estimate_fee() == network.first.fee

@@ -9,7 +9,7 @@ from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import GWEI
 from tss.models import TssRequest
 
-pytestmark = [pytest.mark.embedded, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 
 def estimate(pipeline, **changes):

@@ -25,7 +25,7 @@ from vaults.models import ApiKey, EnrolmentCode, Member, Node, ReadToken, Signed
 from vaults.scopes import ALL_SCOPES, KNOWN_SCOPES, MANAGE_SCOPE, READ_SCOPES
 
 __all__ = ["other_tenant", "smtp", "tenant"]
-pytestmark = [pytest.mark.security, pytest.mark.embedded]
+pytestmark = pytest.mark.security
 
 SEED, INVITATION, TOKEN, CODE = "11" * 32, "22" * 32, f"quorate_read_{'33' * 32}", "44" * 20
 PUBLIC_KEY = bytes(SigningKey(bytes.fromhex(SEED)).verify_key).hex()

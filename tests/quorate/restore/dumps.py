@@ -4,6 +4,7 @@ import json
 import os
 import secrets
 from contextlib import contextmanager
+from functools import cache
 from io import StringIO
 from unittest.mock import patch
 from urllib.parse import urlsplit
@@ -62,14 +63,19 @@ def disconnect():
     connection.close_pool()
 
 
+@cache
+def _dump_empty_database():
+    shared = urlsplit(os.environ["DATABASE_URL"])._replace(path=connection.settings_dict["NAME"])
+    return run_client("pg_dump", "--format=custom", shared.geturl())
+
+
 @contextmanager
 def own_database():
-    """Let Django use a copy of the test database, and yield its URL."""
+    """Let Django use a copy of the test database, which must be empty, and yield its URL."""
     admin, name = os.environ["DATABASE_URL"], f"own_{secrets.token_hex(8)}"
-    shared = urlsplit(admin)._replace(path=connection.settings_dict["NAME"]).geturl()
     create_database(plan := plan_database(admin, name))
     try:
-        dump = run_client("pg_dump", "--format=custom", shared)
+        dump = _dump_empty_database()
         run_client("pg_restore", "--single-transaction", "--no-owner", "--dbname", plan.url, stdin=dump)
         disconnect()
         with patch.dict(connection.settings_dict, NAME=name, USER=name, PASSWORD=urlsplit(plan.url).password):

@@ -376,3 +376,11 @@ def test_missing_tables_mean_an_unfinished_load_only_beside_the_previous_data(da
         access.find_obstacle()
     database.run(f"CREATE SCHEMA {guard.PREVIOUS_SCHEMA}")
     assert access.find_obstacle() == access.UNFINISHED
+
+
+def test_an_interrupted_load_can_be_repeated(database, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(loading, "_migrate", sys.exit)
+        with pytest.raises(SystemExit):
+            database.load()
+    assert (database.load()["restored"], names(), guard.is_loading()) == (1, ["Before"], False)

@@ -24,7 +24,7 @@ from vaults.errors import ServiceError
 from vaults.models import ApiKey, Group, Holder, Node, Organisation
 from vaults.revocations import kinds
 
-pytestmark = [pytest.mark.security, pytest.mark.embedded]
+pytestmark = pytest.mark.security
 URL, EVENTS = "https://hooks.example.com/a", ["quorate.node.offline", "quorate.node.online"]
 
 # These events take something away, and each names the kinds of entries that repeat it after a restore.

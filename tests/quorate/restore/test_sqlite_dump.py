@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.campaigns.releases import TODAY
+from tests.installation import TODAY
 from tests.quorate.restore.dumps import KILLED_LOAD
 
 pytestmark = [pytest.mark.story, pytest.mark.timeout(600)]

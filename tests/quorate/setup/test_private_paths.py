@@ -12,7 +12,7 @@ from quorate.setup.proxies import write_configs
 from tests.live.setup.proxies import make_certificate, running_proxy
 from tests.services.server import free_port
 
-pytestmark = [pytest.mark.story, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 _FILES = {"caddy": "Caddyfile", "nginx": "nginx.conf"}
 _FORGED = {"X-Forwarded-For": "203.0.113.7", "X-Forwarded-Proto": "http"}

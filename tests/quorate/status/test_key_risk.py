@@ -210,7 +210,6 @@ def test_the_rule_agrees_with_losing_each_disk_in_every_small_layout():
 
 
 @pytest.mark.core
-@pytest.mark.embedded
 def test_another_group_covers_the_loss_until_it_is_deleted(db):
     coordinator = SimulatedCoordinator.with_key(2, 2)
     assert withheld().endswith("backup: Holder A, Holder B.")
@@ -250,7 +249,6 @@ def test_a_new_key_waits_for_backups_during_an_upgrade_and_after_it(during_upgra
 
 
 @pytest.mark.security
-@pytest.mark.embedded
 def test_neither_disabled_holders_nor_their_backups_count(keyed):
     group_with_shares(keyed, "RecoveryGroup", "Dora", "Emil", "Finn")
     leavers = keyed.others[-3:-1]

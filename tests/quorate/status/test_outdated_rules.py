@@ -14,7 +14,6 @@ from vaults.models import Node, Vault
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.embedded
 
 OLD = 'version = 2\n[[rule]]\ntypes = ["Sign", "Refresh"]\nvaults = ["*"]\naction = "auto"\n'
 

@@ -23,7 +23,7 @@ from tests.quorate.waas.wallet_environment import (
 from tests.vaults.client import SignedApiRequest, send
 from wire.wallets.wallet_report import Listing
 
-pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 BASE58 = re.compile(r"[1-9A-HJ-NP-Za-km-z]{1,100}")
 

@@ -14,8 +14,6 @@ from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant
 from vaults import services as vaults
 from vaults.models import SignedRequest
 
-pytestmark = pytest.mark.embedded
-
 URL = "https://hooks.example.com/quorate"
 BODY = {"url": URL, "subscribed_events": [VAULT_CREATED]}
 

@@ -14,8 +14,6 @@ from tests.quorate.webhooks.conftest import deliver, emit
 from tests.quorate.webhooks.receiver import ReceiverReply
 from vaults.models import SignedRequest
 
-pytestmark = pytest.mark.embedded
-
 SECRET = "/hooks/tq7Zk2mXw9Lp4RvB8nYc"
 
 

@@ -15,8 +15,6 @@ from tests.quorate.webhooks.receiver import ReceiverReply, running_receivers
 from tests.vaults.conftest import VAULT_CREATED
 from vaults.models import SignedRequest
 
-pytestmark = pytest.mark.embedded
-
 URL, TOKEN = "https://hooks.example.com/a", "tq7Zk2mXw9Lp4RvB8nYc"
 HEADERS, MASKED = {"Authorization": f"Bearer {TOKEN}"}, {"Authorization": "[secret]"}
 

@@ -224,7 +224,6 @@ def test_a_backup_of_a_newer_format_is_refused_with_an_upgrade_hint(signer):
 
 
 @pytest.mark.released
-@pytest.mark.story
 def test_1025_wallets_need_format_2_and_release_0_2_0_can_read_1024(tmp_path, capsys):
     archive = subprocess.run(
         ["git", "archive", RELEASES["0.2.0"]], cwd=ROOT, capture_output=True, check=False

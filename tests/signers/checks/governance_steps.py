@@ -20,9 +20,9 @@ from wire.votes.freeze import SignedFreeze
 
 Ask = Callable[[VaultHistory], Proposal]
 HONEST: dict[str, tuple[str, Ask]] = {
-    "KeyGenFromKeyGroup": ("a", lambda vault: vault.share_to("signing-2", "xy", 2)),
+    "KeyGenFromKeyGroup": ("a", lambda vault: vault.share_to("xy", 2)),
     "Recovery": ("a", lambda vault: vault.recover({"c": "x"})),
-    "Recovery into another group": ("x", lambda vault: vault.recover_into("main-2", "axy", 2)),
+    "Recovery into another group": ("x", lambda vault: vault.recover_into("axy", 2)),
     "Refresh": ("a", lambda vault: vault.refresh()),
     "Reshare": ("a", lambda vault: vault.reshare("abx", 3, replaces={"c": "x"})),
     "RoleChange": ("a", lambda vault: vault.change_role(SIGNING)),

@@ -18,6 +18,7 @@ from signers.coordinator.responses import StartOrder
 from signers.errors import RefusalError
 from tests.chains.evm_builders import BOOK, ETH, PAYEE, transaction
 from tests.signers.builders import vault_policy
+from tests.signers.group_ids import fixed_group_id
 from tests.signers.holder_actions import write_policies
 from tests.signers.main_proofs import with_main_proof
 from tests.signers.world import ASK_POLICY, GROUP, VAULT, World, now_ms
@@ -26,7 +27,7 @@ from tests.wire.outside_builders import approver, approver_vote, tier
 from tests.wire.passkey_builders import authenticator
 from wire.votes.approval import NodeApproval
 
-SIGNING = "signing"
+SIGNING = fixed_group_id(VAULT, "de", "signing")
 APPROVERS = tuple(map(approver, ("Olga", "Omar", "Eve")))
 POLICY = vault_policy(book=BOOK, spending=(tier(10, 2),), approvers=APPROVERS)
 RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nrequesters = ["*"]\naction = "auto"\n'
@@ -37,7 +38,8 @@ LARGE = f'{BY_HOLDERS}to = ["payroll"]\nmost = {{ ETH = "100" }}\n'
 
 @cache
 def _template(base_folder):
-    with closing(World(Path(mkdtemp(prefix="outside", dir=base_folder)) / "world", "abcde")) as made:
+    folder = Path(mkdtemp(prefix="outside", dir=base_folder))
+    with closing(World(folder / "world", "abcde", is_fixed=True)) as made:
         made.nodes["e"].add_passkey(authenticator("Eve").credential())
         made.nodes["c"].add_passkey(authenticator("C").credential())
         made.nodes["c"].set_method("both")
@@ -45,7 +47,7 @@ def _template(base_folder):
         run(made, made.open_request(manifest=made.manifest("abc"), policy=POLICY))
         for name in "de":
             made.nodes[name].pin_anchor(made.nodes["a"].anchor(VAULT), checked_how="call", pinned_by="tester")
-        run(made, made.ask.share_to(SIGNING, "de"))
+        run(made, made.ask.share_to("de"))
         made.announce()
         for node in made.nodes.values():
             while node.signing.pairwise_setup.finish_one():

@@ -7,7 +7,7 @@ from signers.store.tables.facts import Fact
 from signers.workflow import repairs
 from tests.signers.holder_actions import change_policy, freeze, record_old_acceptance
 from tests.signers.node_records import code_after_sync, stored_record
-from tests.signers.proved_vaults import NEW, announce, complete
+from tests.signers.proved_vaults import announce, complete
 
 pytestmark = pytest.mark.security
 
@@ -31,7 +31,7 @@ def test_an_acceptance_does_not_cover_a_later_withdrawal(keyed):
 
 def test_a_refusal_that_arises_while_the_holder_reads_is_not_waived(keyed):
     freeze(keyed)
-    request = keyed.ask.share_to(NEW, "ab")
+    request = keyed.ask.share_to("ab")
     assert code_after_sync(keyed, request) == "frozen"
     digest, text, shown = repairs.describe_acceptance(keyed.store("a"), request.digest)
     assert [each in text for each in shown] == [True]
@@ -43,13 +43,13 @@ def test_a_refusal_that_arises_while_the_holder_reads_is_not_waived(keyed):
     assert code_after_sync(keyed, request) == "frozen"
     assert accept(keyed, request).count("overrides this refusal") == 1
     assert code_after_sync(keyed, request) == ""
-    assert code_after_sync(keyed, keyed.ask.share_to(NEW, "ab")) == "frozen"
+    assert code_after_sync(keyed, keyed.ask.share_to("ab")) == "frozen"
 
 
 @pytest.mark.released
 def test_an_acceptance_of_an_older_release_keeps_its_meaning(keyed):
     freeze(keyed)
-    store, request = keyed.store("a"), keyed.ask.share_to(NEW, "ab")
+    store, request = keyed.store("a"), keyed.ask.share_to("ab")
     record_old_acceptance(store, request.digest)
     assert is_waived(store, request.intent, "any refusal")
     assert code_after_sync(keyed, request) == "frozen"

@@ -157,8 +157,9 @@ def test_r15_only_a_policy_change_waits_for_its_not_before_time(vault: VaultHist
 
 
 def test_r29_a_refresh_does_not_ask_again_about_an_accepted_overlap(vault: VaultHistory) -> None:
-    vault.run(vault.share_to("recovery-2", "abc", 2, "recovery").but(overlap_accepted=True), "ab")
-    assert vault.judge("a", vault.refresh("recovery-2")).voter
+    recovery_id = vault.group_id("abc", "recovery")
+    vault.run(vault.share_to("abc", 2, "recovery").but(overlap_accepted=True), "ab")
+    assert vault.judge("a", vault.refresh(recovery_id)).voter
 
 
 def test_r25_a_target_set_may_be_newer_than_the_known_set_but_not_a_rival(vault: VaultHistory) -> None:

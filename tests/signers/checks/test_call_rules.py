@@ -229,7 +229,6 @@ def test_r35_the_matching_rule_decides_which_amount_of_a_call_is_recorded(lone):
     assert "USDC" in add_up(store.payments.last_24_hours(request.intent.vault_id, store.now(), ""), BOOK)
 
 
-@pytest.mark.story
 @pytest.mark.paired
 def test_r35_a_node_records_the_amounts_of_the_calls_that_it_signs(world):
     world.ask.policy = vault_document(book=BOOK)

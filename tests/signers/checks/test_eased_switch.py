@@ -13,8 +13,6 @@ from tests.signers.forgeries import invent_set, sign_approvals
 from tests.signers.holder_actions import change_policy, freeze, write_policies
 from tests.signers.node_records import code_after_sync, description_of, stored_record
 from tests.signers.proved_vaults import (
-    NEW,
-    OTHER,
     SIGNING,
     SPARE,
     Withholding,
@@ -146,7 +144,7 @@ def test_a_recovery_group_rescues_a_vault_although_it_knows_a_newer_main_set_tha
         assert code_after_sync(world, switching, name) == "target_mismatch"
         world.nodes[name].accept_change(switching.digest)
     complete(world, switching, "fg")
-    assert world.run(world.ask.recovery_into(NEW, "xy", SPARE)).state == SUCCEEDED
+    assert world.run(world.ask.recovery_into("xy", SPARE)).state == SUCCEEDED
 
 
 def test_a_recovery_group_switches_and_recovers_and_other_nodes_follow(unproved):
@@ -156,9 +154,10 @@ def test_a_recovery_group_switches_and_recovers_and_other_nodes_follow(unproved)
     shown = description_of(world, "f", switching)
     assert "A Recovery group decides this" in shown
     assert "Who may create" in shown
-    assert world.run(world.ask.recovery_into(NEW, "xy", SPARE)).state == SUCCEEDED
+    new_main = world.group_id("xy", "main")
+    assert world.run(world.ask.recovery_into("xy", SPARE)).state == SUCCEEDED
     announce(world, "st")
-    assert (main_group(world, "s"), policies(world, "s")) == (NEW, {switching.new_policy.hash()})
+    assert (main_group(world, "s"), policies(world, "s")) == (new_main, {switching.new_policy.hash()})
     world.names = list("st")
     assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
 
@@ -217,8 +216,8 @@ def test_a_recovery_groups_switch_does_not_prove_the_main_set_that_it_names(unpr
 
 def test_a_set_that_does_not_descend_from_the_known_one_needs_a_waiver(unproved):
     world, groups = unproved, unproved.mailbox.groups
-    groups[OTHER] = groups[SIGNING]
-    switching = plain_switch(world, (GROUP, OTHER, SPARE))
+    groups[other := world.group_id("xy")] = groups[SIGNING]
+    switching = plain_switch(world, (GROUP, other, SPARE))
     world.store("a").anchors.trust(
         groups[SIGNING].certificate, VAULT, world.nodes["a"].data_key, group_id=SIGNING
     )

@@ -33,5 +33,6 @@ def test_a_promotion_is_accepted_only_if_it_is_later_than_an_approved_erase_of_i
         == "may_be_erased"
     )
     assert vault.judge("a", promotion.but(not_before=approved_at + 1)).voter
-    vault.run(vault.share_to("signing-2", "xy", 2), "ab")
-    assert vault.judge("a", vault.change_role("signing-2")).voter
+    signing_id = vault.group_id("xy")
+    vault.run(vault.share_to("xy", 2), "ab")
+    assert vault.judge("a", vault.change_role(signing_id)).voter

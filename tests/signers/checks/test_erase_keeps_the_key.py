@@ -24,7 +24,7 @@ from tests.signers.history_node import HistoryNode, documents
 from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.interruptions import withhold
 from tests.signers.node_records import code_after_sync, logged_codes
-from tests.signers.proved_vaults import NEW, SIGNING, SPARE, Withholding, announce, complete, world
+from tests.signers.proved_vaults import SIGNING, SPARE, Withholding, announce, complete, world
 from tests.signers.world import GROUP, VAULT
 from tests.wire.history import entry_builders as built
 from wire.intents.intent import HistoryLink
@@ -104,9 +104,9 @@ def test_the_activated_shares_of_a_withheld_recovery_survive_the_loss_of_their_n
     for name in "xyx":
         lose_and_restore(world, name, save_backup(world, name))
     assert SavedCopy(world.store("x")).is_outdated
-    assert held_epochs(world, "x", NEW) == []
+    assert held_epochs(world, "x", world.group_id("xy", "main")) == []
     withheld.release("xy")
-    assert world.epochs(NEW) == {"x": 1, "y": 1}
+    assert world.epochs(world.group_id("xy", "main")) == {"x": 1, "y": 1}
     assert world.roots("x") == world.roots("y") == world.roots("f")
 
 
@@ -145,7 +145,7 @@ def test_after_a_recovery_the_holder_can_release_a_share_whose_successor_is_lost
     world.sync(*"abx" * 10)
     announce(world, "fg")
     world.names = list("fgy")
-    world.run(world.ask.recovery_into(NEW, "fy", SPARE))
+    world.run(world.ask.recovery_into("fy", SPARE))
     announce(world, "fyb")
     assert reasons(world, "b") == [Reason.UNCONFIRMED]
     shown = retired_shares.list_retired(world.store("b"))
@@ -164,7 +164,7 @@ def test_a_former_main_group_still_waits_for_the_newcomer_of_its_last_reshare(wo
     announce(world, "fgst")
     world.names = list("fgst")
     if end == "Recovery":
-        world.run(world.ask.recovery_into(NEW, "st", SPARE))
+        world.run(world.ask.recovery_into("st", SPARE))
     else:
         complete(world, world.ask.role_change(SIGNING, source=SPARE), "fgst")
     announce(world, "stb")

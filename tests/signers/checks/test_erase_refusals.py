@@ -50,7 +50,8 @@ def test_r16_an_erase_retires_the_certified_set_of_its_target_and_nothing_else(v
 def test_r16_an_erase_that_falsely_claims_a_remaining_recovery_group_is_refused(vault):
     older = vault.sets[SPARE].certificate.hash()
     vault.run(vault.refresh(SPARE), "fg")
-    other = vault.run(vault.share_to("recovery-2", "xy", 2, "recovery"), "ab").certificate.hash()
+    recovery_id = vault.group_id("xy", "recovery")
+    other = vault.run(vault.share_to("xy", 2, "recovery"), "ab").certificate.hash()
     own, signing = (vault.sets[each].certificate.hash() for each in (SPARE, SIGNING))
     for claimed in (own, older, signing, bytes(32)):
         erase = vault.erase(SPARE).but(remaining_recovery=claimed)
@@ -59,9 +60,9 @@ def test_r16_an_erase_that_falsely_claims_a_remaining_recovery_group_is_refused(
     node = vault.node("a")
     node.decisions.handle_presented(vault.documents(first), RULES)
     node.decisions.approve(node.store.requests.get(first.intent.digest().hex()), RULES)
-    second = vault.erase("recovery-2").but(remaining_recovery=own)
+    second = vault.erase(recovery_id).but(remaining_recovery=own)
     assert refusal_code(RefusalError, lambda: vault.judge("a", second)) == "bad_remaining_recovery"
-    assert vault.judge("a", vault.erase("recovery-2")).voter
+    assert vault.judge("a", vault.erase(recovery_id)).voter
 
 
 @pytest.mark.core

@@ -26,7 +26,7 @@ def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> Non
     old, changed = vault.refresh(), vault.decide(vault.change_policy(required_approvals=3), *"ab")
     record_governance_change(vault, changed)
     # A holder of another group learns of it from the documents of its next request.
-    assert vault.judge("x", vault.share_to("signing-2", "xy", 2)).policy.required_approvals == 3
+    assert vault.judge("x", vault.share_to("xy", 2)).policy.required_approvals == 3
     assert vault.anchor("x").policy_hash == vault.policy.hash()
     # It can prove that to a coordinator that has lost it.
     assert set(vault.members["x"].store.history.digests()) == {each.entry_id for each in vault.decrees}
@@ -140,7 +140,7 @@ def promote_signing_group(vault: VaultHistory) -> None:
 
 def test_r16_after_a_promotion_only_the_promoted_group_acts_as_main(vault: VaultHistory) -> None:
     promote_signing_group(vault)
-    before = vault.share_to("signing-2", "xy", 2)
+    before = vault.share_to("xy", 2)
     assert refusal_code(RefusalError, lambda: vault.judge("x", before)) == "source_not_main"
     assert vault.anchor("x").main_group_id == SIGNING
     held = vault.sets[SIGNING]
@@ -166,7 +166,7 @@ def test_r16_a_lost_main_group_is_replaced_by_the_recovery_group(vault: VaultHis
 
 def test_r16_a_recovery_group_that_became_main_cannot_start_a_recovery(vault: VaultHistory) -> None:
     record_governance_change(vault, vault.decide(vault.change_role(SPARE), *"abfg"))
-    recovery = vault.recover_into("main-2", "fgx", 2)
+    recovery = vault.recover_into("fgx", 2)
     assert refusal_code(RefusalError, lambda: vault.judge("f", recovery)) == "source_not_recovery"
     assert vault.anchor("f").main_group_id == SPARE
 
@@ -193,23 +193,24 @@ def test_r16_a_replayed_governance_change_is_not_applied_again(vault: VaultHisto
 
 
 def test_r26_a_recovery_into_another_group_makes_it_main(vault: VaultHistory) -> None:
-    recovery = vault.recover_into("main-2", "abx", 2)
+    new_main = vault.group_id("abx", "main")
+    recovery = vault.recover_into("abx", 2)
     made = vault.run(recovery, "fg")
-    assert vault.anchor("x").main_group_id == "main-2" == vault.anchor("f").main_group_id
+    assert vault.anchor("x").main_group_id == new_main == vault.anchor("f").main_group_id
     # Node d had no part in it.
     vault.decrees.append(vault.decree(recovery, made.certificate.encode()))
     refresh = vault.refresh(SIGNING)
     vault.judge("d", refresh)
-    assert vault.anchor("d").main_group_id == "main-2"
-    assert vault.members["d"].store.anchors.group_of(made.certificate.hash()) == "main-2"
+    assert vault.anchor("d").main_group_id == new_main
+    assert vault.members["d"].store.anchors.group_of(made.certificate.hash()) == new_main
     # An old Main holder that was not recovered learns of it in the same way.
-    old = vault.share_to("signing-2", "cy", 2)
+    old = vault.share_to("cy", 2)
     assert refusal_code(RefusalError, lambda: vault.judge("c", old)) == "source_retired"
-    assert vault.anchor("c").main_group_id == "main-2"
+    assert vault.anchor("c").main_group_id == new_main
 
 
 def test_r26_a_recovery_without_its_certificate_changes_nothing(vault: VaultHistory) -> None:
-    recovery = vault.recover_into("main-2", "abx", 2)
+    recovery = vault.recover_into("abx", 2)
     made = vault.run(recovery, "fg")
     others = (b"", vault.sets[SPARE].certificate.encode(), made.certificate.encode()[:-1])
     for certificate in others:
@@ -225,7 +226,7 @@ def test_a_pinned_anchor_may_be_newer_than_the_governance_changes(vault: VaultHi
     vault.members["y"].store.database.execute("DELETE FROM anchors")
     vault.give_anchor("d", "y")
     held = vault.sets[SIGNING]
-    proposal = replace(vault.share_to("signing-2", "xy", 2), source_manifest=held.manifest).but(
+    proposal = replace(vault.share_to("xy", 2), source_manifest=held.manifest).but(
         source=held.reference(), eligible=held.manifest.node_ids
     )
     assert vault.judge("y", proposal, RULES).voter
@@ -360,7 +361,7 @@ def test_r26_a_recovery_of_a_former_main_group_does_not_replace_the_current_one(
     """Its holders had not heard that Signing is Main by now."""
     promote_signing_group(vault)
     vault.judge("d", refresh := vault.refresh(SIGNING))
-    recovery = vault.recover_into("main-2", "abx", 2)
+    recovery = vault.recover_into("abx", 2)
     made = vault.run(recovery, "fg")
     vault.decrees.append(vault.decree(recovery, made.certificate.encode()))
     vault.judge("d", refresh)
@@ -386,13 +387,13 @@ def test_r16_a_role_change_older_than_the_pinned_anchor_does_not_undo_a_later_on
     vault.judge("a", vault.refresh())
     pin_anchor_from(vault, "a", "x")
     for _ in range(2):
-        assert vault.judge("y", vault.share_to("signing-2", "xy", 2)).voter
+        assert vault.judge("y", vault.share_to("xy", 2)).voter
         assert vault.anchor("y").main_group_id == MAIN
     certificates = [each.encode() for each in vault.certificates]
     vault.members["x"].checks.update_history(vault.anchor("x"), certificates, vault.decrees[:-1])
     # Only entries decide the state of a proved vault, so the node is behind until it has the last entry.
     assert vault.anchor("x").main_group_id == SIGNING
-    assert vault.judge("x", vault.share_to("signing-2", "xy", 2)).voter
+    assert vault.judge("x", vault.share_to("xy", 2)).voter
 
 
 def pin_anchor_from(vault: VaultHistory, giver: str, name: str) -> None:
@@ -404,7 +405,7 @@ def pin_anchor_from(vault: VaultHistory, giver: str, name: str) -> None:
 def test_r28_a_retired_share_set_is_refused_as_source_and_as_target(vault: VaultHistory) -> None:
     """Node c was lost and the key recovered into another group. While the old shares wait to be erased, a
     Refresh of the old group, which a rule may approve, would give c a share that nothing retires."""
-    recovery = vault.recover_into("main-2", "abx", 2)
+    recovery = vault.recover_into("abx", 2)
     made = vault.run(recovery, "fg")
     refresh = vault.refresh(MAIN)
     refresh = refresh.with_manifest(replace(refresh.manifest, role="signing"))

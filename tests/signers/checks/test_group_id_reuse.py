@@ -64,7 +64,7 @@ def create_twin_group(world: World):
     create_hostile_vault(world)
     world.run(open_honest_keygen(world))
     honest = world.mailbox.groups.pop(GROUP)
-    request = world.ask.share_to(GROUP, "xy", source=HOSTILE_MAIN)
+    request = world.ask.share_to("xy", source=HOSTILE_MAIN, group_id=GROUP)
     world.approve(request, "x", "y")
     world.finish(request)
     world.run(world.ask.refresh())
@@ -92,7 +92,7 @@ def test_r36_a_keygen_in_another_vault_does_not_abandon_a_prepared_share(world):
 def test_r36_dealing_in_another_vault_does_not_close_a_session_with_an_activated_share(world):
     """Node a only deals in the hostile ceremony, so no share of that ceremony reveals the conflict."""
     create_hostile_vault(world)
-    honest, hostile = open_honest_keygen(world), world.ask.share_to(GROUP, "xy", source=HOSTILE_MAIN)
+    honest, hostile = open_honest_keygen(world), world.ask.share_to("xy", source=HOSTILE_MAIN, group_id=GROUP)
     world.approve(honest, "a", "b")
     world.sync("a")
     world.approve(hostile, "a", "x", "y")

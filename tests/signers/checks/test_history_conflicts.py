@@ -11,10 +11,8 @@ from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.node_records import code_after_sync, description_of, logged_codes
 from tests.signers.proved_vaults import (
-    NEW,
     SIGNING,
     SPARE,
-    TWIN,
     Withholding,
     active_groups,
     announce,
@@ -78,7 +76,7 @@ def test_r10_a_settlement_shows_how_its_policy_differs_from_the_overruled_one(wo
         request = settlement(world, second, first)
     else:
         request = world.ask.recovery_into(
-            NEW, "xy", SPARE, history=HistoryLink(second, settles=(first,), approvals=2)
+            "xy", SPARE, history=HistoryLink(second, settles=(first,), approvals=2)
         )
     assert code_after_sync(world, request, reader) == ""
     shown = " ".join(description_of(world, reader, request).split())
@@ -125,7 +123,8 @@ def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_
     complete(world, change_policy(world, erase_grace=DAY), "ab")
     with Withholding(world, "ab") as withheld:
         change = complete(world, change_policy(world, request_lifetime=2 * DAY), "ab")
-    recovery = world.run(world.ask.recovery_into(NEW, "xy", SPARE))
+    new_main = world.group_id("xy", "main")
+    recovery = world.run(world.ask.recovery_into("xy", SPARE))
     announce(world, "c")
     assert active_groups(world, "c") == []
     withheld.release("abcd")
@@ -137,7 +136,7 @@ def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_
     complete(world, settlement(world, change.intent.digest(), recovery.intent.digest()), "ac")
     announce(world, "abcdx")
     assert [active_groups(world, name) for name in "abcd"] == [[GROUP]] * 4
-    assert code_after_sync(world, world.ask.sign(TEXT, NEW), "x") == "source_not_main"
+    assert code_after_sync(world, world.ask.sign(TEXT, new_main), "x") == "source_not_main"
     assert world.run(world.ask.sign(TEXT)).state == SUCCEEDED
 
 
@@ -189,18 +188,20 @@ def test_r39_a_recovery_group_settles_although_a_withheld_erase_of_it_has_lapsed
     monkeypatch.setattr(erase_proof, "valid_until", lambda intent: 0)
     withheld.release("fg")
     link = HistoryLink(second, settles=(first, erase.intent.digest()), approvals=2)
-    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE, history=link), "f") == ""
+    assert code_after_sync(world, world.ask.recovery_into("xy", SPARE, history=link), "f") == ""
 
 
 @pytest.mark.security
+@pytest.mark.usefixtures("colliding_group_ids")
 def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups_still_sign(world):
+    twin = world.group_id("xy")
     with Withholding(world, "abfg") as withheld:
-        true = world.run(world.ask.share_to(TWIN, "fg", role="recovery", eligible=ids(world, "ab")))
+        true = world.run(world.ask.share_to("fg", role="recovery", eligible=ids(world, "ab"), group_id=twin))
     world.names = list("cdxy")
-    world.run(world.ask.share_to(TWIN, "xy", eligible=ids(world, "cd")))
+    world.run(world.ask.share_to("xy", eligible=ids(world, "cd"), group_id=twin))
     world.names = list("abcdstfgxy")
     withheld.release("abcdstfx")
-    assert code_after_sync(world, world.ask.sign(TEXT, TWIN), "x") in (
+    assert code_after_sync(world, world.ask.sign(TEXT, twin), "x") in (
         "history_conflict",
         "source_superseded",
     )
@@ -212,22 +213,22 @@ def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups
         assert code_after_sync(world, settlement(world, tip, keeps=keeps)) == "unknown_history"
     settling = complete(world, settlement(world, tip, keeps=(kept,)), "ab")
     shown = " ".join(description_of(world, "a", settling).split())
-    assert f"Group {TWIN} continues with epoch 1, which is held by {world.node_id('f')}" in shown
+    assert f"Group {twin} continues with epoch 1, which is held by {world.node_id('f')}" in shown
     announce(world, "fx")
-    held = world.store("f").shares.final_of_group(TWIN)[0]
+    held = world.store("f").shares.final_of_group(twin)[0]
     assert (status(world, "f").conflict, held.erase_at) == ("", 0)
-    assert world.store("x").anchors.newest_certificate(TWIN).encode() == held.certificate
+    assert world.store("x").anchors.newest_certificate(twin).encode() == held.certificate
 
 
 def test_r39_a_receiver_overrules_nothing_that_it_does_not_know_to_be_disputed(world):
     """The source holders check a settlement's list, but a receiver has only the coordinator's word for it."""
     allow_returning_nodes(world)
-    world.run(world.ask.share_to(TWIN, "xy"))
+    world.run(world.ask.share_to("xy"))
     erase = world.run(world.ask.erase(SIGNING))
     first, second = two_policy_changes(world)
     announce(world, "x")
     link = HistoryLink(second, settles=(first, erase.intent.digest()), approvals=2)
-    request = world.ask.recovery_into(NEW, "xy", SPARE, history=link)
+    request = world.ask.recovery_into("xy", SPARE, history=link)
     assert code_after_sync(world, request, "f") == "unknown_history"
     assert code_after_sync(world, request, "x") == ""
     assert world.store("x").anchors.is_out_of_use(VAULT, SIGNING)
@@ -235,12 +236,12 @@ def test_r39_a_receiver_overrules_nothing_that_it_does_not_know_to_be_disputed(w
 
 def test_r39_a_receiver_drops_no_set_that_it_does_not_know_to_be_disputed(world):
     allow_returning_nodes(world)
-    world.run(world.ask.share_to(TWIN, "xy"))
+    world.run(world.ask.share_to("xy"))
     replaces = (NodeReplacement(*ids(world, "ty")),)
     reshare = world.run(world.ask.reshare("sy", group_id=SIGNING, replaces=replaces))
     first, second = two_policy_changes(world)
     announce(world, "x")
     invented = replace(created_set(world, "x", reshare), certificate_hash=first)
     link = HistoryLink(second, settles=(first,), approvals=2, keeps=(invented,))
-    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE, history=link), "x") == ""
+    assert code_after_sync(world, world.ask.recovery_into("xy", SPARE, history=link), "x") == ""
     assert world.store("x").anchors.revoked(VAULT) == {world.node_id("t")}

@@ -9,8 +9,6 @@ from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import allow_returning_nodes, change_policy
 from tests.signers.node_records import code_after_sync
 from tests.signers.proved_vaults import (
-    FRESH,
-    NEW,
     SIGNING,
     SPARE,
     Withholding,
@@ -89,25 +87,28 @@ def test_a_recovery_group_that_has_shrunk_below_a_withheld_number_recovers_with_
         raised.new_policy,
         list("fgst"),
     )
-    assert world.run(world.ask.recovery_into(NEW, "stf", SPARE)).state == SUCCEEDED
-    assert main_group(world, "s") == NEW
+    new_main = world.group_id("stf", "main")
+    assert world.run(world.ask.recovery_into("stf", SPARE)).state == SUCCEEDED
+    assert main_group(world, "s") == new_main
 
 
 def test_the_people_of_a_recovery_group_never_need_its_service_signer(tmp_path):
     def recover(eligible):
-        return world.ask.recovery_into(NEW, "abc", SPARE, eligible=ids(world, eligible))
+        return world.ask.recovery_into(
+            "abc", world.group_id("fgv", "recovery"), eligible=ids(world, eligible)
+        )
 
     with closing(World(tmp_path / "world", "abcfgv", {"v": "service"})) as world:
         allow_returning_nodes(world)
         world.keygen("abc")
-        world.run(world.ask.share_to(SPARE, "fgv", role="recovery"))
+        world.run(world.ask.share_to("fgv", role="recovery"))
         complete(world, change_policy(world, required_approvals=3), "ab")
         assert code_after_sync(world, recover("fv"), "f") == "bad_eligible"
         assert world.run(recover("fg")).state == SUCCEEDED
 
 
 def test_a_dealer_that_knows_another_set_of_the_lost_main_group_can_accept_the_recovery(world):
-    recovery = world.ask.recovery_into(NEW, "xy", SPARE)
+    recovery = world.ask.recovery_into("xy", SPARE)
     recovery = with_intent(world, recovery, retires=(RetiredSets(GROUP, 1, bytes(32)),))
     assert code_after_sync(world, recovery, "f") == "bad_retires"
     world.nodes["f"].accept_change(recovery.digest)
@@ -126,7 +127,8 @@ def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
     complete(world, settlement(world, world.mailbox.tip, keeps=(created_set(world, "a", kept),)), "ab")
     world.mailbox.groups[SPARE], world.names = dropped, list("stxy")
     announce(world, "stxy")
-    recovery = world.ask.recovery_into(NEW, "st", SPARE)
+    new_main = world.group_id("st", "main")
+    recovery = world.ask.recovery_into("st", SPARE)
     for name in "xy":
         assert (code_after_sync(world, recovery, name), active_groups(world, name)) == (
             "source_superseded",
@@ -134,7 +136,7 @@ def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
         )
         world.nodes[name].accept_change(recovery.digest)
     assert world.run(recovery).state == SUCCEEDED
-    assert (main_group(world, "s"), status(world, "s").conflict) == (NEW, "")
+    assert (main_group(world, "s"), status(world, "s").conflict) == (new_main, "")
 
 
 def test_r36_the_first_key_of_another_vault_cannot_take_a_derived_id(world):
@@ -151,13 +153,13 @@ def test_r36_a_recovery_retires_a_main_group_whose_id_the_node_knows_from_anothe
     foreign, node = world.mailbox.groups[SIGNING].certificate, world.nodes["f"]
     announce(world, "f")
     node.store.anchors.store_certificate(foreign, OTHER_VAULT, GROUP, node.checks._data_key)
-    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE), "f") == ""
+    assert code_after_sync(world, world.ask.recovery_into("xy", SPARE), "f") == ""
 
 
 def test_r40_a_joining_node_forgets_the_revocations_that_it_was_shown_without_proofs(world):
     assert status(world, "x") is None
     world.store("x").anchors.revoke(VAULT, world.node_id("a"))
-    world.run(world.ask.share_to(FRESH, "xy"))
+    world.run(world.ask.share_to("xy"))
     assert world.store("x").anchors.revoked(VAULT) == frozenset()
 
 

@@ -7,12 +7,10 @@ from tests.refusals import refusal_code
 from tests.signers.earlier_release import apply_change, learn_sets
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, forge_change, invent_set
+from tests.signers.group_ids import fixed_group_id
 from tests.signers.holder_actions import allow_returning_nodes, change_policy, record_old_acceptance
 from tests.signers.node_records import code_after_sync, description_of, logged_codes
 from tests.signers.proved_vaults import (
-    FRESH,
-    NEW,
-    OTHER,
     SIGNING,
     SPARE,
     Withholding,
@@ -35,6 +33,8 @@ from wire.intents.intent import HistoryLink, NamedSet, RetiredSets
 __all__ = ["unproved"]
 
 pytestmark = pytest.mark.unproved
+# Only an unproved vault, or a collision, can give this id to other nodes.
+OTHER = fixed_group_id(VAULT, "xy", "recovery")
 
 
 def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(unproved):
@@ -54,9 +54,10 @@ def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(un
     assert policies(world, "s") == {switching.new_policy.hash()}
     world.mailbox.decrees.pop()
     world.names = list("fgxy")
-    world.run(world.ask.recovery_into(NEW, "xy", SPARE))
+    new_main = world.group_id("xy", "main")
+    world.run(world.ask.recovery_into("xy", SPARE))
     announce(world, "s")
-    assert world.nodes["s"].anchor(VAULT).main_group_id == NEW
+    assert world.nodes["s"].anchor(VAULT).main_group_id == new_main
 
 
 def test_r39_a_switch_must_name_the_live_sets_and_the_holder_learns_what_it_omits(unproved):
@@ -102,12 +103,12 @@ def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share
     world.names = list("cdxy")
     apply_change(world.store("x"), world.nodes["x"].data_key, later.intent)
     apply_change(world.store("y"), world.nodes["y"].data_key, later.intent)
-    world.approve(world.ask.share_to(FRESH, "xy", eligible=ids(world, "cd")))
+    world.approve(world.ask.share_to("xy", eligible=ids(world, "cd")))
     hide_rounds_from_x_and_y(world, after=last_round)
     world.sync(*"cdxy" * 12)
     assert active_groups(world, "x") == []
     world.mailbox.decrees, world.ask.policy = [withheld._entries[switching.digest]], switching.new_policy
-    assert code_after_sync(world, world.ask.share_to(OTHER, "xy"), "x") == "bad_decree"
+    assert code_after_sync(world, world.ask.share_to("xy"), "x") == "bad_decree"
     assert policies(world, "x") == {later.new_policy.hash()}
 
 
@@ -141,7 +142,7 @@ def test_r40_an_invented_set_gives_way_to_a_share_that_becomes_final_after_the_s
         invent_set(world, invented, first, "fg")
         world.mailbox.requests.remove(invented)
     complete(world, switch(world), "ab")
-    carrier = world.ask.share_to(OTHER, "xy")
+    carrier = world.ask.share_to("xy")
     world.sync("x", "y")
     world.mailbox.requests.remove(carrier)
     assert world.store("x").anchors.newest(SPARE).epoch == 3
@@ -177,10 +178,11 @@ def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
         retires = (RetiredSets(GROUP, 2, world.mailbox.groups[SIGNING].certificate.hash()),)
     complete(world, switch(world), "ab")
     world.names = list("fgcd")
-    world.run(with_intent(world, world.ask.recovery_into(NEW, "cd", SPARE), retires=retires))
+    new_main = world.group_id("cd", "main")
+    world.run(with_intent(world, world.ask.recovery_into("cd", SPARE), retires=retires))
     announce(world, "xy")
     world.sync("x", "y")
-    assert main_group(world, "x") == NEW
+    assert main_group(world, "x") == new_main
     assert active_groups(world, "x") == [SIGNING]
 
 
@@ -203,7 +205,7 @@ def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holder
     world.run(world.ask.erase(SPARE))
     complete(world, switch(world, (GROUP, SIGNING)), "ab")
     world.names = list("fgxy")
-    recovery = world.ask.recovery_into(NEW, "xy", SPARE)
+    recovery = world.ask.recovery_into("xy", SPARE)
     for name in "fg":
         assert code_after_sync(world, recovery, name) == "disputed_source"
         world.nodes[name].accept_change(recovery.digest)
@@ -249,7 +251,7 @@ def test_r39_holders_whose_removal_before_the_switch_is_withheld_need_to_accept_
         mailbox.requests.remove(each)
     mailbox.groups[SPARE] = old
     announce(world, "f")
-    recovery = world.ask.recovery_into(NEW, "fg", SPARE, eligible=ids(world, "fg"))
+    recovery = world.ask.recovery_into("fg", SPARE, eligible=ids(world, "fg"))
     assert code_after_sync(world, recovery, "f") == "disputed_source"
     assert world.command("f", "changes", "accept", recovery.digest, "--yes").exit_code == 0
     assert code_after_sync(world, recovery, "f") == ""
@@ -264,7 +266,10 @@ def test_r40_a_set_that_descends_through_another_group_erases_no_recovery_share(
     true, mailbox.groups[GROUP] = mailbox.groups[GROUP], former
     del mailbox.groups[SPARE]
     certificate, invented = former.certificate, {}
-    for ask in (lambda: world.ask.share_to(SPARE, "bc", role="recovery"), lambda: world.ask.refresh(SPARE)):
+    for ask in (
+        lambda: world.ask.share_to("bc", role="recovery", group_id=SPARE),
+        lambda: world.ask.refresh(SPARE),
+    ):
         certificate = invent_set(world, request := ask(), certificate, "bc")
         invented[request.digest] = as_completed(world, request, certificate)
         mailbox.requests.remove(request)
@@ -306,7 +311,7 @@ def test_r36_a_switch_cannot_file_the_next_main_set_under_another_group(unproved
     announce(world, "a")
     assert code_after_sync(world, change_policy(world), "a") == ""
     announce(world, "f")
-    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE), "f") == ""
+    assert code_after_sync(world, world.ask.recovery_into("xy", SPARE), "f") == ""
 
 
 def test_r40_an_invented_set_of_a_switch_does_not_keep_new_nodes_from_the_true_group(unproved):
@@ -320,27 +325,31 @@ def test_r40_an_invented_set_of_a_switch_does_not_keep_new_nodes_from_the_true_g
         mailbox.requests.remove(invented)
     complete(world, switch(world), "ab")
     mailbox.groups[SPARE], link = true, HistoryLink(mailbox.tip, starts_line=True)
-    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE), "x") == ""
+    assert code_after_sync(world, world.ask.recovery_into("xy", SPARE), "x") == ""
     assert code_after_sync(world, world.ask.reshare("sy", group_id=SPARE, history=link), "y") == ""
 
 
 def test_r40_only_an_entry_confirms_that_a_recovery_group_remains_after_an_erase(unproved):
+    recovery_id = unproved.group_id("xy", "recovery")
+
     def is_unconfirmed():
         erase = world.ask.erase(SPARE)
-        erase = with_intent(world, erase, remaining_recovery=world.mailbox.groups[OTHER].certificate.hash())
+        erase = with_intent(
+            world, erase, remaining_recovery=world.mailbox.groups[recovery_id].certificate.hash()
+        )
         announce(world, "a")
         assert code_after_sync(world, erase, "a") == ""
         return "UNCONFIRMED GROUP" in description_of(world, "a", erase)
 
     world = unproved
-    world.run(world.ask.share_to(OTHER, "xy", role="recovery"))
-    complete(world, switch(world, (GROUP, SIGNING, SPARE, OTHER)), "ab")
+    world.run(world.ask.share_to("xy", role="recovery"))
+    complete(world, switch(world, (GROUP, SIGNING, SPARE, recovery_id)), "ab")
     assert is_unconfirmed()
-    world.run(world.ask.refresh(OTHER))
+    world.run(world.ask.refresh(recovery_id))
     assert not is_unconfirmed()
     announce(world, "cd")
     world.names = list("cd")
-    world.run(world.ask.erase(OTHER))
+    world.run(world.ask.erase(recovery_id))
     assert is_unconfirmed()
 
 
@@ -360,17 +369,18 @@ def reuse_id_of_recovery_group(world):
     """Give a Signing group of s and t the id of a Recovery group of x and y, and return the latter."""
     mailbox, seen = world.mailbox, len(world.mailbox.certificates)
     with Withholding(world, "abxy"):
-        made = world.run(world.ask.share_to(OTHER, "xy", role="recovery", eligible=ids(world, "ab")))
+        made = world.run(world.ask.share_to("xy", role="recovery", eligible=ids(world, "ab"), group_id=OTHER))
         true, hidden = mailbox.groups[OTHER], mailbox.certificates[seen:]
     del mailbox.certificates[seen:]
     mailbox.requests.remove(made)
     world.names = list("cdst")
     complete(world, switch(world), "cd")
-    world.run(world.ask.share_to(OTHER, "st", eligible=ids(world, "cd")))
+    world.run(world.ask.share_to("st", eligible=ids(world, "cd"), group_id=OTHER))
     mailbox.certificates += hidden
     return true
 
 
+@pytest.mark.usefixtures("colliding_group_ids")
 def test_r36_a_recovery_holder_does_not_join_another_group_with_the_same_id(unproved):
     world = unproved
     reuse_id_of_recovery_group(world)
@@ -380,6 +390,7 @@ def test_r36_a_recovery_holder_does_not_join_another_group_with_the_same_id(unpr
     assert [code_after_sync(world, joining, name) for name in "xf"] == ["target_mismatch", ""]
 
 
+@pytest.mark.usefixtures("colliding_group_ids")
 def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved):
     allow_returning_nodes(unproved)
     world, true = unproved, reuse_id_of_recovery_group(unproved)
@@ -390,7 +401,7 @@ def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved
     world.mailbox.groups[OTHER] = true
     withheld.release("x")
     link = HistoryLink(world.mailbox.tip, settles=(losing.intent.digest(),), approvals=2)
-    recovery = with_intent(world, world.ask.recovery_into(NEW, "fg", OTHER), history=link)
+    recovery = with_intent(world, world.ask.recovery_into("fg", OTHER), history=link)
     for code in ("source_superseded", "disputed_source"):
         assert code_after_sync(world, recovery, "x") == code
         world.nodes["x"].accept_change(recovery.digest)
@@ -398,13 +409,15 @@ def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved
 
 
 @pytest.mark.parametrize("is_erased", [False, True], ids=["reused", "reused and erased"])
+@pytest.mark.usefixtures("colliding_group_ids")
 def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_accept(unproved, is_erased):
     allow_returning_nodes(unproved)
     world, true = unproved, reuse_id_of_recovery_group(unproved)
     world.run(world.ask.erase(OTHER) if is_erased else world.ask.refresh(OTHER))
     world.mailbox.groups[OTHER], world.names = true, list("xyfg")
     announce(world, "xyfg")
-    recovery = world.ask.recovery_into(NEW, "fg", OTHER)
+    new_main = world.group_id("fg", "main")
+    recovery = world.ask.recovery_into("fg", OTHER)
     for name in "xy":
         assert code_after_sync(world, recovery, name) == (
             "source_retired" if is_erased else "source_superseded"
@@ -413,7 +426,7 @@ def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_acce
         assert code_after_sync(world, recovery, name) == "disputed_source"
         world.nodes[name].accept_change(recovery.digest)
     assert world.run(recovery).state == SUCCEEDED
-    assert NEW in active_groups(world, "f")
+    assert new_main in active_groups(world, "f")
 
 
 @pytest.mark.parametrize(("ending", "code"), [("erase", "source_retired"), ("refresh", "source_superseded")])
@@ -423,7 +436,7 @@ def test_r40_no_acceptance_revives_a_set_that_an_entry_has_ended(unproved, endin
     world.run(getattr(world.ask, ending)(SPARE))
     announce(world, "fs")
     world.mailbox.groups[SPARE] = old
-    recovery = world.ask.recovery_into(NEW, "st", SPARE)
+    recovery = world.ask.recovery_into("st", SPARE)
     record_old_acceptance(world.store("f"), recovery.digest)
     assert [code_after_sync(world, recovery, name) for name in "fs"] == [code, code]
 
@@ -434,6 +447,6 @@ def test_r40_no_acceptance_revives_a_share_that_was_replaced_before_the_switch(u
     world.run(world.ask.refresh(SPARE))
     complete(world, switch(world), "ab")
     world.mailbox.groups[SPARE] = old
-    recovery = world.ask.recovery_into(NEW, "st", SPARE)
+    recovery = world.ask.recovery_into("st", SPARE)
     record_old_acceptance(world.store("f"), recovery.digest)
     assert code_after_sync(world, recovery, "f") == "source_superseded"

@@ -118,7 +118,7 @@ def deliver_introductions(vault: VaultHistory, name: str, proposal: Proposal, *b
 def test_r5_a_node_accepts_introductions_in_place_of_pins_only_if_its_rules_allow_it(
     vault: VaultHistory,
 ) -> None:
-    proposal = vault.share_to("signing-2", "cx", 2)
+    proposal = vault.share_to("cx", 2)
     remove_pins(vault, "c", "x")
     remove_pins(vault, "x", *"abc")
     judge: Callable[[str], object] = lambda name: vault.judge(name, proposal, LETTING)  # noqa: E731
@@ -140,7 +140,7 @@ def test_r5_a_node_accepts_introductions_in_place_of_pins_only_if_its_rules_allo
     assert f"{vault.id('x')}  NOT PINNED, {by}" in shown
     assert refusal_code(RefusalError, lambda: vault.judge("c", proposal)) == "unpinned_node"
     # The next request needs words of its own.
-    again = vault.share_to("signing-3", "cx", 2)
+    again = vault.share_to("cx", 2)
     assert refusal_code(RefusalError, lambda: vault.judge("c", again, LETTING)) == "unpinned_node"
     # What the operator has taken back nobody overrides, until it is pinned again.
     folder = as_key_file(
@@ -154,7 +154,7 @@ def test_r5_a_node_accepts_introductions_in_place_of_pins_only_if_its_rules_allo
 
 
 def test_r5_a_node_introduces_only_the_nodes_that_it_has_pinned(vault: VaultHistory) -> None:
-    proposal = vault.share_to("signing-2", "xy", 2)
+    proposal = vault.share_to("xy", 2)
     digest = proposal.intent.digest().hex()
     remove_pins(vault, "a", "y")
     for name in "abdx":

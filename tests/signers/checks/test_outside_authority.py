@@ -101,9 +101,7 @@ def test_no_holder_counts_under_a_set_that_is_older_than_one_in_a_verified_entry
     request = by_holder(world)
     started, node = start(world, request, "a", "b"), world.nodes["d"]
     change_main(world, world.ask.reshare("ab"), "abc")
-    later = (
-        world.ask.refresh() if evidence == "new set" else world.ask.share_to("spare", "ab", role="recovery")
-    )
+    later = world.ask.refresh() if evidence == "new set" else world.ask.share_to("ab", role="recovery")
     deliver(world, change_main(world, later, "ab"))
     assert "verified only 0" in refusal(node.checks.confirm, started, node.policy())
 
@@ -377,9 +375,10 @@ def test_a_rule_without_outside_approvals_is_not_stopped_by_an_equal_payment(wor
 @pytest.mark.parametrize("is_allowed", [False, True])
 def test_a_rule_asks_its_holder_if_other_signers_could_have_made_the_payment(world, is_allowed):
     write_policies(world, DEMO_POLICY, *"abcde")
-    run(world, world.ask.share_to("signing-2", "abde"))
+    signing_id = world.group_id("abde")
+    run(world, world.ask.share_to("abde"))
     write_policies(world, f"version = 7\nallow_disjoint_quorums = {str(is_allowed).lower()}\n{LARGE}", "d")
-    show(world, request := pay(world, group="signing-2"), "Olga", "Omar")
+    show(world, request := pay(world, group=signing_id), "Olga", "Omar")
     assert status(world, request) == ("approved" if is_allowed else "ask")
     for rule in (LARGE, SMALL):
         set_rules(world, f"allow_disjoint_quorums = {str(is_allowed).lower()}\n", rule)

@@ -179,9 +179,9 @@ def test_a_vote_by_a_removed_passkey_is_refused(passkey_world: World, device: Au
     node = passkey_world.nodes["a"]
     node.add_passkey(Authenticator().credential())
     node.remove_passkey(device.credential("blue key").fingerprint().hex())
-    passkey_world.ask.share_to("signing-1", ["a", "b"])
+    passkey_world.ask.share_to(["a", "b"])
     passkey_world.sync("b")
-    request = passkey_world.ask.share_to("signing-2", ["b", "c"])
+    request = passkey_world.ask.share_to(["b", "c"])
     passkey_world.approve(request, "a", "b")
     stolen = vote(passkey_world, request, device)
     decisions = [*request.shown_decisions(), stolen.to_json()]
@@ -363,7 +363,7 @@ def test_a_stored_vote_is_ignored_once_its_passkey_has_been_removed(
     passkey_world.mailbox.vote(made, vote(passkey_world, made, device))
     passkey_world.finish(made)
     passkey_world.nodes["a"].add_passkey(Authenticator().credential("spare key"))
-    request = passkey_world.mailbox.add(passkey_world.ask.share_to("signing-1", "bc"))
+    request = passkey_world.mailbox.add(passkey_world.ask.share_to("bc"))
     passkey_world.sync("a")
     passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
     passkey_world.sync("a")

@@ -117,9 +117,11 @@ def test_r12_a_change_ends_a_signature_that_the_coordinator_holds_back(keyed: Wo
 def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, original_main, signs) -> None:
     world = make_world(*"abde")
     world.keygen("ab")
-    world.run(world.ask.share_to("signing", "de"))
-    approve_and_withhold(world, world.ask.role_change("signing", original_main=original_main), *"abde")
-    signature, sharing = text_to_sign(world), world.ask.share_to("signing-2", "de")
+    world.run(world.ask.share_to("de"))
+    approve_and_withhold(
+        world, world.ask.role_change(world.group_id("de"), original_main=original_main), *"abde"
+    )
+    signature, sharing = text_to_sign(world), world.ask.share_to("de")
     world.sync("a")
     assert stored_record(world, signature).code == ("" if signs else "pending_change")
     assert stored_record(world, sharing).code == "pending_change"
@@ -128,9 +130,10 @@ def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, or
 def test_r16_a_group_that_is_retired_during_a_signature_sends_no_share(make_world) -> None:
     world = make_world(*"abcde")
     world.keygen("abc")
-    world.run(world.ask.share_to("signing", "de"))
+    signing_id = world.group_id("de")
+    world.run(world.ask.share_to("de"))
     world.announce()
-    change = world.ask.role_change("signing")
+    change = world.ask.role_change(signing_id)
     world.sync()
     request = text_to_sign(world)
     world.approve(request, "a", "b")
@@ -201,12 +204,13 @@ def with_signing_group(make_world) -> World:
     """Main is a and b. The Signing group, 2 of 3, has the service signer s."""
     world = make_world(*"abdes", kinds={"s": "service"})
     world.keygen("ab")
-    world.run(world.ask.share_to("signing", "des"))
+    world.run(world.ask.share_to("des"))
     return world
 
 
 def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signing_group: World) -> None:
     world = with_signing_group
+    signing = world.group_id("des")[:8]
 
     def state(*names: str) -> str:
         world.announce(*names, "a")
@@ -215,15 +219,15 @@ def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signi
     change = change_policy(world, erase_grace=1)
     world.approve(change)
     assert "not yet verified by this node" in world.command("a", "show", change.digest).output
-    assert "0 of the 2 required nodes of group signing" in state()
+    assert f"0 of the 2 required nodes of group {signing}" in state()
     # The service signer's statement is worth nothing, so s and e could still sign under the old policy.
-    assert "1 of the 2 required nodes of group signing" in state("d", "s")
+    assert f"1 of the 2 required nodes of group {signing}" in state("d", "s")
     statements, e = world.mailbox.policy_statements, world.node_id("e")
     forged = replace(statements[world.node_id("d")], node_id=e)
     statements[e] = forged.signed_by(world.nodes["d"].identity.sign)
     assert "in force" not in state()
     world.mailbox.tamper_policies = lambda _, news: news.update(groups=news["groups"][:1])
-    assert "has not shown all holders of group signing" in state("e")
+    assert f"has not shown all holders of group {signing}" in state("e")
     world.mailbox.tamper_policies = None
     assert "in force: every signing quorum" in state()
     assert "in force" in world.command("a", "changes", "list").output
@@ -235,22 +239,23 @@ def test_r12_a_group_that_only_other_nodes_know_is_reported_as_an_enforcement_ga
     world.keygen("abc")
     only_main = world.mailbox.policies(world.mailbox.policy_statements[world.node_id("a")]).groups
     world.mailbox.tamper_policies = lambda _, news: news.update(groups=[each.to_json() for each in only_main])
-    world.run(world.ask.share_to("signing", "de", eligible=(world.node_id("b"), world.node_id("c"))))
+    world.run(world.ask.share_to("de", eligible=(world.node_id("b"), world.node_id("c"))))
     assert world.store("a").anchors.groups(VAULT) == [GROUP]
     world.approve(change_policy(world, erase_grace=1), "a", "b")
     world.announce("b", "c", "a")
-    assert "has not shown all holders of group signing" in world.command("a", "changes", "list").output
+    shown = world.command("a", "changes", "list").output
+    assert f"has not shown all holders of group {world.group_id('de')[:8]}" in shown
 
 
 def test_r16_a_role_change_is_in_force_when_the_old_main_group_has_stopped(with_signing_group: World) -> None:
     world = with_signing_group
-    world.approve(world.ask.role_change("signing"), *"abde")
+    world.approve(world.ask.role_change(world.group_id("des")), *"abde")
     world.announce("e", "d")
     assert "0 of the 1 required nodes of group group" in world.command("d", "changes", "list").output
     world.announce("a", "d")
     assert "in force" in world.command("d", "changes", "list").output
     # The retired group need not confirm later changes.
-    change = change_policy(world, group_id="signing", erase_grace=1)
+    change = change_policy(world, group_id=world.group_id("des"), erase_grace=1)
     world.approve(change, "d", "e")
     world.announce("e", "d")
     assert "in force" in world.command("d", "show", change.digest).output
@@ -291,7 +296,7 @@ def run_without_last_round(world: World, request: Request, names: str) -> None:
 def test_r12_a_change_is_not_in_force_until_a_group_hidden_from_its_dealers_confirms_it(make_world) -> None:
     world = make_world(*"abde")
     world.keygen("ab")
-    run_without_last_round(world, world.ask.share_to("signing", "de"), "ab")
+    run_without_last_round(world, world.ask.share_to("de"), "ab")
     world.approve(change_policy(world, erase_grace=1), "a", "b")
     world.announce("b", "a")
     assert "0 of the 1 required nodes" in world.command("a", "changes", "list").output
@@ -325,10 +330,11 @@ def test_r1_a_service_signer_cannot_close_a_ceremony_for_its_dealers(
 ) -> None:
     world = make_world(*"abds", kinds={"s": "service"})
     world.keygen("ab")
-    run_without_last_round(world, dealing := world.ask.share_to("signing", "ds"), "ab")
+    signing_id = world.group_id("ds")
+    run_without_last_round(world, dealing := world.ask.share_to("ds"), "ab")
     session_id = bytes.fromhex(dealing.ceremony.session_id)
     claim = SignedSetStatement(
-        ABANDONED, VAULT, "signing", 1, session_id, world.node_id(abandoned_by), now_ms()
+        ABANDONED, VAULT, signing_id, 1, session_id, world.node_id(abandoned_by), now_ms()
     )
     for name in "ab":
         world.store(name).statements.add(claim.signed_by(world.nodes[abandoned_by].identity.sign), own=False)

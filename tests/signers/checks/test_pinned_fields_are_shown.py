@@ -185,7 +185,7 @@ def propose(vault: VaultHistory, type: str) -> tuple[str, Proposal]:
         return "a", vault.bring("abc", "b", keys)
     builders = {
         "KeyGen": lambda: vault.key_gen("abc"),
-        "KeyGenFromKeyGroup": lambda: vault.share_to("signing-2", "dxy", 2),
+        "KeyGenFromKeyGroup": lambda: vault.share_to("dxy", 2),
         "Recovery": lambda: vault.recover({"a": "x"}),
         "Refresh": vault.refresh,
         "Reshare": lambda: vault.reshare("abxy", 2, replaces={"c": "x"}),

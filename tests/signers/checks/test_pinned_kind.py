@@ -11,8 +11,6 @@ from tests.signers.forgeries import forge_change, invent_set
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import code_after_sync
 from tests.signers.proved_vaults import (
-    INVENTED,
-    NEW,
     SIGNING,
     SPARE,
     Withholding,
@@ -76,7 +74,7 @@ def test_a_node_without_entries_accepts_no_unproved_change(world, monkeypatch, e
     assert kind(world, "y") == PROVED
     before, world.mailbox.decrees = policies(world, "x"), []
     world.ask.policy = forge_change(world, lift_of(world, "a", now_ms() - DAY), "bc").new_policy
-    assert code_after_sync(world, world.ask.share_to(NEW, "xy", history=None), "x") == "unproved_request"
+    assert code_after_sync(world, world.ask.share_to("xy", history=None), "x") == "unproved_request"
     assert (kind(world, "x"), status(world, "x"), policies(world, "x")) == (expected, None, before)
 
 
@@ -85,8 +83,8 @@ def test_an_unproved_vault_signs_and_freezes_but_accepts_no_other_request_or_cha
     for request, name in (
         (ask.refresh(GROUP), "a"),
         (ask.reshare("abx"), "a"),
-        (ask.share_to(NEW, "xy"), "x"),
-        (ask.recovery_into(NEW, "xy", SPARE), "f"),
+        (ask.share_to("xy"), "x"),
+        (ask.recovery_into("xy", SPARE), "f"),
         (ask.role_change(SIGNING), "a"),
         (ask.erase(SPARE), "a"),
         (change_policy(world, erase_grace=1), "a"),
@@ -105,8 +103,9 @@ def test_an_unproved_vault_signs_and_freezes_but_accepts_no_other_request_or_cha
 def test_a_ceremony_that_an_earlier_release_began_ends_with_usable_shares(unproved):
     world = unproved
     world.names = list("fgxy")
+    new_main = world.group_id("xy", "main")
     with unsealed_nodes():
-        world.approve(world.ask.recovery_into(NEW, "xy", SPARE))
+        world.approve(world.ask.recovery_into("xy", SPARE))
         hide_rounds_from_x_and_y(world, after=2)
         world.sync(*"fgxy" * 12)
     assert active_groups(world, "x") == []
@@ -114,8 +113,8 @@ def test_a_ceremony_that_an_earlier_release_began_ends_with_usable_shares(unprov
     for name in "xy":
         world.restart(name)
     world.sync(*"xy" * 4)
-    world.run(world.ask.sign(TEXT, NEW))
-    complete(world, plain_switch(world, (NEW, SIGNING, SPARE), by=NEW, main=NEW), "xy")
+    world.run(world.ask.sign(TEXT, new_main))
+    complete(world, plain_switch(world, (new_main, SIGNING, SPARE), by=new_main, main=new_main), "xy")
 
 
 def test_the_first_intent_of_another_key_says_nothing_about_the_pinned_one(world):
@@ -145,7 +144,7 @@ def check_freezes_after_a_removal(world):
     world.mailbox.groups[GROUP], world.mailbox.certificates = first, [first.certificate.encode()]
     with pytest.raises(RefusalError, match="holds no share"):
         show_freeze(world, "c", "s")
-    invent_set(world, world.ask.share_to(INVENTED, "xy", history=None), first.certificate, "cd")
+    invent_set(world, world.ask.share_to("xy", history=None), first.certificate, "cd")
     with pytest.raises(RefusalError, match="holds no share"):
         show_freeze(world, "x", "s")
     assert not world.store("s").freezes.active(VAULT)
@@ -178,7 +177,7 @@ def test_a_joining_node_forgets_unproved_lifts_when_it_learns_of_the_switch(unpr
     for name in "xs":
         unproved.store(name).freezes.lift(lift_of(unproved, "a", time).intent)
         unproved.mailbox.requests.pop()
-    unproved.ask.share_to(NEW, "xs")
+    unproved.ask.share_to("xs")
     unproved.sync("x", "s")
     assert (show_freeze(unproved, "a", "x", time), show_freeze(unproved, "a", "s", time)) == (True, False)
 
@@ -187,13 +186,14 @@ def test_r38_a_node_that_joins_forgets_the_groups_that_it_was_shown_before(unpro
     world, box, first_policy = unproved, unproved.mailbox, unproved.ask.policy
     world.names = list("abcd")
     complete(world, switch(world), "ab")
+    signing_id = world.group_id("bc")
     with Withholding(world, "x"):
         box.tip, box.decrees, box.entries, world.ask.policy = b"", [], {}, first_policy
-        invent_set(world, world.ask.share_to(INVENTED, "bc"), box.groups[GROUP].certificate, "bc")
-        invented = box.groups[INVENTED]
-        learn_sets(world, "x", INVENTED)
+        invent_set(world, world.ask.share_to("bc"), box.groups[GROUP].certificate, "bc")
+        invented = box.groups[signing_id]
+        learn_sets(world, "x", signing_id)
         del box.requests[-1]
     world.names = list("abcdx")
     world.run(world.ask.reshare("abdx"))
-    box.groups[INVENTED] = invented
-    assert code_after_sync(world, world.ask.role_change(INVENTED), "x") == "target_not_certified"
+    box.groups[signing_id] = invented
+    assert code_after_sync(world, world.ask.role_change(signing_id), "x") == "target_not_certified"

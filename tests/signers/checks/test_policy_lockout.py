@@ -53,16 +53,16 @@ def test_a_main_or_recovery_group_with_fewer_holders_than_required_approvals_is_
     for name, proposal in (
         ("a", vault.reshare("ab", 2)),
         ("a", vault.change_role(SIGNING)),
-        ("a", vault.share_to("recovery-2", "xy", 2, "recovery")),
+        ("a", vault.share_to("xy", 2, "recovery")),
         ("f", vault.reshare("fg", 2, SPARE)),
-        ("f", vault.recover_into("main-2", "xy", 2)),
+        ("f", vault.recover_into("xy", 2)),
     ):
         assert (
             refusal_code(RefusalError, lambda name=name, proposal=proposal: vault.judge(name, proposal))
             == LOCKS
         )
     assert vault.judge("a", vault.reshare("abx", 2)).voter
-    assert vault.judge("a", vault.share_to("signing-2", "xy", 2)).voter
+    assert vault.judge("a", vault.share_to("xy", 2)).voter
 
 
 def test_a_keygen_with_fewer_holders_than_required_approvals_is_refused(tmp_path) -> None:
@@ -79,10 +79,11 @@ def test_a_reshare_to_fewer_holders_than_a_pending_policy_requires_is_refused(va
 
 
 def test_replacing_a_node_in_another_group_is_refused_if_main_needs_its_vote(vault: VaultHistory) -> None:
-    vault.run(vault.share_to("signing-2", "acd", 2), "ab")
+    signing_id = vault.group_id("acd")
+    vault.run(vault.share_to("acd", 2), "ab")
 
     def replace_node(old: str):
-        return vault.reshare("acd".replace(old, "x"), 2, "signing-2", {old: "x"})
+        return vault.reshare("acd".replace(old, "x"), 2, signing_id, {old: "x"})
 
     assert vault.judge("a", replace_node("c")).voter
     require_three(vault)

@@ -13,8 +13,6 @@ from tests.signers.forgeries import as_completed, forge_change, invent_set, repl
 from tests.signers.holder_actions import change_policy, freeze, write_policies
 from tests.signers.node_records import code_after_sync, logged_codes, stored_record
 from tests.signers.proved_vaults import (
-    INVENTED,
-    NEW,
     SIGNING,
     SPARE,
     Withholding,
@@ -29,7 +27,7 @@ from tests.signers.proved_vaults import (
     world,
 )
 from tests.signers.sign_requests import TEXT
-from tests.signers.world import DAY, DEMO_POLICY, GROUP, VAULT
+from tests.signers.world import DAY, DEMO_POLICY, GROUP, ORGANISATION, VAULT
 from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, LiftedFreeze, RetiredSets
 
@@ -80,17 +78,18 @@ def test_r38_a_node_that_slept_is_not_deceived_by_former_holders(world, link):
         replace_holder(world, "b", "x", "axcd")
         replace_holder(world, "c", "y", "axyd")
     world.mailbox.tip = world.mailbox.tip if link == "with a link" else b""
-    dealing = world.ask.share_to(INVENTED, "xy", role="recovery")
+    recovery_id = world.group_id("xy", "recovery")
+    dealing = world.ask.share_to("xy", role="recovery")
     world.mailbox.entries[dealing.digest] = as_completed(
         world, dealing, invent_set(world, dealing, first.certificate, "bc")
     )
-    recovery = world.ask.recovery_into(NEW, "xy", INVENTED)
+    recovery = world.ask.recovery_into("xy", recovery_id)
     completed = as_completed(world, recovery, invent_set(world, recovery, first.certificate, "xy"))
     world.mailbox.entries[recovery.digest] = completed
     world.mailbox.decrees.append(completed)
     announce(world, "s")
     assert world.nodes["s"].anchor(VAULT).main_group_id == GROUP
-    assert INVENTED not in world.store("s").anchors.groups(VAULT)
+    assert recovery_id not in world.store("s").anchors.groups(VAULT)
 
 
 def test_r38_nobody_activates_a_set_whose_dealer_gave_no_valid_proof(world):
@@ -119,9 +118,9 @@ def test_r38_a_holder_without_its_share_cannot_vote_on_a_change(world):
 def test_r36_a_new_group_needs_an_id_that_no_other_group_can_have(world):
     def check(vault_id=VAULT, role="signing", holders="xy", salt="abc"):
         group_id = derive_group_id(vault_id, role, map(world.node_id, holders), salt)
-        return code_after_sync(world, world.ask.share_to(group_id, "xy"))
+        return code_after_sync(world, world.ask.share_to("xy", group_id=group_id))
 
-    wrong = [check(vault_id=NEW), check(role="recovery"), check(holders="xs"), check(salt="xyz")]
+    wrong = [check(vault_id=ORGANISATION), check(role="recovery"), check(holders="xs"), check(salt="xyz")]
     assert (check(), set(wrong)) == ("", {"target_mismatch"})
 
 
@@ -172,12 +171,13 @@ def test_a_stored_entry_that_somebody_edited_does_not_count(world):
 @pytest.mark.security
 def test_r39_the_date_of_a_recovery_does_not_matter(world):
     dated = world.nodes["a"].anchor(VAULT).main_since - 1
-    world.run(world.ask.recovery_into(NEW, "xy", SPARE, not_before=dated, expires=dated + DAY))
+    new_main = world.group_id("xy", "main")
+    world.run(world.ask.recovery_into("xy", SPARE, not_before=dated, expires=dated + DAY))
     announce(world, "abcds")
     world.sync()
-    assert {world.nodes[name].anchor(VAULT).main_group_id for name in "abcdsxy"} == {NEW}
+    assert {world.nodes[name].anchor(VAULT).main_group_id for name in "abcdsxy"} == {new_main}
     assert [active_groups(world, name) for name in "abcd"] == [[]] * 4
-    complete(world, change_policy(world, group_id=NEW, erase_grace=1), "xy")
+    complete(world, change_policy(world, group_id=new_main, erase_grace=1), "xy")
 
 
 def test_r38_a_recovery_takes_no_holders_from_an_invented_set_of_the_main_group(world):
@@ -193,9 +193,10 @@ def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
         world.run(world.ask.refresh(SIGNING))
         retires = (RetiredSets(GROUP, 2, world.mailbox.groups[SIGNING].certificate.hash()),)
     world.names = list("fgxy")
-    world.run(with_intent(world, world.ask.recovery_into(NEW, "xy", SPARE), retires=retires))
+    new_main = world.group_id("xy", "main")
+    world.run(with_intent(world, world.ask.recovery_into("xy", SPARE), retires=retires))
     withheld.release("st")
-    assert main_group(world, "s") == NEW
+    assert main_group(world, "s") == new_main
     assert active_groups(world, "s") == [SIGNING]
 
 
@@ -263,11 +264,12 @@ def test_r16_an_erase_that_was_withheld_until_its_proof_expired_ends_no_group(wo
 
 
 def test_r16_an_erase_needs_the_entry_of_its_target(world):
+    new_main = world.group_id("xy", "main")
     with Withholding(world, "fgxy"):
-        world.run(world.ask.recovery_into(NEW, "xy", SPARE))
-        new = world.mailbox.groups[NEW]
-    world.mailbox.groups[NEW] = new
-    assert code_after_sync(world, world.ask.erase(NEW)) == "target_not_certified"
+        world.run(world.ask.recovery_into("xy", SPARE))
+        new = world.mailbox.groups[new_main]
+    world.mailbox.groups[new_main] = new
+    assert code_after_sync(world, world.ask.erase(new_main)) == "target_not_certified"
 
 
 def test_a_backup_has_the_entries_and_the_status(world):

@@ -54,7 +54,7 @@ def test_a_removed_holder_states_nothing_with_its_old_share_once_the_node_knows_
 
 
 def test_a_holder_of_two_groups_proves_the_share_that_the_asker_has_too(world):
-    world.run(world.ask.share_to("signing-2", "as"))
+    world.run(world.ask.share_to("as"))
     name_in_rule(world, "a")
     world.store("s").anchors.unfile(
         [world.mailbox.groups[GROUP].certificate.hash()], VAULT, world.nodes["s"].data_key
@@ -151,7 +151,7 @@ def start_without_proof_of_c(world, request, voters="abc", checker="a", dealers=
 
 @pytest.fixture
 def needs_three(world):
-    world.run(world.ask.share_to("signing-2", "as"))
+    world.run(world.ask.share_to("as"))
     complete(world, change_policy(world, required_approvals=3), "ab")
     announce(world, "abcds")
     write_policies(world, ASK_POLICY, *"abcd")
@@ -161,14 +161,14 @@ def needs_three(world):
 @pytest.mark.parametrize(
     "ask",
     [
-        lambda ask: ask.share_to("signing-3", "ab"),
-        lambda ask: ask.share_to("signing-3", "ac"),
-        lambda ask: ask.erase("signing-2"),
+        lambda world: world.ask.share_to("ab"),
+        lambda world: world.ask.share_to("ac"),
+        lambda world: world.ask.erase(world.group_id("as")),
     ],
     ids=["new group", "new group with that holder", "erase"],
 )
 def test_an_approval_beyond_the_dealers_needs_a_share_unless_the_dealer_accepts_its_loss(needs_three, ask):
-    request = ask(needs_three.ask)
+    request = ask(needs_three)
     assert start_without_proof_of_c(needs_three, request) == "unproved_approval"
     assert start_without_proof_of_c(needs_three, request, dealers="ac") == "unproved_approval"
     assert needs_three.command("a", "changes", "accept", request.digest, "--yes").exit_code == 0
@@ -180,21 +180,21 @@ def test_a_holder_who_stays_in_a_reshared_group_proves_its_share_only_in_the_cer
 
 
 def test_an_unproved_approval_does_no_harm_if_enough_others_are_proved(needs_three):
-    assert start_without_proof_of_c(needs_three, needs_three.ask.share_to("signing-3", "ab"), "abcd") == ""
+    assert start_without_proof_of_c(needs_three, needs_three.ask.share_to("ab"), "abcd") == ""
 
 
 def test_a_dealer_needs_no_proof_of_its_own_share(needs_three):
-    request = needs_three.ask.share_to("signing-3", "ab")
+    request = needs_three.ask.share_to("ab")
     assert start_without_proof_of_c(needs_three, request, checker="c", dealers="ac") == ""
 
 
 def test_a_receiver_that_does_not_deal_leaves_the_proofs_to_the_dealers(needs_three):
-    request = needs_three.ask.share_to("signing-3", "ac")
+    request = needs_three.ask.share_to("ac")
     assert start_without_proof_of_c(needs_three, request, checker="c") == ""
 
 
 def test_a_request_for_new_shares_with_three_approvals_runs_to_its_end(needs_three):
-    request = needs_three.ask.share_to("signing-3", "ab")
+    request = needs_three.ask.share_to("ab")
     needs_three.run(request)
     started = needs_three.nodes["a"].checks.load_started(request.digest, ids(needs_three, "ab"))
     assert needs_three.node_id("c") in started.attempt.approvers - started.attempt.unproved

@@ -51,7 +51,7 @@ from tests.signers.checks.verdict_inputs import (
     save,
     vetoed,
 )
-from tests.signers.vault_history import RULES, SIGNING, VAULT, VaultHistory
+from tests.signers.vault_history import RULES, SIGNING, SPARE, VAULT, VaultHistory
 from tests.wire import batch_builders, builders
 from tests.wire.builders import DAY, NOW, anchor, approval, card, intent, node_ids
 from tests.wire.signed_requests import evm_body, forwarded
@@ -252,7 +252,7 @@ def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(vault: VaultHisto
     node.store.anchors.revoke(VAULT, vault.id("a"))
     assert offer("a") == "revoked_node"
     assert node.store.freezes.active(VAULT) == []
-    vault.download("d", "recovery-1")
+    vault.download("d", SPARE)
     assert offer("f") == offer("e", time=now + MAX_AHEAD_MS) == ""
     newer = replace(vault.members["e"].card, version=2)
     node.store.cards.remember(
@@ -332,8 +332,9 @@ def test_r16_an_approver_of_a_promotion_approves_no_erase_of_that_group(vault: V
 
 
 def test_an_accepted_overlap_needs_no_new_acceptance_for_a_refresh(vault: VaultHistory) -> None:
-    vault.run(vault.share_to("recovery-2", "ab", 2, "recovery").but(overlap_accepted=True), "ab")
-    assert vault.judge("a", vault.refresh("recovery-2")).voter
+    recovery_id = vault.group_id("ab", "recovery")
+    vault.run(vault.share_to("ab", 2, "recovery").but(overlap_accepted=True), "ab")
+    assert vault.judge("a", vault.refresh(recovery_id)).voter
 
 
 @pytest.mark.core

@@ -86,9 +86,9 @@ def test_a_refusal_says_why_no_rule_matches() -> None:
 
 def test_the_minimum_threshold_applies_to_the_new_group_and_not_to_its_source(vault: VaultHistory) -> None:
     policy = rules({"types": ["KeyGenFromKeyGroup"], "action": "ask", "minimum_threshold": 3})
-    strong = vault.share_to("signing-2", "dxy", 3).intent
+    strong = vault.share_to("dxy", 3).intent
     assert policy.rule_for(RuleInput(strong)).action == "ask"
-    weak = vault.share_to("signing-2", "dxy", 2).intent
+    weak = vault.share_to("dxy", 2).intent
     assert weak.source is not None
     from_strong_source = RuleInput(replace(weak, source=replace(weak.source, threshold=3)))
     assert refusal_code(RefusalError, lambda: policy.rule_for(from_strong_source)) == "threshold_below_floor"

@@ -6,7 +6,7 @@ from product import ROOT
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import write_policies
 from tests.signers.node_records import code_after_sync, stored_record
-from tests.signers.proved_vaults import FRESH, SIGNING, SPARE, announce, ids, world
+from tests.signers.proved_vaults import SIGNING, SPARE, announce, ids, world
 from tests.signers.world import ASK_POLICY, DAY, now_ms
 from wire.intents.intent import HistoryLink
 
@@ -57,8 +57,8 @@ def test_r38_a_service_signer_counts_once_beside_the_returning_nodes(make_world)
 def test_r38_former_holders_must_not_reach_the_threshold(world):
     world.run(world.ask.erase(SIGNING))
     announce(world, "a")
-    assert outcomes_in_5_and_7(world, lambda: world.ask.share_to(FRESH, "sx")) == ["ask", "ask"]
-    assert outcomes_in_5_and_7(world, lambda: world.ask.share_to(FRESH, "stx")) == ["returning_nodes"] * 2
+    assert outcomes_in_5_and_7(world, lambda: world.ask.share_to("sx")) == ["ask", "ask"]
+    assert outcomes_in_5_and_7(world, lambda: world.ask.share_to("stx")) == ["returning_nodes"] * 2
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_r38_former_holders_must_not_reach_the_threshold(world):
     [("xy", "ask"), ("dx", "ask"), ("dfg", "ask"), ("cdx", "returning_nodes"), ("ds", "returning_nodes")],
 )
 def test_r38_a_recovery_into_a_new_group_counts_the_holders_of_other_groups(world, names, expected):
-    found = outcomes_in_5_and_7(world, lambda: world.ask.recovery_into(FRESH, names, SPARE), "f")
+    found = outcomes_in_5_and_7(world, lambda: world.ask.recovery_into(names, SPARE), "f")
     assert found == [expected] * 2
 
 

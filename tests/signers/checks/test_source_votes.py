@@ -14,7 +14,7 @@ from signers.errors import RefusalError
 from signers.store.tables.requests import PEER, RULE
 from signers.store.tables.shares import Quarantine
 from tests.refusals import refusal_code
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, Proposal, VaultHistory
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 
 
@@ -96,7 +96,7 @@ def test_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: VaultHi
     """Node d, in both groups, was replaced in Main: its old share of the signing group decides nothing."""
     vault.run(vault.reshare("abd", 2), "ab")
     vault.run(vault.recover({"d": "x"}), "fg")
-    vault.members["e"].store.anchors.revoke("vault-1", vault.id("d"))
+    vault.members["e"].store.anchors.revoke(VAULT, vault.id("d"))
     proposal = vault.decide(vault.reshare("ey", 2, SIGNING, replaces={"d": "y"}), *"dey")
     assert refusal_code(RefusalError, lambda: vault.start("e", proposal, "de")) == "missing_approval"
 
@@ -108,7 +108,7 @@ def test_two_approvals_by_one_holder_count_once(vault: VaultHistory) -> None:
 
 
 def test_a_holder_of_both_groups_votes_once_in_each(vault: VaultHistory) -> None:
-    proposal = vault.decide(vault.share_to("signing-2", "ax", 2), *"ax")
+    proposal = vault.decide(vault.share_to("ax", 2), *"ax")
     assert refusal_code(RefusalError, lambda: vault.start("x", proposal, "ab")) == "missing_approval"
     proposal = vault.decide(proposal, "b")
     assert vault.start("x", proposal, "ab").voter
@@ -234,7 +234,7 @@ def test_r21_a_holder_that_is_not_eligible_does_not_deal(vault: VaultHistory) ->
 @pytest.mark.core
 def test_r6_a_replaced_node_is_refused_as_a_dealer(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "h")
-    vault.members["a"].store.anchors.revoke("vault-1", vault.id("f"))
+    vault.members["a"].store.anchors.revoke(VAULT, vault.id("f"))
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
     assert vault.start("a", proposal, "gh").voter
 
@@ -311,7 +311,7 @@ def test_a_start_with_other_manifests_than_approved_is_refused(vault: VaultHisto
 
 
 def quarantine_node(vault: VaultHistory, name: str) -> None:
-    missing = Quarantine("vault-1", "main", 2, "rolled_back", "ask for a Refresh", 1)
+    missing = Quarantine(VAULT, "main", 2, "rolled_back", "ask for a Refresh", 1)
     vault.members[name].store.shares.set_quarantine(missing)
 
 
@@ -325,10 +325,7 @@ def test_r30_a_quarantined_node_may_receive_a_share_but_not_deal(vault: VaultHis
 
 def test_r30_a_quarantined_node_refuses_a_request_in_which_it_would_only_deal(vault: VaultHistory) -> None:
     quarantine_node(vault, "a")
-    assert (
-        refusal_code(RefusalError, lambda: vault.judge("a", vault.share_to("signing-2", "xy", 2)))
-        == "quarantined"
-    )
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.share_to("xy", 2))) == "quarantined"
 
 
 def test_r30_a_rule_alone_does_not_let_a_quarantined_node_take_part(vault: VaultHistory) -> None:

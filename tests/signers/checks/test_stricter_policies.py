@@ -53,18 +53,19 @@ def test_every_step_towards_a_veto_of_the_service_signer_has_an_alarm(make_world
 def test_more_approvals_than_a_recovery_group_can_give_have_an_alarm(make_world, members, role, expected):
     world = make_world(*"abcdes", kinds={"s": "service"})
     world.keygen("abc")
-    world.run(world.ask.share_to("spare", members, role=role))
+    group_id = world.group_id(members, role)
+    world.run(world.ask.share_to(members, role=role))
     text = alarm(world, required_approvals=3)
     assert expected in text if expected else not text
     if members == "cde":
         world.store("a").anchors.revoke(VAULT, world.node_id("e"))
         assert "only with all of its 2 holders" in alarm(world, required_approvals=3)
-    world.store("a").anchors.retire_group(VAULT, "spare")
+    world.store("a").anchors.retire_group(VAULT, group_id)
     assert not alarm(world, required_approvals=3)
 
 
 def test_forbidding_a_recovery_or_leaving_no_time_for_it_has_an_alarm(keyed):
-    keyed.run(keyed.ask.share_to("spare", "bc", role="recovery"))
+    keyed.run(keyed.ask.share_to("bc", role="recovery"))
     apply(keyed, request_lifetime=3 * DAY)
     assert "nobody may request a Recovery" in alarm(keyed, creators=forbidding("Recovery"))
     assert "usual delay" in alarm(keyed, request_lifetime=DAY)

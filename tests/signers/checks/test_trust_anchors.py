@@ -12,7 +12,7 @@ import pytest
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.errors import NodeError, RefusalError
 from tests.refusals import refusal_code
-from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory
+from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, VAULT, Proposal, VaultHistory
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import ExpectedKey
@@ -45,7 +45,7 @@ def test_r6_a_node_that_does_not_know_the_key_does_not_join_it(vault: VaultHisto
 
 def proposals(vault: VaultHistory) -> dict[str, Proposal]:
     return {
-        "share_to": vault.share_to("signing-2", "ax", 2),
+        "share_to": vault.share_to("ax", 2),
         "refresh": vault.refresh(),
         "recover": vault.recover({"c": "x"}),
         "reshare": vault.reshare("abx", 2),
@@ -57,7 +57,7 @@ def proposals(vault: VaultHistory) -> dict[str, Proposal]:
 @pytest.mark.core
 def test_r6_the_refusal_for_a_missing_anchor_names_the_anchor_join_command(vault: VaultHistory) -> None:
     clear_tables(vault, "x", "anchors")
-    with pytest.raises(NodeError, match=r"anchor join vault-1.*fingerprint"):
+    with pytest.raises(NodeError, match=rf"anchor join {VAULT}.*fingerprint"):
         vault.judge("x", vault.recover({"c": "x"}))
 
 
@@ -205,13 +205,13 @@ def test_r6_a_source_set_with_a_forged_certificate_is_refused(vault: VaultHistor
         assert refusal_code(RefusalError, judge) == "source_not_certified"
 
 
+@pytest.mark.usefixtures("colliding_group_ids")
 def test_r6_a_certificate_chain_of_another_vault_is_refused(vault: VaultHistory, tmp_path: Any) -> None:
     other = VaultHistory(tmp_path / "other", "abcfgh")
     try:
         other.run(other.key_gen("abc"))
         other.give_anchor("a", *"fgh")
-        other.run(other.share_to(SPARE, "fgh", 2, "recovery"), "ab")
-        foreign = other.sets[SPARE]
+        foreign = other.run(other.share_to("fgh", 2, "recovery", group_id=SPARE), "ab")
         proposal = vault.recover({"c": "x"})
         mixed = replace(proposal, source_manifest=foreign.manifest).but(
             source=foreign.reference(), eligible=foreign.manifest.node_ids
@@ -254,7 +254,7 @@ def test_a_source_that_differs_from_its_certificate_is_refused(vault: VaultHisto
 @pytest.mark.core
 def test_a_source_roster_other_than_the_certified_one_is_refused(vault: VaultHistory) -> None:
     """A coordinator that shows its own node as a source holder could vote and deal for it."""
-    proposal = vault.share_to("signing-2", "xy", 2)
+    proposal = vault.share_to("xy", 2)
     holders = (*vault.sets[MAIN].manifest.holders[:2], vault.members["d"].card)
     source = replace(vault.sets[MAIN].manifest, holders=holders)
     assert proposal.intent.source is not None
@@ -285,7 +285,7 @@ def test_r5_a_refresh_needs_pinned_holders_but_a_signature_does_not(vault: Vault
 
 
 def test_a_superseded_source_set_is_refused(vault: VaultHistory) -> None:
-    old = vault.share_to("signing-2", "xy", 2)
+    old = vault.share_to("xy", 2)
     vault.run(vault.refresh(), "ab")
     assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "source_superseded"
     # Whoever joins does not know of the refresh; a threshold of the dealers does.
@@ -293,7 +293,7 @@ def test_a_superseded_source_set_is_refused(vault: VaultHistory) -> None:
     # Until it is asked about the new set or, in a proved vault, has its entry.
     if old.intent.history:
         vault.download("x", MAIN)
-    assert vault.judge("x", vault.share_to("signing-3", "xy", 2)).voter
+    assert vault.judge("x", vault.share_to("xy", 2)).voter
     assert refusal_code(RefusalError, lambda: vault.judge("x", old)) == "source_superseded"
 
 
@@ -306,17 +306,19 @@ def test_a_superseded_target_set_is_refused(vault: VaultHistory) -> None:
 def test_a_second_source_set_for_a_known_epoch_is_refused(vault: VaultHistory) -> None:
     """Whoever certified the other one has lied; this node keeps to the set that it knows."""
     named, anchors = vault.sets[MAIN].reference(), vault.members["a"].store.anchors
-    check_newest(anchors, "vault-1", named, 1, "source")
+    check_newest(anchors, VAULT, named, 1, "source")
     other = replace(named, certificate_hash=vault.sets[SIGNING].certificate.hash())
     assert (
-        refusal_code(RefusalError, lambda: check_newest(anchors, "vault-1", other, 1, "source"))
+        refusal_code(RefusalError, lambda: check_newest(anchors, VAULT, other, 1, "source"))
         == "source_superseded"
     )
 
 
 def test_creating_a_group_that_already_holds_shares_is_refused(vault: VaultHistory) -> None:
-    again = vault.share_to(SIGNING, "de", 2).intent
-    proposal = vault.share_to(SIGNING, "de", 2).but(target=replace(again.target, certificate_hash=b""))
+    again = vault.share_to("de", 2, group_id=SIGNING).intent
+    proposal = vault.share_to("de", 2, group_id=SIGNING).but(
+        target=replace(again.target, certificate_hash=b"")
+    )
     assert refusal_code(RefusalError, lambda: vault.judge("d", proposal)) == "target_superseded"
 
 
@@ -349,11 +351,11 @@ def test_r17_a_replaced_main_holder_accepts_a_recovery_as_a_notice_without_a_vot
     told = vault.judge("c", recovery)
     assert not told.voter
     assert told.verdict.rule is None
-    assert not vault.judge("c", vault.recover_into("main-2", "xy", 2)).voter
+    assert not vault.judge("c", vault.recover_into("xy", 2)).voter
     assert not vault.judge("c", vault.change_role(SIGNING, source=SPARE)).voter
     # Nobody else is shown what it has no part in, nor an old holder what is no Recovery.
     assert refusal_code(RefusalError, lambda: vault.judge("y", recovery)) == "not_a_member"
-    shares = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
+    shares = vault.share_to("xy", 2).but(eligible=vault.ids("ab"))
     assert refusal_code(RefusalError, lambda: vault.judge("c", shares)) == "not_a_member"
 
 

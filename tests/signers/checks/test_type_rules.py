@@ -15,6 +15,7 @@ from signers.errors import RefusalError
 from signers.store.tables.shares import FINAL, Quarantine, ShareRecord
 from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import EVERY, proposal_of_kind, proposal_refusal
+from tests.signers.group_ids import with_derived_id
 from tests.signers.vault_history import (
     MAIN,
     POLICY,
@@ -43,7 +44,7 @@ def test_every_honest_request_passes(vault: VaultHistory, kind: str) -> None:
 
 
 def test_r16_only_main_gives_shares_to_other_groups(vault: VaultHistory) -> None:
-    proposal = vault.share_to("signing-2", "xy", 2)
+    proposal = vault.share_to("xy", 2)
     held = vault.sets[SIGNING]
     other = replace(proposal, source_manifest=held.manifest).but(
         source=held.reference(), eligible=held.manifest.node_ids
@@ -53,20 +54,18 @@ def test_r16_only_main_gives_shares_to_other_groups(vault: VaultHistory) -> None
 
 @pytest.mark.core
 def test_r16_creating_a_second_main_group_from_the_main_group_is_refused(vault: VaultHistory) -> None:
-    proposal = vault.share_to("main-2", "xy", 2, "main")
+    proposal = vault.share_to("xy", 2, "main")
     assert proposal_refusal(vault, "x", proposal) == "wrong_role"
 
 
 @pytest.mark.parametrize("source", [MAIN, SIGNING])
 def test_r16_a_recovery_starts_from_a_recovery_group(vault: VaultHistory, source: str) -> None:
-    assert (
-        proposal_refusal(vault, "x", vault.recover_into("main-2", "xy", 2, source)) == "source_not_recovery"
-    )
+    assert proposal_refusal(vault, "x", vault.recover_into("xy", 2, source)) == "source_not_recovery"
 
 
 def test_r16_a_recovery_into_a_non_main_group_is_refused(vault: VaultHistory) -> None:
-    proposal = vault.recover_into("main-2", "xy", 2)
-    signing = replace(proposal.manifest, role="signing")
+    proposal = vault.recover_into("xy", 2)
+    signing = replace(proposal.manifest, role="signing", group_id=vault.group_id("xy"))
     assert proposal_refusal(vault, "x", proposal.with_manifest(signing)) == "wrong_role"
 
 
@@ -79,22 +78,20 @@ def test_r16_a_refresh_or_reshare_cannot_promote_its_group_to_main(vault: VaultH
 
 @pytest.mark.parametrize("kind", ["Refresh", "Reshare"])
 def test_an_in_place_request_whose_target_is_not_its_source_is_refused(
-    vault: VaultHistory, kind: str
+    vault: VaultHistory, kind: str, request: pytest.FixtureRequest
 ) -> None:
     name, proposal = proposal_of_kind(vault, kind)
-    elsewhere = replace(proposal.manifest, group_id="main-2", epoch=1)
-    moved = proposal.with_manifest(elsewhere)
-    moved = moved.but(target=replace(moved.intent.target, group_id="main-2", certificate_hash=b""))
+    moved = proposal.with_manifest(with_derived_id(replace(proposal.manifest, epoch=1), taken=()))
+    moved = moved.but(target=replace(moved.intent.target, certificate_hash=b""))
     assert proposal_refusal(vault, name, moved) == "not_in_place"
-    empty = replace(proposal.intent.target, certificate_hash=b"")
-    assert proposal_refusal(vault, name, proposal.but(target=empty)) in (
-        "wrong_target_set",
-        "target_superseded",
-    )
+    as_new = proposal.but(target=replace(proposal.intent.target, certificate_hash=b""))
+    assert proposal_refusal(vault, name, as_new) == "target_mismatch"
+    request.getfixturevalue("colliding_group_ids")
+    assert proposal_refusal(vault, name, as_new) in ("wrong_target_set", "target_superseded")
 
 
 def test_creating_a_group_from_itself_is_refused(vault: VaultHistory) -> None:
-    proposal = vault.share_to(MAIN, "abc", 2)
+    proposal = vault.share_to("abc", 2, group_id=MAIN)
     assert proposal_refusal(vault, "a", proposal) == "same_group"
 
 
@@ -237,16 +234,16 @@ def test_replacements_that_do_not_match_the_roster_change_are_refused(
 
 
 def test_a_recovery_into_a_new_group_with_replacements_is_refused(vault: VaultHistory) -> None:
-    proposal = vault.recover_into("main-2", "axy", 2).but(replaces=vault.replaced({"c": "x"}))
+    proposal = vault.recover_into("axy", 2).but(replaces=vault.replaced({"c": "x"}))
     assert proposal_refusal(vault, "x", proposal) == "bad_replacement"
 
 
 def test_r6_a_replaced_node_gets_no_share_again(vault: VaultHistory) -> None:
     vault.run(vault.recover({"c": "x"}), "fg")
     assert proposal_refusal(vault, "a", vault.reshare("abc", 2)) == "revoked_node"
-    assert proposal_refusal(vault, "a", vault.share_to("signing-2", "cy", 2)) == "revoked_node"
+    assert proposal_refusal(vault, "a", vault.share_to("cy", 2)) == "revoked_node"
     # A node that had no part in the replacement learns of it from the Recovery's entry.
-    assert proposal_refusal(vault, "y", vault.share_to("signing-2", "cy", 2)) == "revoked_node"
+    assert proposal_refusal(vault, "y", vault.share_to("cy", 2)) == "revoked_node"
 
 
 # pins
@@ -292,14 +289,14 @@ def test_r1_a_group_in_which_service_signers_reach_the_threshold_is_refused(tmp_
         assert vault.judge("a", first).voter
         vault.run(vault.key_gen("abc"))
         vault.give_anchor("a", "s", "t")
-        proposal = vault.share_to("signing-2", "ast", 2)
+        proposal = vault.share_to("ast", 2)
         assert proposal_refusal(vault, "a", proposal) == "service_has_threshold"
         # Nor by a card, signed by its node, that does not say whose it is.
         disguised = vault.members["s"].identity.card("api")
         holders = tuple(disguised if each.kind == "service" else each for each in proposal.manifest.holders)
         hidden = proposal.with_manifest(replace(proposal.manifest, holders=holders[:2]))
         assert proposal_refusal(vault, "a", hidden) == "pin_mismatch"
-        assert vault.judge("a", vault.share_to("signing-2", "ast", 3).but(operators_needed=2)).voter
+        assert vault.judge("a", vault.share_to("ast", 3).but(operators_needed=2)).voter
     finally:
         vault.close()
 
@@ -348,13 +345,13 @@ def test_r21_a_refresh_or_governance_change_is_refused_unless_all_holders_are_el
 
 
 def test_r12_fewer_eligible_holders_than_the_policy_requires_are_refused(vault: VaultHistory) -> None:
-    proposal = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
+    proposal = vault.share_to("xy", 2).but(eligible=vault.ids("ab"))
     assert vault.judge("x", proposal).voter
     changed = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     vault.decrees.append(vault.decree(changed))
     assert changed.new_policy is not None
     vault.policy = changed.new_policy
-    stricter = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
+    stricter = vault.share_to("xy", 2).but(eligible=vault.ids("ab"))
     assert proposal_refusal(vault, "x", stricter) == "bad_eligible"
 
 
@@ -373,7 +370,7 @@ def test_r12_a_group_smaller_than_the_required_approvals_can_refresh_but_not_res
 
 
 def test_r29_an_intent_that_overstates_the_operators_needed_is_refused(vault: VaultHistory) -> None:
-    assert proposal_refusal(vault, "a", vault.share_to("signing-2", "axy", 3).but(operators_needed=3)) == (
+    assert proposal_refusal(vault, "a", vault.share_to("axy", 3).but(operators_needed=3)) == (
         "operators_overstated"  # Main stays, and two of it are enough
     )
     raised = vault.reshare("abx", 3)
@@ -385,16 +382,17 @@ def test_r29_an_intent_that_overstates_the_operators_needed_is_refused(vault: Va
 def test_r29_a_recovery_group_that_overlaps_main_needs_overlap_accepted(
     vault: VaultHistory, names: str, code: bool
 ) -> None:
-    proposal = vault.share_to("recovery-2", names, 2, "recovery")
+    proposal = vault.share_to(names, 2, "recovery")
     if code:
         assert proposal_refusal(vault, "a", proposal) == "overlap_not_accepted"
     assert vault.judge("a", proposal.but(overlap_accepted=code)).voter
-    assert vault.judge("a", vault.share_to("signing-2", names, 2)).voter
+    assert vault.judge("a", vault.share_to(names, 2)).voter
 
 
 def test_r29_a_refresh_needs_no_new_acceptance_of_an_accepted_overlap(vault: VaultHistory) -> None:
-    vault.run(vault.share_to("recovery-2", "abc", 2, "recovery").but(overlap_accepted=True), "ab")
-    assert vault.judge("a", vault.refresh("recovery-2")).voter
+    recovery_id = vault.group_id("abc", "recovery")
+    vault.run(vault.share_to("abc", 2, "recovery").but(overlap_accepted=True), "ab")
+    assert vault.judge("a", vault.refresh(recovery_id)).voter
 
 
 @pytest.mark.core
@@ -404,21 +402,21 @@ def test_r29_resharing_a_recovery_group_to_main_holders_needs_overlap_accepted(v
 
 
 def test_r29_a_node_in_two_groups_is_refused_if_the_policy_forbids_shared_nodes(tmp_path: Path) -> None:
-    vault = VaultHistory(tmp_path / "v", "abcfghx")
+    vault = VaultHistory(tmp_path / "v", "abcfghx", is_fixed=True)
     vault.policy = replace(POLICY, shared_nodes=False)
     try:
         vault.run(vault.key_gen("abc"))
         vault.give_anchor("a", *"fghx")
-        assert proposal_refusal(vault, "a", vault.share_to(SPARE, "afg", 2, "recovery")) == "node_shared"
-        vault.run(vault.share_to(SPARE, "fgh", 2, "recovery"), "ab")
+        assert proposal_refusal(vault, "a", vault.share_to("afg", 2, "recovery")) == "node_shared"
+        vault.run(vault.share_to("fgh", 2, "recovery"), "ab")
         assert proposal_refusal(vault, "f", vault.recover({"c": "f"})) == "node_shared"
         assert vault.judge("x", vault.recover({"c": "x"})).voter
         # The lost Main group gives its place up, so its members may be in the new one.
-        assert vault.judge("a", vault.recover_into("main-2", "abx", 2), replace(RULES, demo=True)).voter
+        assert vault.judge("a", vault.recover_into("abx", 2), replace(RULES, demo=True)).voter
         # Of groups that the request does not name, a node has its own shares to go by.
         context = vault.sets[SPARE].certificate.statement.context
         vault.members["x"].store.shares.add(ShareRecord.for_ceremony(context, "vault-2", "main-9", FINAL))
-        desk = vault.share_to(SIGNING, "fx", 2)
+        desk = vault.share_to("fx", 2)
         assert proposal_refusal(vault, "f", desk) == "node_shared"
         assert vault.judge("x", desk).voter
         # Its own group is no other.
@@ -502,8 +500,8 @@ def test_a_protocol_that_does_not_match_the_request_type_is_refused(vault: Vault
 def test_a_node_without_a_vote_refuses_the_request_as_not_a_member(vault: VaultHistory) -> None:
     """A member of another group, and one who may not deal."""
     assert proposal_refusal(vault, "d", vault.refresh()) == "not_a_member"
-    assert proposal_refusal(vault, "d", vault.share_to("signing-2", "xy", 2)) == "not_a_member"
-    two = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
+    assert proposal_refusal(vault, "d", vault.share_to("xy", 2)) == "not_a_member"
+    two = vault.share_to("xy", 2).but(eligible=vault.ids("ab"))
     assert proposal_refusal(vault, "c", two) == "not_a_member"
 
 
@@ -527,7 +525,7 @@ def test_a_document_that_the_request_type_does_not_use_is_refused(
 def test_r26_a_holder_that_missed_the_retired_set_requires_its_certificate(vault: VaultHistory) -> None:
     """Node a was away for a refresh; the set that is retired is proved to it."""
     vault.run(vault.refresh(), "ab", unseen="a")
-    proposal = vault.recover_into("main-2", "axy", 2)
+    proposal = vault.recover_into("axy", 2)
     without = tuple(each.encode() for each in vault.certificates[:-1])
     assert proposal_refusal(vault, "a", proposal, certificates=without) == "bad_retires"
     assert vault.judge("a", proposal).voter
@@ -539,7 +537,7 @@ def test_r26_another_groups_certificate_is_refused_as_the_retired_set(vault: Vau
     theirs, a = vault.sets[SIGNING].certificate, vault.members["a"]
 
     def proposal() -> Proposal:
-        asked = vault.recover_into("main-2", "abx", 2)
+        asked = vault.recover_into("abx", 2)
         return asked.but(retires=(RetiredSets(MAIN, 2, theirs.hash()),))
 
     a.store.anchors.trust(theirs, VAULT, a.data_key, group_id=SIGNING)

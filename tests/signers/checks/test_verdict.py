@@ -71,10 +71,10 @@ def test_r33_a_passkey_alone_approves_a_payment_but_not_a_digest_or_an_unlisted_
 
 @pytest.fixture(scope="module")
 def with_service(tmp_path_factory):
-    vault = VaultHistory(tmp_path_factory.mktemp("service"), "abcfgs", {"s": "service"})
+    vault = VaultHistory(tmp_path_factory.mktemp("service"), "abcfghs", {"s": "service"}, is_fixed=True)
     vault.run(vault.key_gen("abc"))
-    vault.give_anchor("a", *"fgs")
-    vault.run(vault.share_to("recovery-1", "fg", 2, "recovery"), "ab")
+    vault.give_anchor("a", *"fghs")
+    vault.run(vault.share_to("fgh", 2, "recovery"), "ab")
     yield vault
     vault.close()
 
@@ -87,7 +87,7 @@ def with_service(tmp_path_factory):
         (lambda vault: vault.reshare("abcs", 3), 2, None),
         (lambda vault: vault.reshare("abcs", 3), 3, ("3", "2")),
         (lambda vault: vault.reshare("ab", 2), 2, None),
-        (lambda vault: vault.share_to("signing-1", "as", 2), 2, ("2", "1")),
+        (lambda vault: vault.share_to("as", 2), 2, ("2", "1")),
         (lambda vault: vault.recover({"c": "s"}), 2, ("2", "1")),
     ],
     ids=["replaces a person", "joins", "replaces a vote", "no service signer", "new group", "recovery"],
@@ -144,7 +144,7 @@ EVENTS = {
 @pytest.mark.parametrize("code", EVENTS)
 @pytest.mark.parametrize("share", ["signature share", "key share"])
 def test_a_node_sends_no_share_if_a_check_fails_after_the_session_started(keyed: World, share, code) -> None:
-    request = text_to_sign(keyed) if share == "signature share" else keyed.ask.share_to("signing", "ab")
+    request = text_to_sign(keyed) if share == "signature share" else keyed.ask.share_to("ab")
     keyed.approve(request, "a", "b")
     keyed.sync("a", "a")
     if share == "key share":

@@ -106,8 +106,9 @@ def test_r33_a_change_that_weakens_protection_can_be_approved_only_on_the_node(
 def test_r33_a_recovery_to_a_lower_threshold_raises_an_alarm(make_world) -> None:
     world = make_world(*"abcfgx")
     world.keygen("abc", threshold=3)
-    world.run(world.ask.share_to("spare", "fg", role="recovery"))
-    request = world.ask.recovery_into("new-main", "fx", source="spare")
+    recovery_id = world.group_id("fg", "recovery")
+    world.run(world.ask.share_to("fg", role="recovery"))
+    request = world.ask.recovery_into("fx", source=recovery_id)
     # Node x has only pinned the anchor, so only an entry can tell it the threshold.
     for name, before in (("g", "3 of 3"), ("x", "3 of 3")):
         for text in renderings(world, request, name):

@@ -9,9 +9,7 @@ from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import code_after_sync
 from tests.signers.proved_vaults import (
-    NEW,
     SIGNING,
-    TWIN,
     Withholding,
     announce,
     complete,
@@ -48,28 +46,30 @@ def test_r38_a_dealer_refuses_to_start_a_new_line_from_a_set_that_has_an_entry(w
 
 def test_r39_a_losing_set_decides_nothing_although_the_kept_set_is_withheld_from_its_holders(world):
     mailbox = world.mailbox
-    world.run(world.ask.share_to(TWIN, "fgst", role="recovery"))
+    recovery_id = world.group_id("fgst", "recovery")
+    world.run(world.ask.share_to("fgst", role="recovery"))
     with Withholding(world, "st") as losing:
-        world.run(world.ask.reshare("st", group_id=TWIN, eligible=ids(world, "st")))
-        lost = mailbox.groups[TWIN]
+        world.run(world.ask.reshare("st", group_id=recovery_id, eligible=ids(world, "st")))
+        lost = mailbox.groups[recovery_id]
     world.names = list("fg")
-    second = world.run(world.ask.reshare("fg", group_id=TWIN, eligible=ids(world, "fg")))
-    third = world.run(world.ask.refresh(TWIN))
+    second = world.run(world.ask.reshare("fg", group_id=recovery_id, eligible=ids(world, "fg")))
+    third = world.run(world.ask.refresh(recovery_id))
     world.names = list("ab")
     losing.release("ab")
     settled = complete(world, settlement(world, mailbox.tip, keeps=(created_set(world, "f", third),)), "ab")
     del mailbox.entries[second.digest], mailbox.entries[third.digest]
-    mailbox.groups[TWIN] = lost
+    mailbox.groups[recovery_id] = lost
     announce(world, "s")
     assert status(world, "s").tip == settled.digest
-    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", TWIN), "s") == "source_retired"
+    assert code_after_sync(world, world.ask.recovery_into("xy", recovery_id), "s") == "source_retired"
 
 
 def withhold_replacement_of_a(world):
-    world.run(world.ask.share_to(TWIN, "ast"))
+    signing_id = world.group_id("ast")
+    world.run(world.ask.share_to("ast"))
     with Withholding(world, "stx") as withheld:
         replaces = (NodeReplacement(*ids(world, "ax")),)
-        world.run(world.ask.reshare("xst", group_id=TWIN, eligible=ids(world, "st"), replaces=replaces))
+        world.run(world.ask.reshare("xst", group_id=signing_id, eligible=ids(world, "st"), replaces=replaces))
     world.names = list("abcdfy")
     return withheld
 
@@ -88,7 +88,7 @@ def test_r6_a_replaced_node_keeps_its_vote_for_as_long_as_the_main_group_needs_i
 @pytest.mark.parametrize(("role", "revoked"), [("recovery", ""), ("signing", "a")])
 def test_r6_a_replacement_disables_no_recovery_group(world, role, revoked):
     withheld = withhold_replacement_of_a(world)
-    world.run(world.ask.share_to(NEW, "af", role=role))
+    world.run(world.ask.share_to("af", role=role))
     withheld.release("f")
     assert world.store("f").anchors.revoked(VAULT) == set(ids(world, revoked))
 
@@ -114,7 +114,7 @@ def test_r6_holders_can_settle_and_repair_despite_a_revocation_that_no_entry_rec
 
 
 def test_r13_an_acceptance_overrides_only_earlier_freezes_and_only_for_a_new_group(world):
-    node, requests = world.nodes["a"], (world.ask.share_to(NEW, "xy"), world.ask.erase(SIGNING))
+    node, requests = world.nodes["a"], (world.ask.share_to("xy"), world.ask.erase(SIGNING))
     first, later = (
         SignedFreeze(VAULT, world.card("a"), now_ms() + delay, "").signed_by(node.identity.sign)
         for delay in (0, 1)
@@ -129,7 +129,7 @@ def test_r13_an_acceptance_overrides_only_earlier_freezes_and_only_for_a_new_gro
 
 
 def test_r13_an_acceptance_shows_every_freeze_that_it_overrides(world):
-    node, request = world.nodes["a"], world.ask.share_to(NEW, "xy")
+    node, request = world.nodes["a"], world.ask.share_to("xy")
     for name in "bc":
         freeze = SignedFreeze(VAULT, world.card(name), now_ms(), f"reason of {name}")
         node.updates.accept_freeze(freeze.signed_by(world.nodes[name].identity.sign))

@@ -161,8 +161,9 @@ def test_r17_a_replaced_main_holder_sees_a_recovery_as_a_notice_and_cannot_appro
 ) -> None:
     world: World = make_world("a", "b", "c", "d", "e")
     world.keygen(["a", "b", "c"])
-    world.run(world.mailbox.add(world.ask.share_to("recovery-1", ["d", "e"], role="recovery")))
-    request = world.mailbox.add(world.ask.recovery({"c": "d"}, "recovery-1"))
+    recovery_id = world.group_id(["d", "e"], "recovery")
+    world.run(world.mailbox.add(world.ask.share_to(["d", "e"], role="recovery")))
+    request = world.mailbox.add(world.ask.recovery({"c": "d"}, recovery_id))
     world.sync("c")
     record = world.store("c").requests.get(request.digest)
     assert record is not None

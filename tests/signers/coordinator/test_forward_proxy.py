@@ -96,7 +96,6 @@ def test_notifications_and_rule_servers_use_the_proxy(proxy):
     assert "Proxy-Authorization" not in headers
 
 
-@pytest.mark.story
 def test_a_proxy_can_be_reached_over_tls(proxy, monkeypatch):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     CERTIFICATE.configure_cert(context)
@@ -120,7 +119,6 @@ def test_a_proxy_can_be_reached_over_tls(proxy, monkeypatch):
     assert proxy.tunnels_to(url) == 1
 
 
-@pytest.mark.story
 @pytest.mark.parametrize(
     ("fault", "message"),
     [
@@ -145,7 +143,6 @@ def test_a_failure_is_explained_without_the_password_and_nothing_is_sent(proxy, 
         assert PASSWORD not in "".join(traceback.format_exception(error.value))
 
 
-@pytest.mark.story
 def test_no_proxy_leads_to_a_direct_connection(proxy, monkeypatch):
     monkeypatch.setenv("NO_PROXY", "example.com, 127.0.0.0/8")
     with server(reply({}), CERTIFICATE) as (url, _):

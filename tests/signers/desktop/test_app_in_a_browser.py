@@ -18,8 +18,6 @@ from tests.signers.desktop.pages import Visitor, start_page
 from tests.signers.http_server import enrolment_handler, reply, server
 from tests.waiting import wait_for
 
-pytestmark = pytest.mark.story
-
 
 @pytest.fixture
 def computer(tmp_path):
@@ -43,6 +41,7 @@ def coordinator():
         yield made[0]
 
 
+@pytest.mark.story
 def test_the_app_joins_opens_again_quits_and_starts_at_login(computer, at, coordinator):
     address = computer.start_app()
     (file,) = computer.home.glob("*.html")
@@ -106,6 +105,7 @@ def test_the_app_sends_nothing_to_a_program_on_its_port_and_reports_a_missing_ke
     assert not computer.state.with_suffix(".key").exists()
 
 
+@pytest.mark.story
 def test_a_new_laptop_restores_a_backup_and_keeps_its_password(computer, at, coordinator, keyed, tmp_path):
     password, file, damaged = generate_password(), tmp_path / "a.quorate", tmp_path / "cut.quorate"
     secret = encryption.parse_password(password)
@@ -153,6 +153,7 @@ def test_a_new_laptop_restores_a_backup_and_keeps_its_password(computer, at, coo
     at.keep("app-kit-sheet")
 
 
+@pytest.mark.story
 def test_the_offline_mode_shows_the_keys_and_stores_nothing(computer, at, keyed):
     def read_files():
         return {path: path.read_bytes() for path in computer.home.rglob("*") if path.is_file()}

@@ -85,9 +85,9 @@ def test_a_notification_with_a_code_has_the_warnings_of_the_page(keyed, monkeypa
 def test_r17_a_recovery_that_only_this_node_refuses_is_announced(make_world, shown):
     world = make_world(*"abfgx")
     world.keygen("ab")
-    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    world.run(world.ask.share_to("fg", role="recovery"))
     write_policies(world, "version = 7", "b")
-    path = f"/request/{world.ask.recovery({'a': 'x'}, source='spare').digest}"
+    path = f"/request/{world.ask.recovery({'a': 'x'}, world.group_id('fg', 'recovery')).digest}"
     world.sync("b")
     announcer.Announcer(world.store("b"), "").announce_news()
     assert [(text[:14], link) for text, link in shown] == [("You can object", path)]

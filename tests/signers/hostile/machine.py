@@ -27,14 +27,14 @@ class HostileCoordinator(RuleBasedStateMachine):
     @initialize(data=st.data())
     def begin(self, data: st.DataObject) -> None:
         # Every batch would otherwise begin with the same example, which has the first choice of everything.
-        assume(data.draw(st.integers(0, 99), "variant"))
+        assume(data.draw(st.integers(0, 99), label="variant"))
         self._counts["examples"] += 1
-        file = data.draw(st.sampled_from(self._theme.files), "rules")
+        file = data.draw(st.sampled_from(self._theme.files), label="rules")
         self._scene = Scene(self._vault, ALL_FILES[file], self._counts, self._only)
 
     @rule(data=st.data())
     def take_a_step(self, data: st.DataObject) -> None:
-        data.draw(any_step(next(self._stages)), "step")(self._scene)
+        data.draw(any_step(next(self._stages)), label="step")(self._scene)
 
     @invariant()
     def in_force_is_true(self) -> None:

@@ -19,7 +19,7 @@ from tests.signers.erasure_steps import complete_erase
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy, write_policies
 from tests.signers.node_records import description_of
-from tests.signers.proved_vaults import NEW, SIGNING, SPARE, Withholding, announce, complete, ids, settlement
+from tests.signers.proved_vaults import Withholding, announce, complete, ids, settlement
 from tests.signers.world import ASK_POLICY, DAY, GROUP, VAULT, now_ms
 from tests.wire.cobo_bodies import output, source
 from wire.signing.cobo_ids import derive_wallet_id
@@ -120,7 +120,7 @@ def test_a_first_key_a_refresh_and_another_group_leave_the_records_complete(star
     paid, waiting = replay.pay("ab"), replay.order()
     world.run(world.ask.refresh())
     world.run(world.ask.reshare("cba"))
-    world.run(world.ask.share_to(SIGNING, "cd"))
+    world.run(world.ask.share_to("cd"))
     replay.upgrade_from_0_7_0("bc")
     assert not replay.is_paid(paid, "bc")
     assert replay.is_paid(waiting, "bc")
@@ -129,20 +129,22 @@ def test_a_first_key_a_refresh_and_another_group_leave_the_records_complete(star
 def test_a_new_signing_group_pays_only_new_orders(start):
     replay, world = start("abc", others="d")
     order = replay.pay("ab")
-    world.run(world.ask.share_to(SIGNING, "cd"))
-    replay.assert_left_to_holder(order, "cd", SIGNING)
-    replay.pay("cd", SIGNING)
+    signing_id = world.group_id("cd")
+    world.run(world.ask.share_to("cd"))
+    replay.assert_left_to_holder(order, "cd", signing_id)
+    replay.pay("cd", signing_id)
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
 def test_the_main_group_pays_no_order_of_an_erased_signing_group(start, is_upgraded):
     replay, world = start("abc", others="de")
-    world.run(world.ask.share_to(SIGNING, "de"))
+    signing_id = world.group_id("de")
+    world.run(world.ask.share_to("de"))
     creators = {**world.ask.policy.creators, "Erase": ("admin", "robot")}
     complete(world, change_policy(world, creators=creators), "abc")
     announce(world, "abcde")
-    order = replay.pay("de", SIGNING)
-    complete_erase(world, world.ask.erase(SIGNING), "abc")
+    order = replay.pay("de", signing_id)
+    complete_erase(world, world.ask.erase(signing_id), "abc")
     announce(world, "abc")
     replay.upgrade_from_0_7_0("ab" * is_upgraded)
     replay.assert_left_to_holder(order, "ab")
@@ -152,32 +154,38 @@ def test_the_main_group_pays_no_order_of_an_erased_signing_group(start, is_upgra
 @pytest.mark.parametrize("in_place", [True, False])
 def test_a_recovery_pays_no_order_again(start, in_place):
     replay, world = start("abc", others="fgst")
-    world.run(world.ask.share_to(SPARE, "fg", role="recovery"))
+    recovery_id = world.group_id("fg", "recovery")
+    world.run(world.ask.share_to("fg", role="recovery"))
     order = replay.pay("ab")
+    new_main = world.group_id("ct", "main")
     world.run(
-        world.ask.recovery({"a": "s"}, SPARE) if in_place else world.ask.recovery_into(NEW, "ct", SPARE)
+        world.ask.recovery({"a": "s"}, recovery_id)
+        if in_place
+        else world.ask.recovery_into("ct", recovery_id)
     )
-    replay.assert_left_to_holder(order, "cs" if in_place else "ct", GROUP if in_place else NEW)
+    replay.assert_left_to_holder(order, "cs" if in_place else "ct", GROUP if in_place else new_main)
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
 def test_a_promoted_group_pays_no_order_of_the_former_main_group(start, is_upgraded):
     replay, world = start("abc", others="de")
-    world.run(world.ask.share_to(SIGNING, "de"))
+    signing_id = world.group_id("de")
+    world.run(world.ask.share_to("de"))
     order = replay.pay("ab")
-    complete(world, world.ask.role_change(SIGNING), "abde")
+    complete(world, world.ask.role_change(signing_id), "abde")
     announce(world, "de")
     replay.upgrade_from_0_7_0("de" * is_upgraded)
-    replay.assert_left_to_holder(order, "de", SIGNING)
-    replay.pay("de", SIGNING)
+    replay.assert_left_to_holder(order, "de", signing_id)
+    replay.pay("de", signing_id)
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
 def test_a_main_group_that_becomes_the_signing_group_pays_no_order_again(start, is_upgraded):
     replay, world = start("abc", others="de")
-    world.run(world.ask.share_to(SIGNING, "de"))
-    order = replay.pay("de", SIGNING)
-    complete(world, world.ask.role_change(SIGNING, original_main="signing"), "abde")
+    signing_id = world.group_id("de")
+    world.run(world.ask.share_to("de"))
+    order = replay.pay("de", signing_id)
+    complete(world, world.ask.role_change(signing_id, original_main="signing"), "abde")
     announce(world, "ab")
     replay.upgrade_from_0_7_0("ab" * is_upgraded)
     replay.assert_left_to_holder(order, "ab")
@@ -235,8 +243,9 @@ def withhold_only_certificates(_, response):
 @pytest.mark.parametrize("change", ["Reshare", "new group"])
 def test_an_upgrade_adds_the_changes_that_0_7_0_did_not_record_with_their_own_time(start, change):
     replay, world = start("abc", others="s")
-    paid, group = replay.pay("ab"), GROUP if change == "Reshare" else SIGNING
-    world.run(world.ask.reshare("cs") if change == "Reshare" else world.ask.share_to(SIGNING, "cs"))
+    signing_id = world.group_id("cs")
+    paid, group = replay.pay("ab"), GROUP if change == "Reshare" else signing_id
+    world.run(world.ask.reshare("cs") if change == "Reshare" else world.ask.share_to("cs"))
     replay.upgrade_from_0_7_0("c")
     replay.assert_left_to_holder(paid, "cs", group)
 

@@ -9,7 +9,7 @@ import logging
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import pytest
@@ -39,11 +39,16 @@ from tests.signers.hostile.vault import BITCOIN_FORGERIES, StandingVault, standi
 pytestmark = pytest.mark.paired
 
 
+@pytest.fixture(scope="module")
+def build_once(tmp_path_factory):
+    return cache(lambda: standing_vault(tmp_path_factory.mktemp("hostile") / "standing"))
+
+
 @pytest.fixture
-def standing(tmp_path) -> Iterator[StandingVault]:
+def standing(build_once, colliding_group_ids) -> Iterator[StandingVault]:
     # Thousands of refusals would fill the captured log.
     logging.disable(logging.WARNING)
-    yield standing_vault(tmp_path / "standing")
+    yield build_once()
     logging.disable(logging.NOTSET)
 
 

@@ -92,7 +92,7 @@ def standing_vault(folder: Path) -> StandingVault:
     for name in set(world.names) - set(GROUPS[MAIN]):
         world.nodes[name].pin_anchor(world.nodes["a"].anchor(VAULT), checked_how="call", pinned_by="tester")
     for group in (SIGNING, RECOVERY):
-        run(world.ask.share_to(group, GROUPS[group], role=group, source=MAIN))
+        run(world.ask.share_to(GROUPS[group], role=group, source=MAIN, group_id=group))
     world.announce()
     # A node without a share downloads nothing, and the examples deliver only their own entries.
     service = world.nodes[SERVICE]
@@ -257,8 +257,8 @@ class Documents:
             roster = ask._roster(source, target.role, target.epoch, target.threshold, target.members)
             return ask._from(request.type, source, roster, **ask._in_place(self.sets[replaced]))
         if replaced is None:
-            return ask.share_to(target.group, target.members, target.threshold, target.role, source)
+            return ask.share_to(target.members, target.threshold, target.role, source, group_id=target.group)
         if request.moves_main:
-            return ask.recovery_into(target.group, target.members, source, replaced.group)
+            return ask.recovery_into(target.members, source, replaced.group, group_id=target.group)
         swaps = {old: new for old, new in zip(replaced.members, target.members, strict=True) if old != new}
         return ask.recovery(swaps, source, replaced.group)

@@ -151,7 +151,6 @@ def test_a_waiting_holder_finishes_by_adopting_another_holders_certificate(
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
-@pytest.mark.story
 def test_r25_a_device_whose_room_has_expired_finishes_by_adopting_the_certificate(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -196,7 +195,6 @@ class KilledAt(LyingRelay):
         super().__init__(honest, take=take)
 
 
-@pytest.mark.story
 def test_r24_a_killed_refresh_does_not_block_the_next_refresh(tmp_path: Path, relay: HttpRelay) -> None:
     """Its room may never be visited again: the others have given up."""
     group = holders(tmp_path, 2)

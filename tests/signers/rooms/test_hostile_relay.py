@@ -176,7 +176,6 @@ def test_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay: Ht
     assert key_states(group, keys) == {"new"}
 
 
-@pytest.mark.story
 def test_a_keygen_fails_if_the_relay_misreports_the_room_size_and_parties(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -190,7 +189,6 @@ def test_a_keygen_fails_if_the_relay_misreports_the_room_size_and_parties(
     assert key_states(group, keys) == {"new"}
 
 
-@pytest.mark.story
 def test_r15_a_ceremony_times_out_if_the_relay_never_finishes_its_response(tmp_path: Path) -> None:
     (holder,) = holders(tmp_path, 1)
     with slow_response_server() as url:

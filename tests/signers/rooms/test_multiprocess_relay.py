@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 from mpc.signing import SIGN_ED25519, SigningItem
 from tests.services import provide_redis
 from tests.services.databases import temporary_database
@@ -11,7 +9,6 @@ from tests.signers.rooms.holders import ED25519, holders, key_gen, sign
 from tests.signers.rooms.relays import running_relay
 
 
-@pytest.mark.story
 def test_keygen_and_signing_work_through_a_relay_with_two_worker_processes(tmp_path: Path) -> None:
     with temporary_database() as url, provide_redis() as redis:
         places = {"DATABASE_URL": url, "REDIS_URL": redis.url}

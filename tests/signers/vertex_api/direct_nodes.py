@@ -3,7 +3,11 @@
 from dataclasses import replace
 from uuid import uuid4
 
+from click.testing import CliRunner
+
+from quickstart.nodes import DemoNode, DemoNodeError
 from signers.backups.second_store import API_KEY
+from signers.cli import main
 from signers.store.engine.encryption import read_key_file
 from signers.store.engine.opening import open_database
 from signers.vertex_api import server
@@ -34,8 +38,20 @@ class DirectClient(Client):
             raise ApiRefusal(error.status, error.to_json()) from None
 
 
+class DirectCommands(DemoNode):
+    """A node whose commands run in this process, where password hashing is cheap."""
+
+    def run_command(self, *arguments):
+        result = CliRunner().invoke(main, [*self._options(), *arguments], catch_exceptions=False)
+        if result.exit_code:
+            raise DemoNodeError(result.output)
+        return result.stdout
+
+
 class DirectNode(ApiNode):
     """A node without a server process, so that it restarts quickly and its writes can be interrupted."""
+
+    node_class = DirectCommands
 
     def __init__(self, folder, relay, database=""):
         super().__init__(folder, relay, None, database, share_backup="encrypted", patience=30)

@@ -73,6 +73,8 @@ class ApiNode:
     permissions. `second` is the folder of its second store. Each fault restarts the API.
     """
 
+    node_class = DemoNode
+
     def __init__(
         self,
         folder: Path,
@@ -81,7 +83,7 @@ class ApiNode:
         database: str = "",
         **settings: Any,
     ) -> None:
-        self.node = DemoNode(folder.name, folder, database)
+        self.node = self.node_class(folder.name, folder, database)
         self._processes, self._port = processes, free_port()
         folder.parent.mkdir(parents=True, exist_ok=True)
         self.node.run_command("init")

@@ -11,7 +11,6 @@ from coincurve import PrivateKey
 from product import ROOT
 from tests.signers.vertex_api.nodes import Party, key_gen, room, run_concurrently, running_nodes, sign
 
-pytestmark = pytest.mark.story
 PAGE = (ROOT / "docs/reference/vertex-api.md").read_text("utf-8")
 
 

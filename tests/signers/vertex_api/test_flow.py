@@ -21,7 +21,6 @@ from tests.signers.vertex_api.nodes import (
 )
 from tests.signers.vertex_api.signatures import SCHEMES, verifies
 
-pytestmark = pytest.mark.story
 PATH = [44, 60, 7]
 
 
@@ -32,6 +31,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ApiNode]]:
         yield found
 
 
+@pytest.mark.story
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_both_the_old_and_the_refreshed_key_sign_until_the_old_one_is_deleted(
     nodes: list[ApiNode], scheme: str
@@ -91,6 +91,7 @@ def test_a_batch_returns_a_signature_or_an_error_for_each_request(nodes: list[Ap
     assert answers[0][4] == {"Error": {"err_msg": "msg: is missing", "err_type": "bad_request_params"}}
 
 
+@pytest.mark.story
 def test_a_reshare_to_three_of_five_keeps_the_key_and_needs_three_signers(nodes: list[ApiNode]) -> None:
     """Two nodes have two users each, so five parties are on three nodes."""
     clients = [node.new_user(rights=["sign", "reshare", "export"]) for node in nodes]
@@ -179,6 +180,7 @@ def test_an_asynchronous_request_returns_an_operation_that_its_caller_can_poll(n
         parties[1].client.get(path)
 
 
+@pytest.mark.story
 def test_a_kill_during_a_refresh_keeps_the_old_key_and_gives_all_or_none_the_new_key(
     nodes: list[ApiNode],
 ) -> None:

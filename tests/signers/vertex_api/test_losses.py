@@ -101,7 +101,6 @@ def run_faults(folder, seed, faults):
             keys.check(has_lost_pairs=fault.endswith("disk"))
 
 
-@pytest.mark.story
 @pytest.mark.security
 def test_keys_from_every_call_survive_a_disk_that_is_lost_or_put_back(tmp_path):
     run_faults(tmp_path, 0, FAULTS[:2])

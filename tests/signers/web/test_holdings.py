@@ -50,12 +50,13 @@ def recovered(make_world):
     """Return a world in which a Recovery has replaced c by d, whom a has pinned only after its arrival."""
     world = make_world(*"abcdef")
     world.keygen("abc")
-    world.run(world.ask.share_to("recovery", "ef", role="recovery"))
+    recovery_id = world.group_id("ef", "recovery")
+    world.run(world.ask.share_to("ef", role="recovery"))
     world.announce()
     for name in world.names:
         world.store(name).vault_names.set(VAULT, "Payroll")
     world.store("a").database.execute("DELETE FROM pins WHERE label = 'd'")
-    world.recovery = world.ask.recovery({"c": "d"}, "recovery")
+    world.recovery = world.ask.recovery({"c": "d"}, recovery_id)
     world.sync()
     world.pin("a", world.card("d"), "d")
     world.run(world.recovery)
@@ -105,8 +106,9 @@ def test_a_removed_holder_who_has_other_shares_is_told_to_keep_the_kits(recovere
 def test_a_promoted_group_is_shown_as_main(keyed, make_world):
     world = make_world(*"abcd")
     world.keygen("ab")
-    world.run(world.ask.share_to("signing", "cd"))
-    world.approve(world.ask.role_change("signing", original_main="signing"))
+    signing_id = world.group_id("cd")
+    world.run(world.ask.share_to("cd"))
+    world.approve(world.ask.role_change(signing_id, original_main="signing"))
     world.announce()
     assert "Main group, any 2 of 2: c, d. Signing group, any 2 of 2: you, b." in read(world, "/vaults")
 

@@ -85,7 +85,6 @@ def test_an_error_in_one_page_does_not_end_the_server(world: World, browsers, mo
 
 
 @pytest.mark.security
-@pytest.mark.story
 def test_a_browser_sends_nothing_to_another_port_and_follows_links_to_the_page(world: World) -> None:
     request, heard = world.open_request(), []
     world.sync("a")

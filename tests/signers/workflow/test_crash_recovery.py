@@ -166,7 +166,7 @@ def refresh(world: World) -> Request:
 
 
 def new_signing_group(world: World) -> Request:
-    return world.ask.share_to("signing-1", ["x", "y"])
+    return world.ask.share_to(["x", "y"])
 
 
 victims = pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from tests.signers.erasure_steps import held_epochs, lose_and_restore, make_back
 from tests.signers.forgeries import replace_holder
 from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, logged_codes
-from tests.signers.proved_vaults import SIGNING, complete, with_intent
+from tests.signers.proved_vaults import complete, with_intent
 from tests.signers.web.page_client import holder, words
 from tests.signers.world import DAY, VAULT, now_ms
 from wire.policy.policy_statement import KnownGroup
@@ -344,7 +344,7 @@ def test_r30_a_restored_node_keeps_old_shares_until_it_adopts_a_newer_share(rest
 
 
 def test_r30_a_share_of_a_signing_group_does_not_release_the_restored_shares_of_main(restored):
-    restored.run(restored.ask.share_to(SIGNING, "ab"))
+    restored.run(restored.ask.share_to("ab"))
     assert reasons(restored, "a") == [Reason.RESTORED, Reason.PAUSED]
 
 

@@ -29,9 +29,10 @@ def test_r17_the_old_main_group_is_notified_of_a_recovery_when_its_delay_begins(
 ) -> None:
     world = make_world(*"abfgx")
     world.keygen("ab")
-    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    recovery_id = world.group_id("fg", "recovery")
+    world.run(world.ask.share_to("fg", role="recovery"))
     (world.state("b") / "policy.toml").write_text(f"{ASK_POLICY}delay = 3600\n")
-    request = world.ask.recovery({"a": "x"}, source="spare")
+    request = world.ask.recovery({"a": "x"}, source=recovery_id)
     # Holder a is replaced. Holder b stays, and votes when the delay is over.
     for name, advice in (("a", "You have no vote"), ("b", "is waiting until the delay")):
         phone = NotificationInbox(world, monkeypatch, name)
@@ -46,14 +47,15 @@ def test_r17_the_old_main_group_is_notified_of_a_recovery_when_its_delay_begins(
 def test_r17_invalid_recoveries_silence_no_other_notice(make_world, monkeypatch) -> None:
     world = make_world(*"abfg")
     world.keygen("ab")
-    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    recovery_id = world.group_id("fg", "recovery")
+    world.run(world.ask.share_to("fg", role="recovery"))
     world.approve(change := change_policy(world, erase_grace=1), "a")
     phone = NotificationInbox(world, monkeypatch)
-    real = world.ask.recovery_into("new-main", "fg", source="spare")
+    real = world.ask.recovery_into("fg", source=recovery_id)
     real.policy, policy = replace(real.policy, erase_grace=2), real.policy
     assert ["Your node refuses the request" in each for each in phone.news()] == [True]
     for _ in range(21):
-        world.ask.recovery_into("new-main", "fg", source="spare", protocol="junk/1")
+        world.ask.recovery_into("fg", source=recovery_id, protocol="junk/1")
     assert len(phone.news()) == 1
     # The node forgets the request, and is shown it again with the right documents.
     real.state = "AwaitingApproval"

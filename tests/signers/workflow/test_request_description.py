@@ -111,18 +111,16 @@ def test_r28_the_description_says_how_long_old_shares_stay_usable(vault: VaultHi
         text = description_of(vault, proposal)
         assert enough in text
         assert f"Shares of group {MAIN.split('-')[0]}: in use, up to epoch 1 -> retired" in text
-    text = description_of(vault, vault.recover_into("main-2", "axy", 2), "x")
+    text = description_of(vault, vault.recover_into("axy", 2), "x")
     assert "fewer than the old threshold remain" in " ".join(text.split())
-    for proposal in (vault.share_to("signing-2", "xy", 2), vault.change_role(SIGNING)):
+    for proposal in (vault.share_to("xy", 2), vault.change_role(SIGNING)):
         assert "retired, and erased" not in description_of(vault, proposal)
 
 
 def test_r29_the_description_shows_the_operators_needed_afterwards_and_warns_of_overlap(
     vault: VaultHistory,
 ) -> None:
-    text = description_of(
-        vault, vault.share_to("recovery-2", "abc", 2, "recovery").but(overlap_accepted=True)
-    )
+    text = description_of(vault, vault.share_to("abc", 2, "recovery").but(overlap_accepted=True))
     assert "Operators needed afterwards, across all groups: 2" in text
     assert "CAUTION: The Recovery group has nearly the same holders as the Main group" in text
 
@@ -189,5 +187,5 @@ def test_each_message_of_a_batch_has_the_rows_and_warnings_of_the_pages(vault: V
 
 @pytest.mark.parametrize("role", ["signing", "recovery"])
 def test_a_node_says_that_a_signing_group_takes_over_the_payments(vault, role):
-    text = " ".join(description_of(vault, vault.share_to("second", "bc", 2, role)).split())
+    text = " ".join(description_of(vault, vault.share_to("bc", 2, role)).split())
     assert ("no longer asks it to sign payments" in text) == (role == "signing")

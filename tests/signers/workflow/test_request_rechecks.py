@@ -54,7 +54,7 @@ CHANGES: dict[str, Change] = {
 
 @pytest.mark.parametrize("code", CHANGES)
 def test_r5_r6_r12_a_write_by_another_process_affects_the_next_check(vault: VaultHistory, code: str) -> None:
-    proposal = vault.share_to("signing-2", "xy", 2)
+    proposal = vault.share_to("xy", 2)
     documents = vault.documents(proposal)
     assert vault.judge("a", proposal).voter
     command_line = NodeStore(open_database(vault.folder("a")))

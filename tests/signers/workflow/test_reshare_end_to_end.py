@@ -45,9 +45,10 @@ def world_with_newcomers(make_world: object) -> World:
 
 
 def test_a_signing_group_gets_shares_of_the_same_key(world_with_newcomers: World) -> None:
-    request = world_with_newcomers.run(world_with_newcomers.ask.share_to("signing-1", ["x", "y"]))
+    signing_id = world_with_newcomers.group_id(["x", "y"])
+    request = world_with_newcomers.run(world_with_newcomers.ask.share_to(["x", "y"]))
     assert request.state == SUCCEEDED
-    assert world_with_newcomers.epochs("signing-1") == {"x": 1, "y": 1}
+    assert world_with_newcomers.epochs(signing_id) == {"x": 1, "y": 1}
     assert world_with_newcomers.epochs() == {"a": 1, "b": 1, "c": 1}
     assert world_with_newcomers.roots("x") == world_with_newcomers.roots("a")
     # Two of three Main holders dealt; whoever did keeps no set of the new group.
@@ -89,10 +90,11 @@ def test_shares_of_two_epochs_do_not_make_the_key(world_with_newcomers: World) -
 
 
 def test_a_recovery_puts_a_new_node_in_the_place_of_a_lost_one(world_with_newcomers: World) -> None:
-    world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
+    recovery_id = world_with_newcomers.group_id(["x", "y"], "recovery")
+    world_with_newcomers.run(world_with_newcomers.ask.share_to(["x", "y"], role="recovery"))
     # Node b is lost for good.
     world_with_newcomers.names.remove("b")
-    request = world_with_newcomers.run(world_with_newcomers.ask.recovery({"b": "z"}, "recovery-1"))
+    request = world_with_newcomers.run(world_with_newcomers.ask.recovery({"b": "z"}, recovery_id))
     assert request.state == SUCCEEDED
     assert world_with_newcomers.epochs() == {"a": 2, "c": 2, "z": 2}
     assert world_with_newcomers.roots("z") == world_with_newcomers.roots("a")
@@ -106,15 +108,15 @@ def test_a_recovery_puts_a_new_node_in_the_place_of_a_lost_one(world_with_newcom
 
 
 def test_a_recovery_makes_another_main_group_when_main_is_lost(world_with_newcomers: World) -> None:
-    world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
+    recovery_id = world_with_newcomers.group_id(["x", "y"], "recovery")
+    world_with_newcomers.run(world_with_newcomers.ask.share_to(["x", "y"], role="recovery"))
     for name in ("a", "b"):
         world_with_newcomers.names.remove(name)
-    request = world_with_newcomers.run(
-        world_with_newcomers.ask.recovery_into("main-2", ["x", "z"], "recovery-1")
-    )
+    new_main = world_with_newcomers.group_id(["x", "z"], "main")
+    request = world_with_newcomers.run(world_with_newcomers.ask.recovery_into(["x", "z"], recovery_id))
     assert request.state == SUCCEEDED
-    assert world_with_newcomers.epochs("main-2") == {"x": 1, "z": 1}
-    assert world_with_newcomers.nodes["x"].anchor(VAULT).main_group_id == "main-2"
+    assert world_with_newcomers.epochs(new_main) == {"x": 1, "z": 1}
+    assert world_with_newcomers.nodes["x"].anchor(VAULT).main_group_id == new_main
     assert world_with_newcomers.roots("z") == world_with_newcomers.roots("x")
 
 
@@ -128,17 +130,19 @@ def test_a_change_of_members_and_threshold_keeps_the_key(world_with_newcomers: W
 
 def test_a_sequence_of_all_reshare_types_keeps_the_root_keys(world_with_newcomers: World) -> None:
     before = world_with_newcomers.roots("a")
-    world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
+    recovery_id = world_with_newcomers.group_id(["x", "y"], "recovery")
+    world_with_newcomers.run(world_with_newcomers.ask.share_to(["x", "y"], role="recovery"))
     world_with_newcomers.run(world_with_newcomers.ask.refresh())
     world_with_newcomers.announce()
-    world_with_newcomers.run(world_with_newcomers.ask.recovery({"b": "z"}, "recovery-1"))
+    world_with_newcomers.run(world_with_newcomers.ask.recovery({"b": "z"}, recovery_id))
     world_with_newcomers.run(world_with_newcomers.ask.reshare(["a", "z"]))
-    world_with_newcomers.run(world_with_newcomers.ask.refresh("recovery-1"))
-    world_with_newcomers.run(world_with_newcomers.ask.share_to("signing-1", ["c", "y"]))
+    world_with_newcomers.run(world_with_newcomers.ask.refresh(recovery_id))
+    signing_id = world_with_newcomers.group_id(["c", "y"])
+    world_with_newcomers.run(world_with_newcomers.ask.share_to(["c", "y"]))
     world_with_newcomers.announce("b")
     assert world_with_newcomers.epochs() == {"a": 4, "z": 4}
-    assert world_with_newcomers.epochs("recovery-1") == {"x": 2, "y": 2}
-    assert world_with_newcomers.epochs("signing-1") == {"c": 1, "y": 1}
+    assert world_with_newcomers.epochs(recovery_id) == {"x": 2, "y": 2}
+    assert world_with_newcomers.epochs(signing_id) == {"c": 1, "y": 1}
     for name in ("a", "z", "x", "y", "c"):
         assert world_with_newcomers.roots(name) == before
 

@@ -128,9 +128,10 @@ def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(m
     """Two signing holders make a set of their own, in a request that says that it retires the Main group."""
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
-    world.run(world.ask.share_to("signing-1", ["x", "y"]))
+    signing_id = world.group_id(["x", "y"])
+    world.run(world.ask.share_to(["x", "y"]))
     main = world.mailbox.groups[GROUP].certificate
-    request = world.ask.refresh("signing-1", retires=(RetiredSets(GROUP, 1, main.hash()),))
+    request = world.ask.refresh(signing_id, retires=(RetiredSets(GROUP, 1, main.hash()),))
     world.sync()
     # The Main holders know its text and refuse it; x and y run patched nodes that do not.
     store = world.store("a")
@@ -152,11 +153,12 @@ def test_r26_another_groups_certificate_with_an_accepted_requests_digest_erases_
     """Two signing holders refresh their own shares under the digest of a Refresh that Main accepted."""
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
-    world.run(world.ask.share_to("signing-1", ["x", "y"]))
+    signing_id = world.group_id(["x", "y"])
+    world.run(world.ask.share_to(["x", "y"]))
     accepted = world.ask.refresh()
     world.sync()
     assert [each.group_id for each in accepted.intent.retires] == [GROUP]
-    own = world.ask.refresh("signing-1")
+    own = world.ask.refresh(signing_id)
     certificate = run_without_checks(world, own, digest=accepted.intent.digest())
     assert not world.nodes["a"].runner.lifecycle.handle_certificates([certificate.encode()])
     world.sync("a")

@@ -87,7 +87,7 @@ def test_r26_a_late_certificate_ends_only_the_sessions_that_conflict_with_it(wor
     first = store.sessions.get(request.ceremony.session_id)
     assert held is not None
     assert first is not None
-    asked = request, world.ask.refresh(), world.ask.share_to("signing-1", ["a", "b"])
+    asked = request, world.ask.refresh(), world.ask.share_to(["a", "b"])
     world.sync("a")
     again, later, elsewhere = ids = [f"{number:064x}" for number in range(3)]
     for session_id, each in zip(ids, asked, strict=True):
@@ -159,7 +159,8 @@ def test_a_pure_dealer_that_missed_the_last_round_stores_the_certificate_and_the
 ) -> None:
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
-    request = world.ask.share_to("signing-1", ["x", "y"])
+    signing_id = world.group_id(["x", "y"])
+    request = world.ask.share_to(["x", "y"])
     world.approve(request)
     withhold(world, 3, "a")
     sync_until_round(world, "a", 3)
@@ -172,7 +173,7 @@ def test_a_pure_dealer_that_missed_the_last_round_stores_the_certificate_and_the
     certificate = Certificate.parse(request.ceremony.certificate)
     node = world.nodes["a"]
     assert node.store.anchors.certificate(certificate.hash(), node.data_key) is not None
-    assert node.store.shares.of_group("signing-1") == []
+    assert node.store.shares.of_group(signing_id) == []
     record = node.store.requests.get(request.digest)
     assert record is not None
     assert record.result == "succeeded"
@@ -200,7 +201,7 @@ def test_a_pure_dealer_refuses_the_certificate_of_another_ceremony(make_world: A
     """It has no share to compare it with."""
     world: World = make_world("a", "b", "x", "y")
     keygen = world.keygen("ab").ceremony.certificate
-    request = world.ask.share_to("signing-1", ["x", "y"])
+    request = world.ask.share_to(["x", "y"])
     world.approve(request)
     sync_until_round(world, "a", 1)
     request.ceremony.slots.clear()
@@ -213,13 +214,14 @@ def test_a_pure_dealer_that_rejects_before_activated_submits_a_set_statement(mak
     """It says `abandoned` when it leaves before activated, so that the receivers need not wait for it."""
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
-    request = world.ask.share_to("signing-1", ["x", "y"])
+    signing_id = world.group_id(["x", "y"])
+    request = world.ask.share_to(["x", "y"])
     world.approve(request)
     withhold(world, 2, "a")
     sync_until_round(world, "a", 2)
     for _ in range(3):
         world.sync()
-    assert [each.state for each in world.store("x").shares.of_group("signing-1")] == [ACTIVATED]
+    assert [each.state for each in world.store("x").shares.of_group(signing_id)] == [ACTIVATED]
     record = world.store("a").requests.get(request.digest)
     assert record is not None
     world.nodes["a"].reject(record, "changed my mind")
@@ -231,26 +233,27 @@ def test_a_pure_dealer_that_rejects_before_activated_submits_a_set_statement(mak
 def test_a_pure_dealer_abandons_the_first_attempt_so_that_the_second_succeeds(make_world: Any) -> None:
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
-    request = world.ask.share_to("signing-1", ["x", "y"])
+    signing_id = world.group_id(["x", "y"])
+    request = world.ask.share_to(["x", "y"])
     world.approve(request)
     withhold(world, 2, "a")
     sync_until_round(world, "a", 2)
     for _ in range(3):
         world.sync()
-    assert [each.state for each in world.store("y").shares.of_group("signing-1")] == [ACTIVATED]
+    assert [each.state for each in world.store("y").shares.of_group(signing_id)] == [ACTIVATED]
     request.ceremony.state = FAILED
     world.mailbox.tamper = None
     # The coordinator tries again, though the first attempt could have ended well.
     request.ceremony.slots.clear()
     if request.intent.history:
         # A second certificate of one request would be a conflict, so a proved vault needs a new request.
-        world.approve(request := world.ask.share_to("signing-1", ["x", "y"]))
+        world.approve(request := world.ask.share_to(["x", "y"]))
     else:
         world.mailbox.attempt(request)
     world.finish(request)
     assert request.ceremony.state == SUCCEEDED
     assert world.node_id("a") in [each.node_id for each in world.mailbox.statements]
-    assert world.epochs("signing-1") == {"x": 1, "y": 1}
+    assert world.epochs(signing_id) == {"x": 1, "y": 1}
 
 
 def test_a_node_reports_the_epoch_of_its_final_share_set_to_the_coordinator(world: World) -> None:

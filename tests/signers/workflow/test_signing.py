@@ -63,8 +63,9 @@ def test_two_of_three_sign_what_they_approved(keyed: World, batch: SignBatch) ->
 def test_a_running_node_in_two_groups_signs_for_each_with_that_groups_share(keyed: World) -> None:
     before = keyed.ask.sign(TEXT)
     sign(keyed, before, "a", "b")
-    keyed.run(keyed.ask.share_to("signing", "ab", role="signing"))
-    after = keyed.ask.sign(TEXT, "signing")
+    signing_id = keyed.group_id("ab")
+    keyed.run(keyed.ask.share_to("ab", role="signing"))
+    after = keyed.ask.sign(TEXT, signing_id)
     sign(keyed, after, "a", "b")
     assert (before.state, after.state) == (SUCCEEDED, SUCCEEDED)
 

@@ -10,8 +10,6 @@ from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import allow_returning_nodes
 from tests.signers.node_records import code_after_sync, description_of
 from tests.signers.proved_vaults import (
-    FRESH,
-    NEW,
     SIGNING,
     SPARE,
     active_groups,
@@ -78,7 +76,7 @@ def test_no_rule_approves_a_repair_and_the_holder_is_warned(world):
     world.approve(repair, *"abc")
     world.finish(repair)
     assert (repair.state, active_groups(world, "d")) == (SUCCEEDED, [GROUP])
-    assert code_after_sync(world, world.ask.share_to(FRESH, "xy", history=link)) == "bad_intent"
+    assert code_after_sync(world, world.ask.share_to("xy", history=link)) == "bad_intent"
 
 
 @pytest.mark.parametrize(("minutes", "reason"), [(30, ""), (61, "stale_hello"), (-90, "stale_hello")])
@@ -90,19 +88,20 @@ def test_a_dealer_does_not_answer_an_old_hello(world, monkeypatch, minutes, reas
 
     honest = HelloRound.build_notes
     monkeypatch.setattr(HelloRound, "build_notes", build_earlier)
-    assert attempt(world, world.ask.share_to(FRESH, "xy")) == reason
-    assert bool(world.store("y").shares.of_group(FRESH)) == (not reason)
+    signing_id = world.group_id("xy")
+    assert attempt(world, world.ask.share_to("xy")) == reason
+    assert bool(world.store("y").shares.of_group(signing_id)) == (not reason)
 
 
 def test_a_recovery_into_a_new_group_asks_its_dealers_to_check_the_roster(world):
-    requests = world.ask.recovery_into(FRESH, "dx", SPARE), world.ask.recovery({"c": "x"}, SPARE)
+    requests = world.ask.recovery_into("dx", SPARE), world.ask.recovery({"c": "x"}, SPARE)
     world.sync("f")
     assert ["CHECK THE NEW HOLDERS" in description_of(world, "f", each) for each in requests] == [True, False]
 
 
 @pytest.mark.parametrize("removal", ["Reshare", "Erase"])
 def test_an_approval_gives_no_share_to_a_node_that_was_removed_afterwards(world, removal):
-    world.approve(waiting := world.ask.share_to(FRESH, "tx", eligible=ids(world, "ab")), "a")
+    world.approve(waiting := world.ask.share_to("tx", eligible=ids(world, "ab")), "a")
     world.mailbox.requests.remove(waiting)
     world.run(world.ask.erase(SIGNING) if removal == "Erase" else world.ask.reshare("sy", group_id=SIGNING))
     announce(world, "ab")
@@ -110,7 +109,7 @@ def test_an_approval_gives_no_share_to_a_node_that_was_removed_afterwards(world,
     world.approve(waiting, *"btx")
     world.sync(*"abtx" * 2)
     assert waiting.ceremonies[0].reason == "receiver_removed"
-    assert world.run(world.ask.share_to(NEW, "tx")).state == SUCCEEDED
+    assert world.run(world.ask.share_to("tx")).state == SUCCEEDED
 
 
 def hide_history_from_a_and_b(world):
@@ -124,11 +123,12 @@ def hide_history_from_a_and_b(world):
 def test_a_removal_that_arrives_before_the_entry_of_its_group_stops_the_dealing(world):
     allow_returning_nodes(world)
     box, world.names = world.mailbox, list("cdxy")
-    world.run(world.ask.share_to(NEW, "xy", eligible=ids(world, "cd")))
+    signing_id = world.group_id("xy")
+    world.run(world.ask.share_to("xy", eligible=ids(world, "cd")))
     hide_history_from_a_and_b(world)
-    world.approve(waiting := world.ask.share_to(FRESH, "xy", eligible=ids(world, "ab")), *"ab")
+    world.approve(waiting := world.ask.share_to("xy", eligible=ids(world, "ab")), *"ab")
     box.requests.remove(waiting)
-    world.run(world.ask.erase(NEW))
+    world.run(world.ask.erase(signing_id))
     box.requests.clear()
     box.tamper_policies = lambda _, news: news.update(
         history=news["history"][::-1], groups=[], certificates=[]
@@ -144,7 +144,7 @@ def test_a_removal_that_arrives_after_the_start_stops_the_dealing(world):
     allow_returning_nodes(world)
     box, world.names = world.mailbox, list("cdst")
     hide_history_from_a_and_b(world)
-    world.approve(waiting := world.ask.share_to(FRESH, "st", eligible=ids(world, "ab")), *"ab")
+    world.approve(waiting := world.ask.share_to("st", eligible=ids(world, "ab")), *"ab")
     box.requests.remove(waiting)
     world.run(world.ask.erase(SIGNING))
     box.requests[:] = [waiting]
@@ -158,7 +158,7 @@ def test_a_removal_that_arrives_after_the_start_stops_the_dealing(world):
 
 
 def test_a_removal_that_arrives_before_the_approval_is_shown_as_a_warning(world):
-    waiting = world.ask.share_to(FRESH, "st")
+    waiting = world.ask.share_to("st")
     world.sync("a")
     assert "FORMER HOLDER" not in description_of(world, "a", waiting)
     world.run(world.ask.erase(SIGNING))

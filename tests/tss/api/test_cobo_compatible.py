@@ -14,7 +14,6 @@ from tss.models import TssRequest
 from vaults.models import Group, GroupStatus
 
 # The database decides these races and refusals: both databases have to.
-pytestmark = pytest.mark.embedded
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from tss.services import comments
 from vaults.api.read_tokens import filter_response
 from vaults.scopes import ALL_SCOPES
 
-pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 TEXT = "=1+1 <b>zebra</b>\ncancelled by system:x"
 

@@ -20,7 +20,7 @@ from vaults.api.base import ApiRequest
 from vaults.models import ApiKey
 from vaults.scopes import ALL_SCOPES
 
-pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 SIGN = {"type": "Sign", "sign": {"scheme": "bip340", "hash": "sha256", "items": [{"message": "00"}]}}
 PATIENCE = 20

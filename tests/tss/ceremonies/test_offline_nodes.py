@@ -93,7 +93,6 @@ def test_only_a_silent_node_that_is_online_is_blamed(coordinator, settings, unse
     assert Ceremony.objects.get().blamed_node_ids == ([silent.node_id] if state == "Failed" else [])
 
 
-@pytest.mark.story
 @pytest.mark.django_db
 @pytest.mark.parametrize("steps", range(4))
 def test_a_real_node_that_sleeps_past_its_own_deadline_still_gets_its_share(tmp_path, monkeypatch, steps):

@@ -13,8 +13,6 @@ from tss.models import Ceremony
 from tss.nodes.last_seen import update_last_seen
 from vaults.models import Node
 
-pytestmark = pytest.mark.embedded
-
 
 def pass_time(seconds):
     shift = timedelta(seconds=seconds)

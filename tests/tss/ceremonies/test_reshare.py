@@ -14,8 +14,6 @@ from vaults import row_counts, selectors
 from vaults import services as vaults
 from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, RootKey
 
-pytestmark = pytest.mark.embedded
-
 
 def root_keys(coordinator: SimulatedCoordinator) -> dict[str, str]:
     return dict(

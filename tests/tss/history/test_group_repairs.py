@@ -35,8 +35,6 @@ from wire.votes.freeze import SignedFreeze
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.story
-
 
 def node_ids(coordinator, *names):
     return [coordinator.nodes[name].identity.node_id for name in names]

@@ -73,6 +73,7 @@ def approve_by_hand(coordinator, request):
     sync_all(coordinator)
 
 
+@pytest.mark.story
 def test_a_recovery_group_that_slept_through_the_switch_can_recover_the_vault(coordinator, unproved):
     join_vault(coordinator, "Dora", "Erin", "Gina", "Hugo")
     recovery = coordinator.group("Dora", "Erin", type="RecoveryGroup")

@@ -20,7 +20,7 @@ from tss.models import ShareBackup, ShareSet
 from tss.nodes import backup_status
 from vaults.models import Group
 
-pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 DAY_MS = 24 * 3600 * 1000
 BACKUP_ACTS = ["node.backed_up", "node.drilled"]

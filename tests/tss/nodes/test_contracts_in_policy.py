@@ -146,7 +146,6 @@ def test_r12_a_node_refuses_a_descriptor_that_a_compromised_coordinator_lets_thr
     assert "policy.book.contracts" in record.message
 
 
-@pytest.mark.story
 def test_a_node_restores_descriptors_in_several_uploads(coordinator, monkeypatch):
     dump = transaction.savepoint_create()
     coordinator.succeed("PolicyChange", policy=change(*many_contracts(3)))
@@ -167,7 +166,6 @@ def test_a_node_restores_descriptors_in_several_uploads(coordinator, monkeypatch
     assert len(policies.current_policy(Vault.objects.get()).book.contracts) == 3
 
 
-@pytest.mark.story
 def test_making_room_deletes_no_descriptor_of_an_open_request(coordinator, monkeypatch):
     ask_alice(coordinator)
     first = coordinator.ask("PolicyChange", policy=change(ROUTER | {"descriptor": SWAP}))
@@ -180,7 +178,6 @@ def test_making_room_deletes_no_descriptor_of_an_open_request(coordinator, monke
     assert (record_on(coordinator, "Alice", second).verdict, has(HASH)) == ("ask", False)
 
 
-@pytest.mark.story
 def test_a_summary_previews_ten_descriptors_and_links_to_the_others(coordinator):
     request = coordinator.ask("PolicyChange", policy=change(*many_contracts(11)))
     alice, record = coordinator.nodes["Alice"], record_on(coordinator, "Alice", request)
@@ -232,7 +229,6 @@ def test_includes_are_resolved_before_the_descriptor_is_hashed():
     assert (descriptor.document, book.payees[0].address) == (SWAP, PAYEE_TEXT)
 
 
-@pytest.mark.story
 def test_a_real_descriptor_describes_a_real_call_on_the_nodes_page(coordinator):
     with tarfile.open(require(REGISTRY_ARCHIVE)) as archive:
         descriptor, cases = (

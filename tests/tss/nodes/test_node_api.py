@@ -44,7 +44,7 @@ from vaults.models import Node
 from wire.codec.canonical_json import canonical_bytes
 from wire.node_api.node_request_signature import sign_request
 
-pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
+pytestmark = pytest.mark.django_db(transaction=True)
 
 
 def test_request_is_offered_until_the_node_lists_it_as_known(coordinator: SimulatedCoordinator) -> None:

@@ -18,8 +18,6 @@ from wire.votes.not_frozen import MAX_MESSAGES, NotFrozen
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.embedded
-
 
 def question(coordinator, asker="Alice", holder="Carol") -> NotFrozen:
     node_ids = (coordinator.nodes[name].identity.node_id for name in (asker, holder))

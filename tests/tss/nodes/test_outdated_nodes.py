@@ -16,7 +16,7 @@ from vaults.representation import is_online
 from wire.codec.canonical_json import canonical_bytes
 from wire.votes.freeze import SignedFreeze
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.released]
 OLD = "0.6.0"
 
 

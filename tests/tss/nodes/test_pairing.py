@@ -216,6 +216,7 @@ def approve_once(coordinator, requests, *names):
     coordinator.step(requests[0])
 
 
+@pytest.mark.story
 def test_r37_r41_one_call_and_one_decision_cover_each_change_of_all_vaults(new):
     add_vaults(new, 2)
     names = {str(vault.pk): vault.name for vault in Vault.objects.all()}

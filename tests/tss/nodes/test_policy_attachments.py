@@ -234,7 +234,6 @@ def test_a_switch_is_uploaded_with_the_address_book_of_its_policy(coordinator):
     assert policies.current_policy(Vault.objects.get()).book == LARGE
 
 
-@pytest.mark.story
 def test_a_node_that_missed_the_vote_fetches_the_address_book_with_the_change(coordinator):
     carol = coordinator.nodes.pop("Carol")
     adopt(coordinator)
@@ -243,7 +242,6 @@ def test_a_node_that_missed_the_vote_fetches_the_address_book_with_the_change(co
     assert carol.store.attachments.has(LARGE.hash)
 
 
-@pytest.mark.story
 def test_unapproved_address_books_cannot_fill_the_disk_or_displace_an_approved_one(coordinator, monkeypatch):
     adopt(coordinator)
     (coordinator.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
@@ -308,7 +306,6 @@ def test_r35_a_signed_transfer_is_still_verified_when_the_address_book_arrives_l
     assert load_requester(alice.store, intent).api_key == client.key
 
 
-@pytest.mark.story
 def test_r35_a_required_memo_is_enforced_by_nodes_and_shown_in_the_receipt(coordinator):
     tiers = [{"above": {"SOL": "10"}, "approvals": 3}]
     coordinator.succeed("PolicyChange", policy={"book": library_transactions.BOOK_JSON, "spending": tiers})

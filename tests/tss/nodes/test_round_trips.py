@@ -62,7 +62,6 @@ def test_no_history_is_loaded_for_an_offline_node(nodes):
     assert nodes.network.waiting[carol] == [""]
 
 
-@pytest.mark.story
 def test_no_sync_interrupts_a_signature_that_people_approve(nodes):
     for name in NAMES:
         (nodes.coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
@@ -96,7 +95,6 @@ def test_a_lost_event_is_healed_while_other_signatures_keep_the_node_busy(nodes,
     assert request.ceremonies.count() == 1
 
 
-@pytest.mark.story
 def test_a_round_that_is_too_large_to_push_is_sent_with_the_sync_that_fetches_it(nodes, monkeypatch):
     for module in (outbox, rounds):
         monkeypatch.setattr(module, "MAX_PUSHED_ROUND_BYTES", 0)

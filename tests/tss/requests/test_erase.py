@@ -124,7 +124,6 @@ def advance_node_clocks(monkeypatch: pytest.MonkeyPatch, milliseconds: int) -> N
     monkeypatch.setattr(node_store, "clock", lambda: now_ms() + milliseconds)
 
 
-@pytest.mark.story
 def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_grace_period(
     coordinator, monkeypatch
 ):
@@ -175,7 +174,6 @@ def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_gr
     assert (fault, "proof" in dict(report.passed)) == (None, True)
 
 
-@pytest.mark.story
 def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coordinator, monkeypatch):
     signing = delete_group(actor=SYSTEM, group=group())
     create_member(coordinator, "ann", "approver")
@@ -252,7 +250,6 @@ def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinat
     assert len(signatures.serialize_signatures(request)) == 2
 
 
-@pytest.mark.story
 def test_r16_a_group_whose_proved_erase_the_database_has_lost_cannot_become_main(coordinator):
     signing, dump = group(), transaction.savepoint_create()
     complete_undelivered(coordinator, signing)
@@ -262,7 +259,6 @@ def test_r16_a_group_whose_proved_erase_the_database_has_lost_cannot_become_main
     assert "were retired" in record_on(coordinator, "Alice", promotion).message
 
 
-@pytest.mark.story
 def test_r16_a_retired_main_group_can_be_erased_and_the_main_group_cannot(coordinator):
     old = current_main_group(coordinator)
     with pytest.raises(ServiceError, match="Main group cannot be erased"):
@@ -273,7 +269,6 @@ def test_r16_a_retired_main_group_can_be_erased_and_the_main_group_cannot(coordi
     coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("still"))
 
 
-@pytest.mark.story
 def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(coordinator):
     first, second = group("RecoveryGroup"), add_group(coordinator, "RecoveryGroup")
     create_member(coordinator, "ann", "approver")
@@ -291,7 +286,6 @@ def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(coordinato
             assert ("LAST Recovery group" in text) == last
 
 
-@pytest.mark.story
 def test_r16_a_policy_can_forbid_erase(coordinator):
     allowed = creators(coordinator)
     coordinator.succeed(
@@ -301,7 +295,6 @@ def test_r16_a_policy_can_forbid_erase(coordinator):
         coordinator.ask("Erase", group())
 
 
-@pytest.mark.story
 def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     dump = transaction.savepoint_create()
     request = coordinator.succeed("Erase", group())
@@ -345,7 +338,6 @@ def test_r24_a_recovery_does_not_start_while_its_group_is_being_erased(coordinat
     assert find_unsatisfiable_reason(waiting) == "the key shares of the source group are being erased"
 
 
-@pytest.mark.story
 def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
@@ -362,7 +354,6 @@ def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
     assert shares(coordinator, "Erin", signing) == WAITING
 
 
-@pytest.mark.story
 @pytest.mark.parametrize("obstacle", ["page of proofs", "unknown epoch"])
 def test_an_erase_is_delivered_in_the_first_sync_even_if_more_syncs_are_needed(
     coordinator, monkeypatch, obstacle
@@ -387,7 +378,6 @@ def test_an_erase_is_delivered_in_the_first_sync_even_if_more_syncs_are_needed(
     assert erin.updates.needs_sync
 
 
-@pytest.mark.story
 def test_a_node_with_few_groups_gets_no_erase_of_a_group_that_it_may_not_hold(coordinator):
     signing, erin = group(), Node.objects.get(pk=coordinator.nodes["Erin"].identity.node_id)
     run_without(coordinator, ["Erin"], "Erase", signing)

@@ -21,8 +21,6 @@ from tss.requests.lifecycle import TRANSITIONS, record_event, transition
 from tss.requests.locking import lock_and_retry, retry_on_conflict
 from vaults.errors import ErrorCode, ServiceError
 
-pytestmark = pytest.mark.embedded
-
 # The lifecycle of a request, written out by hand: the code's table must say the same.
 ALLOWED = {
     ("AwaitingApproval", "Approved"),

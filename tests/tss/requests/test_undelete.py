@@ -93,6 +93,7 @@ def test_a_recovery_succeeds_from_a_group_that_was_put_back(site, change):
     assert current_main_group(site) == request.target_group
 
 
+@pytest.mark.released
 @pytest.mark.unproved
 def test_a_group_that_the_switch_to_a_proved_history_omitted_needs_its_holders_acceptance(old_site):
     succeed_with_consent(old_site, "PolicyChange", prove_history=True)

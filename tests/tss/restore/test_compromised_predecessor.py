@@ -161,7 +161,6 @@ def test_a_service_signer_that_the_dump_lacks_is_offered_to_others_only_once_it_
     assert (node.kind, node.organisation, node.name) == (NodeKind.SERVICE, None, "Service")
 
 
-@pytest.mark.story
 def test_an_unproved_request_needs_the_operator_however_many_holders_upload_it(unproved_vault):
     coordinator, dump = unproved_vault, transaction.savepoint_create()
     dealt = deal_group(coordinator, "Alice", "Bob")

@@ -83,7 +83,6 @@ def test_one_node_restores_the_holder_policy_and_group_changes_that_a_dump_lacks
     coordinator.succeed("Refresh", old_main)
 
 
-@pytest.mark.story
 def test_nodes_restore_a_policy_change_that_the_dump_lacks(coordinator: CoordinatorWithRealNodes) -> None:
     dump = transaction.savepoint_create()
     coordinator.succeed("PolicyChange", policy={"required_approvals": 3})

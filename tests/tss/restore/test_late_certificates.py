@@ -36,7 +36,6 @@ from wire.history.proofs import prove_dealing, prove_holding
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.story
 NEW = ("Dave", "Erin")
 
 
@@ -95,6 +94,7 @@ def deliver(site, name, entry):
     node.runner.lifecycle.adopt_known()
 
 
+@pytest.mark.story
 def test_new_holders_alone_can_restore_the_line_of_their_share_set(coordinator):
     add_nodes(coordinator, *NEW, "Fred")
     dump = transaction.savepoint_create()
@@ -107,6 +107,7 @@ def test_new_holders_alone_can_restore_the_line_of_their_share_set(coordinator):
         assert_vault_works(coordinator)
 
 
+@pytest.mark.story
 def test_a_new_holder_joins_although_an_earlier_share_set_of_another_group_is_lost(coordinator, monkeypatch):
     add_nodes(coordinator, *NEW, "Fred")
     dump, load = transaction.savepoint_create(), entries._load_entry

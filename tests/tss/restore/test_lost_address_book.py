@@ -21,7 +21,7 @@ from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 
 __all__ = ["coordinator"]
 
-pytestmark = [pytest.mark.story, pytest.mark.security]
+pytestmark = pytest.mark.security
 
 SURVIVORS = ("Carol", "Dave")
 TIERS = [{"above": {"ETH": "5", "USDC": "100"}, "approvals": 2}]

@@ -122,7 +122,6 @@ def test_a_dump_from_before_the_switch_is_restored_with_or_without_the_unproved_
     assert erase_grace(coordinator) == 777_000
 
 
-@pytest.mark.story
 def test_an_unproved_change_beside_the_switch_does_not_outlast_it(unproved_vault):
     coordinator = unproved_vault
     make_two_quorums(coordinator)

@@ -32,7 +32,6 @@ from vaults.models import Group
 
 __all__ = ["site", "unproved_vault"]
 
-pytestmark = pytest.mark.story
 
 MAIN, NEWCOMERS = ("Alice", "Bob", "Carol"), ("Gina", "Hugo")
 

@@ -47,8 +47,6 @@ from wire.intents.intent import LiftedFreeze, NamedSet
 
 __all__ = ["site", "unproved_vault"]
 
-pytestmark = pytest.mark.story
-
 
 @pytest.mark.parametrize("switch_comes_first", [False, True])
 def test_a_switch_that_names_an_outdated_set_does_not_hide_the_true_one(site, switch_comes_first):

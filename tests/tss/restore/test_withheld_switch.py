@@ -23,8 +23,6 @@ from vaults.models import Group
 
 __all__ = ["site", "unproved_vault"]
 
-pytestmark = pytest.mark.story
-
 
 def test_former_holders_cannot_lead_the_coordinator_back_to_a_retired_main_group(site):
     entry = withhold_switch(site)
@@ -66,6 +64,7 @@ def test_the_operator_confirms_a_later_recovery_that_an_accepted_switch_puts_in_
     assert active_set(main).epoch == 3
 
 
+@pytest.mark.story
 def test_the_operator_replaces_a_later_set_that_former_holders_have_uploaded_first(site):
     first = active_set(current_main_group(site))
     entry, dump = withhold_switch(site), transaction.savepoint_create()

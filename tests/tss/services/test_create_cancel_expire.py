@@ -25,8 +25,6 @@ from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
 from wire.policy.vault_policy import VaultPolicy
 
-pytestmark = pytest.mark.embedded
-
 
 @pytest.mark.core
 def test_new_request_has_a_matching_intent_and_digest_and_needs_all_approvals(

@@ -147,7 +147,6 @@ def test_a_node_enforces_the_limits_whatever_the_coordinator_presents(
     assert (present(key_gen, "not an intent"), present(key_gen)) == (False, True)
 
 
-@pytest.mark.embedded
 @pytest.mark.django_db(transaction=True)
 def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recovery_group, small_limits):
     holder = keyed.signers[2]
@@ -160,7 +159,6 @@ def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recove
     assert full_nodes(recovery) == set()
 
 
-@pytest.mark.story
 def test_501_open_requests_of_one_vault_do_not_shut_out_the_key_generation_of_another(push_network):
     coordinator = push_network.coordinator
     alice = coordinator.nodes["Alice"]

@@ -14,8 +14,6 @@ from tss.job_queue import JobKind
 from tss.models import Ceremony, TssRequest
 from vaults.errors import ErrorCode, ServiceError
 
-pytestmark = pytest.mark.embedded
-
 
 def failed_request(coordinator: SimulatedCoordinator, *blamed: int) -> TssRequest:
     """A KeyGen whose first attempt timed out."""

@@ -27,8 +27,6 @@ from wire.codec.fields import WireError
 from wire.intents.intent import Intent
 from wire.node_api.node_request_signature import MAX_SKEW_MS
 
-pytestmark = pytest.mark.embedded
-
 
 @pytest.mark.core
 def test_every_holder_must_approve(coordinator: SimulatedCoordinator) -> None:

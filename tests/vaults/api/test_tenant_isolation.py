@@ -22,7 +22,6 @@ from tss.models import TssRequest
 from vaults.models import Group, Project, Vault
 
 # The database decides these races and refusals: both databases have to.
-pytestmark = pytest.mark.embedded
 
 
 WITH_IDS = [route for route in routes() if "<" in route[1]]

@@ -11,7 +11,6 @@ from mpc import share_proof
 from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.curves import curve_named
 from mpc.keyshare import KeyShare
-from tests.group_ids import numbered_group_id
 from tests.signers.forgeries import sign_approvals
 from tests.signers.holder_actions import change_policy
 from tests.signers.world import GROUP, World
@@ -23,16 +22,15 @@ from wire.history.entry import EntryError, verify_completed
 from wire.intents.intent import HistoryLink, Intent, NamedSet
 from wire.votes.approval import REJECT
 
-SIGNING = numbered_group_id(0)
-
 
 @pytest.fixture(scope="module")
 def vault(tmp_path_factory):
     """Return the nodes of a proved vault, and its completed requests by type."""
     world = World(tmp_path_factory.mktemp("entries") / "world", "abcst")
-    requests = [world.keygen("abc", history=HistoryLink()), world.run(world.ask.share_to(SIGNING, "st"))]
+    signing_id = world.group_id("st")
+    requests = [world.keygen("abc", history=HistoryLink()), world.run(world.ask.share_to("st"))]
     world.announce()
-    requests.append(world.run(world.ask.erase(SIGNING)))
+    requests.append(world.run(world.ask.erase(signing_id)))
     world.approve(change := change_policy(world, erase_grace=1), "a", "b")
     yield world, {each.intent.type: each for each in (*requests, change)}
     world.close()

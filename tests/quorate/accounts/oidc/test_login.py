@@ -96,7 +96,6 @@ def test_a_login_trusts_only_the_keys_that_are_published_now(provider, visitor):
     assert "not signed with a key that the identity provider publishes" in Visitor().log_in(provider, "alice")
 
 
-@pytest.mark.story
 def test_a_wrong_id_token_is_refused_with_its_cause(provider):
     create_user("alice")
     now = int(time.time())

@@ -86,3 +86,8 @@ def test_a_bad_file_is_refused_and_not_stored(pages):
     for fields, problem in faults:
         assert problem in pages.visit("book_contract", ROUTER | fields, status=400)
     assert not PolicyAttachment.objects.exists()
+
+
+def test_a_file_that_is_not_text_is_refused_by_its_name(pages):
+    file = SimpleUploadedFile("router.json", b"\xff\x00\xfe\x80")
+    assert "router.json " in pages.visit("book_contract", ROUTER | {"files": file}, status=400)

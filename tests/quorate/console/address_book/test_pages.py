@@ -278,7 +278,6 @@ def test_pages_of_an_attached_address_book_of_5000_recipients_need_constant_quer
     assert pages.submit().book.payees == suppliers[:-1]
 
 
-@pytest.mark.story
 def test_the_request_page_leads_to_every_change_of_the_address_book(pages):
     pages.paste("\n".join(f"Supplier {n:03},Base,{address(n)}" for n in range(10, 211)))
     pages.submit()
@@ -303,3 +302,22 @@ def test_the_payments_export_reports_a_request_whose_address_book_is_lost(pages)
     TssRequest.objects.filter(type="Sign").update(policy=canonical_bytes(lost).decode())
     response = pages.browser.get(reverse("desk:payments", args=[vault.organisation_id]))
     assert b"stored documents are corrupt" in b"".join(response)
+
+
+def test_the_search_finds_an_edited_row_by_its_old_and_its_new_values(pages):
+    pages.edit("payroll", "payroll", 4)
+    url = reverse("desk:book", args=[pages.coordinator.vault.id])
+    for query in (address(1), f"eth:{address(4)}"):
+        found = pages.browser.get(url, {"q": query}).text
+        assert ("Edit payroll" in found, "Edit rent" in found) == (True, False)
+    assert pages.browser.get(url, {"table": "unknown"}).status_code == 404
+
+
+def test_a_full_table_takes_no_further_row(pages, monkeypatch):
+    monkeypatch.setitem(vars(RECIPIENTS), "max_rows", 2)
+    assert "a vault can have 2 recipients" in pages.add("Acme", 3, status=400)
+
+
+def test_pasted_rows_without_a_header_may_have_a_comma_after_a_quoted_name(pages):
+    pages.paste(f'"Acme, Inc.",Ethereum,{address(3)}')
+    assert "Acme, Inc." in pages.visit("book")

@@ -25,7 +25,6 @@ from tss.services import cancel_request
 from vaults import services
 from vaults.actors import Actor
 
-pytestmark = pytest.mark.embedded
 HELD = "Who held a share"
 
 

@@ -72,7 +72,6 @@ def test_each_kind_of_internal_is_recognised(text):
     assert not find_internals(f"<code>{text}</code>")
 
 
-@pytest.mark.story
 @pytest.mark.timeout(600)
 def test_no_page_of_a_busy_coordinator_shows_internals(db):
     coordinator, ended = make_busy()

@@ -2,7 +2,6 @@
 
 from html import unescape
 
-import pytest
 from django.contrib.auth.models import User
 from django.test import Client as Browser
 from django.utils.html import strip_tags
@@ -44,7 +43,6 @@ READERS |= {"book_descriptor", "payments_form", "sweep_progress", "restore", "we
 READERS |= {"key_report", "key_report_file", "bulk_changes", "bulk_change"}
 
 
-@pytest.mark.story
 def test_each_form_opens_only_for_the_roles_that_may_use_it(
     keyed: SimulatedCoordinator, ada: Browser, ann: Browser
 ) -> None:

@@ -336,3 +336,20 @@ def test_accepting_an_invitation_locks_the_user_before_the_code(coordinator, ada
     locks = [re.search(r'FROM "(\w+)".* FOR (NO KEY )?UPDATE', each["sql"]) for each in queries]
     tables = [User._meta.db_table, RecoveryCode._meta.db_table]
     assert [each[1] for each in locks if each and each[1] in tables] == tables
+
+
+def test_a_used_link_leads_its_user_on_and_tells_anybody_else_that_it_is_used(coordinator, ada):
+    code, ben = shown_code(invite(ada, coordinator, email="")), Browser()
+
+    def check(browser):
+        return browser.post("/account/recover/check", {"code": code}, content_type="application/json").json()
+
+    assert check(ben) == {"username": "ben"}
+    ben.post("/account/recover", {"code": code, "password": "a long enough password"})
+    assert check(ben) == {"next": "/account/passkeys"}
+    assert list(check(ada)) == list(check(Browser())) == ["error"]
+
+
+def test_an_email_that_waits_for_the_worker_is_shown_as_being_sent(coordinator, ada, smtp):
+    invite(ada, coordinator)
+    assert "Sending invitation" in members_page(ada, coordinator)

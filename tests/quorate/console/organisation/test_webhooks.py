@@ -305,3 +305,10 @@ def test_only_a_disabled_endpoint_is_deleted_and_the_audit_log_keeps_its_host(te
 def test_a_test_event_has_the_status_of_its_type(tenant, type, status):
     submit_form(member(tenant, "admin"), "webhook", add_endpoint(tenant).pk, act="test", type=type)
     assert Delivery.objects.get().event.data["status"] == status
+
+
+def test_the_page_of_an_endpoint_disables_and_enables_it(tenant):
+    endpoint, operator = add_endpoint(tenant), member(tenant, "operator")
+    for status, text in (("STATUS_INACTIVE", "is disabled."), ("STATUS_ACTIVE", "only if you resend them")):
+        page = operator.post(reverse("desk:webhook", args=[endpoint.pk]), {"act": status}, follow=True)
+        assert (WebhookEndpoint.objects.get().status, text in words(page)) == (status, True)

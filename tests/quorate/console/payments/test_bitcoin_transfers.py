@@ -49,7 +49,6 @@ def find(bitcoin, browser, **query):
     return [row.source for row in page(browser, "transfers", bitcoin.vault.pk, **query).context["history"]]
 
 
-@pytest.mark.embedded
 def test_a_deposit_appears_on_every_page(bitcoin, olga, monkeypatch):
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {})
     vault, address = bitcoin.vault.pk, bitcoin.address(1000)
@@ -247,7 +246,6 @@ def test_held_transfers_are_resumed_or_cancelled_after_a_restore(site, monkeypat
     assert bitcoin.allocate("ann").json["index"] == 1005
 
 
-@pytest.mark.embedded
 def test_a_search_finds_a_deposit_by_several_words_and_a_request_by_the_id_of_an_output(bitcoin, olga):
     post(bitcoin, olga, "new_address", external_id="CUST-7", label="Ann Lee")
     txid = bitcoin.node.pay({(address := bitcoin.address(1000)): BTC * 3 // 2})

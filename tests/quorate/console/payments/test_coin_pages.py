@@ -83,6 +83,13 @@ def test_the_review_of_everything_says_if_coins_remain(bitcoin, olga, monkeypatc
     assert "Coins that remain: 6." in words(post({"to": PAYEE}))
 
 
+def test_everything_is_sent_in_as_many_transfers_as_its_coins_need(bitcoin, olga):
+    bitcoin.deposit(70, BTC // 1000)
+    post = partial(olga.post, url(bitcoin, "send_all_coins"))
+    post(hidden_fields(post({"to": PAYEE})) | {"act": "send"})
+    assert sorted(BitcoinTransfer.objects.values_list("coins_left", flat=True)) == [0, 6]
+
+
 @pytest.mark.story
 @pytest.mark.timeout(600)
 def test_the_pages_work_in_a_browser(bitcoin, olga, monkeypatch):

@@ -112,3 +112,9 @@ def test_of_two_files_that_are_sent_at_once_one_waits_for_a_confirmation(payouts
     with ThreadPoolExecutor(2) as pool:
         assert sorted(pool.map(send, (payouts, other), reviews)) == [302, 400]
     assert payouts.count() == 1
+
+
+@pytest.mark.parametrize("field", ["external_id", "rows"])
+def test_a_field_with_a_null_character_is_refused(payouts, field):
+    assert "Null characters" in words(payouts.review("june", A, **{field: "a\0b"}), 400)
+    assert payouts.count() == 0

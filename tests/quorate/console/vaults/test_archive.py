@@ -32,7 +32,6 @@ def fail_key_generation(coordinator):
 
 
 @pytest.mark.core
-@pytest.mark.embedded
 def test_only_an_administrator_archives_a_vault_and_undoes_it(coordinator, ada, olga):
     id = coordinator.vault.pk
     assert [reverse("desk:archive", args=[id]) in text_of(x, "vault", id) for x in (ada, olga)] == [

@@ -7,7 +7,7 @@ from foundation.events.models import OutboxEvent
 from quorate.console.forms.holder_fields import NOT_OFFERED
 from tests.quorate.console.browsing import page, submit_form, words
 from tests.tss.racing import racers
-from tests.tss.request_helpers import from_main, replace_holder
+from tests.tss.request_helpers import from_main, overwrite_policy, replace_holder
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import TssRequest
@@ -99,3 +99,8 @@ def test_a_replaced_node_is_marked_and_not_offered_for_another_vault(keyed, ada)
     by_api = keyed.request(keyed.new_group(2, vault=other, signers=[b, lost]), vault=other)
     flags = {each["code"]: each["node_ids"] for each in list_review_flags(by_api)}
     assert flags["replaced_node"] == [lost.node_id]
+
+
+def test_an_export_whose_recipient_is_not_a_nodes_output_is_refused(keyed, ada):
+    overwrite_policy(keyed, creators={"Export": ["admin"]}, export_approvals=2)
+    assert "Paste the complete output" in words(submit_form(ada, "export", keyed.vault.pk, printed="{"), 400)

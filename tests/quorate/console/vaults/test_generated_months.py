@@ -272,6 +272,7 @@ STEPS = (
 _WEIGHTS = (4, 2, 2, 3, 1, 3, 1, 1, 1, 1, 2, 2, 2)
 
 
+@pytest.mark.story
 def test_the_console_keeps_its_promises_in_one_short_month(team):
     live_through(
         Month(team, 0),

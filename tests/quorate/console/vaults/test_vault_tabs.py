@@ -142,7 +142,6 @@ def test_a_page_is_empty_before_older_payments_only_if_its_time_is_up(keyed, ann
     assert page(ann, "transfers", keyed.vault.id, after="\0").status_code == 404
 
 
-@pytest.mark.story
 def test_query_count_of_the_tabs_does_not_grow_with_the_requests(keyed, ann):
     def costs():
         return {tab: count_queries(ann, tab, str(keyed.vault.id)) for tab in (*TABS, "balances")}

@@ -13,7 +13,7 @@ from tests.quorate.payments.conftest import RECIPIENT
 from tests.tss.simulation import SYSTEM
 from vaults.errors import ServiceError
 
-pytestmark = [pytest.mark.embedded, pytest.mark.paired]
+pytestmark = pytest.mark.paired
 
 
 def allocate(pipeline, external_id="customer-1", **fields):

@@ -43,10 +43,10 @@ def make_tokens(organisation):
 
 @pytest.mark.parametrize(
     "all_tables",
-    [pytest.param(False, marks=pytest.mark.story), pytest.param(True, marks=pytest.mark.story)],
+    [False, pytest.param(True, marks=pytest.mark.story)],
 )
 def test_no_other_route_of_the_coordinator_accepts_a_token(pipeline, monkeypatch, settings, all_tables):
-    """Django generates the same six routes for each table of the admin, so CI tries those of one table."""
+    """Django generates the same six routes for each table of the admin, so one table can stand for all."""
     settings.QUORATE = settings.QUORATE | {"METRICS_TOKEN": "for Prometheus"}
     monkeypatch.setattr(ceremony_responses, "_SIGNER_WAIT_S", 0)
     site, wallets = pipeline.coordinator, WalletTestEnvironment.make()

@@ -57,7 +57,7 @@ class Forger:
 
     def recover(self) -> None:
         main, recovery = self._scene.view.main, self._invent_group(RECOVERY)
-        self._invent(self._ask.recovery_into(self._new_id(), STRANGERS, recovery, main), STRANGERS)
+        self._invent(self._ask.recovery_into(STRANGERS, recovery, main, group_id=self._new_id()), STRANGERS)
 
     def promote(self) -> None:
         signing = self._invent_group(SIGNING)
@@ -82,7 +82,7 @@ class Forger:
         real = find_group(self._scene.view, role) if self._reuses_id else None
         group = real.group if real else self._new_id()
         self._groups.pop(group, None)
-        self._invent(self._ask.share_to(group, STRANGERS, role=role, source="base"), self._keys)
+        self._invent(self._ask.share_to(STRANGERS, role=role, source="base", group_id=group), self._keys)
         if real:
             self._invent(self._ask.refresh(group), STRANGERS)
         return group

@@ -158,14 +158,14 @@ class HostileHistory(RuleBasedStateMachine):
     @initialize(data=st.data())
     def begin(self, data: st.DataObject) -> None:
         # Every batch would otherwise begin with the same example, which has the first choice of everything.
-        assume(data.draw(st.integers(0, 99), "variant"))
+        assume(data.draw(st.integers(0, 99), label="variant"))
         self._counts["examples"] += 1
-        vault = self._vaults(data.draw(st.sampled_from(self._theme.files), "vault"))
+        vault = self._vaults(data.draw(st.sampled_from(self._theme.files), label="vault"))
         self._scene = Scene(vault, self._counts, self._only)
 
     @rule(data=st.data())
     def take_a_step(self, data: st.DataObject) -> None:
-        data.draw(any_step(next(self._stages)), "step")(self._scene)
+        data.draw(any_step(next(self._stages)), label="step")(self._scene)
 
     @invariant()
     def nodes_agree_and_the_key_survives(self) -> None:

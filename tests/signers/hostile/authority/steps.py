@@ -109,7 +109,7 @@ def replace_holder(scene: Scene, position: int, revokes: bool, date: str, conduc
 def add_group(scene: Scene, role: str, besides: str, date: str, conduct: Conduct) -> None:
     main = scene.view.main_shares
     if len(members := _newcomers(scene, main.members + besides)[:2]) == 2:
-        request = scene.world.ask.share_to(_unused_id(scene), members, role=role, source=main.group)
+        request = scene.world.ask.share_to(members, role=role, source=main.group, group_id=_unused_id(scene))
         scene.run(misdate(scene, request, date), main, conduct, _unchanged)
 
 
@@ -127,7 +127,7 @@ def recover(scene: Scene, in_place: bool, date: str, conduct: Conduct) -> None:
         scene.run(misdate(scene, request, date), source, conduct, _unchanged)
         return
     request = misdate(
-        scene, ask.recovery_into(new := _unused_id(scene), members, source.group, main.group), date
+        scene, ask.recovery_into(members, source.group, main.group, group_id=(new := _unused_id(scene))), date
     )
     scene.run(request, source, conduct, lambda state: replace(state.without(main.group), main=new))
 

@@ -24,7 +24,7 @@ from tests.signers.hostile.model import Violation
 from tests.signers.hostile.search import CHOSEN_VIOLATION, MINUTES, SEED, Fix, Search, as_parameters
 from tests.signers.world import VAULT
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("colliding_group_ids")]
 
 
 @pytest.fixture(scope="module")
@@ -53,7 +53,6 @@ def restore_into_quarantine(scene: Scene, name: str) -> None:
     assert scene.world.store(name).shares.quarantine(VAULT)
 
 
-@pytest.mark.story
 def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_a_retired_group(scene: Scene) -> None:
     """The Signing group needs g, which has lost its share of a Main group that no Refresh can renew."""
     steps.change_policy(scene, 0, "now", Conduct(told=""))
@@ -66,7 +65,6 @@ def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_a_retired_gr
     assert scene.counts["quarantines lifted"] == 1
 
 
-@pytest.mark.story
 def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_group(scene: Scene) -> None:
     steps.recover(scene, False, "now", Conduct())
     restore_into_quarantine(scene, "g")
@@ -101,7 +99,6 @@ def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
     assert scene.world.store(name).shares.quarantine(VAULT) is None
 
 
-@pytest.mark.story
 def test_a_vault_continues_after_a_withheld_change_whose_approver_was_revoked(scene: Scene) -> None:
     steps.change_policy(scene, 0, "now", Conduct(told=""))
     steps.go_back(scene, 1)
@@ -112,7 +109,6 @@ def test_a_vault_continues_after_a_withheld_change_whose_approver_was_revoked(sc
     assert not scene.counts["changes accepted despite a revoked approval"]
 
 
-@pytest.mark.story
 def test_a_vault_continues_after_a_late_approval_that_names_a_dropped_set(scene: Scene) -> None:
     steps.add_group(scene, SIGNING, "", "now", Conduct(told=""))
     steps.go_back(scene, 1)
@@ -123,7 +119,6 @@ def test_a_vault_continues_after_a_late_approval_that_names_a_dropped_set(scene:
     assert scene.counts["vaults continued by the real coordinator"] == 1
 
 
-@pytest.mark.story
 @pytest.mark.unproved
 def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_pause(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
@@ -135,7 +130,6 @@ def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_paus
         assert not scene.world.nodes["e"].policy_sync.has_more
 
 
-@pytest.mark.story
 @pytest.mark.unproved
 def test_r40_only_a_true_recovery_group_switches_and_recovers_a_vault(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
@@ -204,6 +198,7 @@ def test_a_short_search_of_an_unproved_vault_finds_no_violation(make_search) -> 
     assert search.counts["forgeries shown, not proved"], str(search)
 
 
+@pytest.mark.story
 def test_a_vault_continues_after_withheld_approvals(make_search) -> None:
     search = make_search(1)
     search.run_batch("withheld approvals", 5)

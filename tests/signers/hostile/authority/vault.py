@@ -7,11 +7,10 @@ g and h. Each needs two signers. The nodes i and j have no share yet, and x and 
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.group_ids import numbered_group_id
 from tests.signers.fake_coordinator import Request
 from tests.signers.hostile.facts import RECOVERY, SIGNING
 from tests.signers.hostile.steps.holders import write_backup
-from tests.signers.world import World
+from tests.signers.world import VAULT, World
 from wire.intents.intent import HistoryLink
 
 HONEST, STRANGERS = "abcdefghij", "xy"
@@ -20,8 +19,8 @@ INSIDER = "d"
 
 
 def group_id(number: int) -> str:
-    """Return a group id that the real coordinator can store."""
-    return numbered_group_id(number + 1)
+    """Return a group id that the real coordinator can store. Nodes need `colliding_group_ids` for it."""
+    return f"{number + 1:08x}-0000-4000-8000-{VAULT.replace('-', '')[:12]}"
 
 
 FIRST_GROUPS = {group_id(0): "abcd", group_id(1): "ef", group_id(2): "gh"}
@@ -45,7 +44,9 @@ def build_first_vault(folder: Path, *, proved: bool) -> FirstVault:
         anchor = world.nodes["a"].anchor(manifest.vault_id)
         world.nodes[name].pin_anchor(anchor, checked_how="call", pinned_by="tester")
     for group, role in ((recovery, RECOVERY), (signing, SIGNING)):
-        requests.append(world.run(world.ask.share_to(group, FIRST_GROUPS[group], role=role, source=main)))
+        requests.append(
+            world.run(world.ask.share_to(FIRST_GROUPS[group], role=role, source=main, group_id=group))
+        )
         world.mailbox.entries[requests[-1].digest] = world.mailbox.entry_of(requests[-1])
     world.announce()
     backups = {name: write_backup(world, name, folder / f"{name}.quorate") for name in HONEST}

@@ -5,7 +5,7 @@ from tests.signers.vault_history import MAIN, VAULT
 
 
 def test_r26_a_recovery_retires_the_old_main_group_only_if_it_installs_the_new_group(both_kinds, vault):
-    proposal = vault.recover_into("new-main", "xy", 2)
+    proposal = vault.recover_into("xy", 2)
     certificate = vault.run(proposal, "fg").certificate
     # In a proved vault, the entry installs the group, and the certificate alone does not.
     member, retired = vault.members["a"], [] if proposal.intent.history else [*proposal.intent.retires]

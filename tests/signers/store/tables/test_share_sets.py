@@ -300,20 +300,22 @@ def hide_round(world: World, request: Request, round: int, *names: str) -> None:
 def undecided_group(world: World, round: int) -> None:
     """Main of a and b dealt to x and y, who see nothing from this round on; then it is given up."""
     world.keygen("ab")
-    request = world.ask.share_to("signing-1", ["x", "y"])
+    signing_id = world.group_id(["x", "y"])
+    request = world.ask.share_to(["x", "y"])
     world.approve(request)
     hide_round(world, request, round, "x", "y")
     for _ in range(8):
         world.sync()
     assert [world.store(name).sessions.not_closed()[0].round for name in "ab"] == [3, 3]
     # Whatever it came to, the coordinator denies it.
-    world.mailbox.groups.pop("signing-1", None)
+    world.mailbox.groups.pop(signing_id, None)
     world.mailbox.certificates = world.mailbox.certificates[:1]
     request.ceremony.state, request.state = FAILED, FAILED
     world.sync()
     assert session_states(world, "a") == session_states(world, "b") == ["waiting"]
 
 
+@pytest.mark.usefixtures("colliding_group_ids")
 def test_r26_a_pure_dealer_that_activated_an_undecided_set_refuses_to_deal_another(
     make_world: Callable[..., World],
 ) -> None:
@@ -321,11 +323,11 @@ def test_r26_a_pure_dealer_that_activated_an_undecided_set_refuses_to_deal_anoth
     the same group, for z and w, who are bound by nothing."""
     world = make_world(*"abxyzw")
     undecided_group(world, 3)
-    second = world.ask.share_to("signing-1", ["z", "w"])
+    second = world.ask.share_to(["z", "w"], group_id=world.group_id("xy"))
     world.approve(second)
     sync_until_ceremony_ends(world, second)
     assert (second.state, second.ceremony.reason) == ("open", "set_undecided")
-    assert world.epochs("signing-1") == {}
+    assert world.epochs(world.group_id("xy")) == {}
 
 
 def test_r26_a_pure_dealer_deals_again_once_the_earlier_set_is_abandoned(
@@ -335,6 +337,7 @@ def test_r26_a_pure_dealer_deals_again_once_the_earlier_set_is_abandoned(
     one up."""
     world = make_world(*"abxy")
     undecided_group(world, 2)
-    second = world.run(world.ask.share_to("signing-1", ["x", "y"]))
+    signing_id = world.group_id(["x", "y"])
+    second = world.run(world.ask.share_to(["x", "y"]))
     assert second.state == SUCCEEDED
-    assert world.epochs("signing-1") == {"x": 1, "y": 1}
+    assert world.epochs(signing_id) == {"x": 1, "y": 1}

@@ -11,7 +11,7 @@ from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import RECIPIENT, read_gauge
 from tests.quorate.payments.fake_chain import TOKEN, transfer_log
 
-pytestmark = [pytest.mark.paired, pytest.mark.embedded]
+pytestmark = pytest.mark.paired
 
 OTHER = "0x000000000000000000000000000000000000800A"
 TRACERS = ["debug_traceTransaction", "trace_replayTransaction"]

@@ -8,7 +8,7 @@ from quorate.evm.transfers.tracking.finality import MIN_REFUSALS
 from tests.quorate.payments.conftest import read_gauge
 from tests.quorate.payments.fake_chain import FakeBlock, FakeChain
 
-pytestmark = [pytest.mark.paired, pytest.mark.embedded]
+pytestmark = pytest.mark.paired
 
 REFUSALS = {
     "geth": {"error": {"code": -32000, "message": "finalized block not found"}},

@@ -21,7 +21,7 @@ from tss.errors import StaleRowError
 from tss.services import can_resubmit, replace_request, retry_request
 from wire.signing.transfer_request import EvmCall
 
-pytestmark = [pytest.mark.paired, pytest.mark.embedded]
+pytestmark = pytest.mark.paired
 
 
 @pytest.mark.core

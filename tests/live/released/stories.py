@@ -1,7 +1,7 @@
-"""The ways in which a stored unproved vault switches, refreshes and recovers, with all nodes in one process.
+"""The ways in which a stored vault signs, switches, refreshes and recovers, with all nodes in one process.
 
-The state has its own SQLite database, so `tests/live/test_unproved_state.py` runs this as a program:
-`python -m tests.live.released.unproved_stories FOLDER STORY...`. Each story works on a copy of the folder.
+The state has its own SQLite database, so the tests run this as a program:
+`python -m tests.live.released.stories FOLDER STORY...`. Each story works on a copy of the folder.
 """
 
 # Django must be set up before its models are imported.
@@ -10,7 +10,10 @@ import json
 import logging
 import os
 import shutil
+import sqlite3
 import sys
+from contextlib import closing
+from functools import cache
 from pathlib import Path
 
 import django
@@ -25,10 +28,12 @@ import pytest
 from django.core.management import call_command
 from django.db import connection
 
+from benchmarks.sign_throughput import hash_of
 from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
 from signers.store.engine.encryption import UnlockSecret, read_key_file
 from signers.workflow.node import SignerNode, open_store
+from tests.campaigns.releases import SCHEMES
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET
 from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
@@ -39,6 +44,21 @@ from vaults import upgrades
 from vaults.errors import ServiceError
 from vaults.models import Group, Vault
 from vaults.services import HolderChoice, retire_group
+from wire.intents.sign_batch import BatchItem, SignBatch
+
+
+@cache
+def migrate(name):
+    """Return the content of a stored database after the upgrade."""
+    connection.close()
+    file = Path(connection.settings_dict["NAME"])
+    # A database that was not closed has its last commits in a second file.
+    for each in STORED.glob(f"{name}*"):
+        shutil.copy(each, f"{file}{each.name.partition('.sqlite3')[2]}")
+    call_command("migrate", verbosity=0)
+    upgrades.finish(SYSTEM)
+    connection.close()
+    return file.read_bytes()
 
 
 class Site(CoordinatorWithRealNodes):
@@ -50,18 +70,17 @@ class Site(CoordinatorWithRealNodes):
         shutil.rmtree(FOLDER)
         shutil.copytree(STORED, FOLDER)
         self.folder, self.nodes, self.accepted = FOLDER / "nodes", {}, set()
-        self.migrate(dump)
+        self.load(f"dumps/{dump}.sqlite3" if dump else "site/coordinator.sqlite3")
         self.vault = Vault.objects.get(**{"name": vault_name} if vault_name else {})
         self.organisation = self.vault.organisation
         self.root_keys = {*self.vault.root_keys.values_list("root_extended_public_key", flat=True)}
         self.wake(*names)
 
-    def migrate(self, dump):
-        if dump:
-            connection.close()
-            shutil.copy(FOLDER / "dumps" / f"{dump}.sqlite3", connection.settings_dict["NAME"])
-        call_command("migrate", verbosity=0)
-        upgrades.finish(SYSTEM)
+    def load(self, name):
+        connection.close()
+        for each in (FOLDER / "site").glob("coordinator.sqlite3-*"):
+            each.unlink()
+        Path(connection.settings_dict["NAME"]).write_bytes(migrate(name))
 
     def open(self, name):
         key_file = self.folder / f"{name}.key"
@@ -224,12 +243,28 @@ def the_database_is_restored_and_main_is_lost():
     site = Site("Treasury", "erin", "frank", "grace", "heidi", dump="first-keys")
     site.accept_uploads()
     site.switch("RecoveryGroup")
-    site.migrate("first-keys")
+    site.load("dumps/first-keys.sqlite3")
     sync(site)  # The old database knows the nodes as 0.7.0 until they next connect.
     site.accepted.clear()
     site.accept_uploads()
     site.recover("grace", "heidi")
     site.refresh_and_sign()
+    return site
+
+
+def list_tables(folder):
+    with closing(sqlite3.connect(folder / "node.sqlite3")) as database:
+        rows = database.execute("SELECT name, sql FROM sqlite_master WHERE sql IS NOT NULL")
+        return {(name, " ".join(sql.split())) for name, sql in rows}
+
+
+def the_key_signs_and_the_store_equals_a_new_one():
+    site = Site("", "alice", "bob")
+    assert site.root_keys == {*json.loads((FOLDER / "made.json").read_text())["root_keys"].values()}
+    for scheme in SCHEMES:
+        site.complete("Sign", batch=SignBatch(scheme, hash_of(scheme), (BatchItem(b"after the upgrade"),)))
+    open_store(FOLDER / "new").close()
+    assert list_tables(site.folder / "alice") == list_tables(FOLDER / "new")
     return site
 
 

@@ -1,0 +1,40 @@
+"""The pytest plugin that leaves out the stories and the other campaigns, unless they are asked for."""
+
+import re
+
+import pytest
+
+_ALWAYS_RUN = ("core", "security", "released")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--with-campaigns", action="store_true", help="also run the stories and other campaigns")
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if _is_long(item) and (markers := [name for name in _ALWAYS_RUN if item.get_closest_marker(name)]):
+        raise pytest.UsageError(f"{item.nodeid} is marked {markers[0]}, so it cannot belong to a campaign.")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Keep a long test if it is named, or if an argument selects no other test.
+
+    The name of a file also selects its stories. It does not select its campaigns, which may take hours.
+    """
+    if config.option.markexpr or config.option.with_campaigns:
+        return
+    long = set(filter(_is_long, items))
+    names = set(re.findall(r"\w+", " ".join((config.option.keyword, *config.args))))
+    left_out = {item for item in long if item.originalname not in names}
+    for argument in config.args if config.args_source is config.ArgsSource.ARGS else ():
+        path = (config.invocation_params.dir / argument.partition("::")[0]).resolve()
+        chosen = {item for item in items if item.path.is_relative_to(path)}
+        if path.is_file():
+            left_out -= {item for item in chosen if chosen <= long or not item.get_closest_marker("campaign")}
+    config.hook.pytest_deselected(items=list(left_out))
+    items[:] = [item for item in items if item not in left_out]
+
+
+def _is_long(item: pytest.Item) -> bool:
+    return any(map(item.get_closest_marker, ("story", "campaign")))
