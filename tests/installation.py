@@ -168,8 +168,8 @@ class Installation:
 
     def run_node(self, node: DemoNode, program: Program = TODAY, coordinator: str = "") -> None:
         """Start or restart a node. `coordinator` is the URL of a proxy, if the node is to use one."""
-        arguments = node.command("run", "--coordinator", coordinator or self.url)[1:]
-        self.launch(f"node-{node.name}", program.argv(*arguments))
+        command = node.command("run", "--coordinator", coordinator or self.url)
+        self.launch(f"node-{node.name}", command if program == TODAY else program.argv(*command[1:]))
 
     def launch(
         self, name: str, arguments: tuple[str, ...], environment: Mapping[str, str] | None = None

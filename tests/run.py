@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from bin import _bootstrap
 from bin._bootstrap import ROOT
+from bin._campaign import INSTALL_VARIABLE
 from quickstart.processes import die_with_parent
 
 _PROGRAMS = ROOT / _bootstrap.ENVIRONMENTS["dev"] / "bin"
@@ -40,6 +41,8 @@ def main(arguments: list[str]) -> int:
         "--all", action="store_true", help="the type check too, and every test but the campaigns"
     )
     options, for_pytest = parser.parse_known_args(arguments)
+    # The release check is a campaign, and its permission would hide a program that no stage installs.
+    os.environ.pop(INSTALL_VARIABLE, None)
     began = time.monotonic()
     if _bootstrap.main(["run", "dev"]):
         return 1
@@ -56,7 +59,8 @@ def main(arguments: list[str]) -> int:
 def list_stages(for_pytest: list[str], folder: Path, *, is_all: bool) -> tuple[list[Stage], list[Stage]]:
     """Return the installations and checks, which run side by side, and then the runs of pytest."""
     on_sqlite = _ON_SQLITE | {"QUORATE_STATE": str(folder / "state")}
-    clients = ["node", "differential", "cobo-waas2"] if is_all else ["node"]
+    is_chosen = any(map(_selects_tests, for_pytest))
+    clients = ["node", "differential", "cobo-waas2"] if is_all or is_chosen else ["node"]
     preparations = [
         *([Stage("mypy", ["mypy"])] if is_all else []),
         Stage("environments of clients", ["python", "-m", "bin._bootstrap", *clients]),
@@ -68,8 +72,9 @@ def list_stages(for_pytest: list[str], folder: Path, *, is_all: bool) -> tuple[l
         Stage("mkdocs", ["mkdocs", "build", "--strict", "--site-dir", str(folder / "manual")]),
     ]
     pytest = ["python", "-m", "pytest", f"--numprocesses={_CORES}"]
-    if any(map(_selects_tests, for_pytest)):
-        return preparations, [Stage("pytest", [*pytest, *for_pytest])]
+    if is_chosen:
+        # Only the chosen tests know which outside programs they need.
+        return preparations, [Stage("pytest", [*pytest, *for_pytest], {INSTALL_VARIABLE: "yes"})]
     if not is_all:
         return preparations, [Stage("pytest", [*pytest, *_select("core"), *for_pytest])]
     embedded = _select("embedded", " and not story and not campaign")
@@ -108,8 +113,13 @@ def _run(stage: Stage, *, is_buffered: bool) -> str:
         # However this process ends, pytest must still stop its servers.
         preexec_fn=None if is_buffered else lambda: die_with_parent(signal.SIGINT),
     ) as process:
-        if output := process.communicate()[0]:
-            print(title + output, end="", flush=True)
+        try:
+            output = process.communicate()[0]
+        except KeyboardInterrupt:
+            # pytest has got the same Ctrl-C, and a second signal would interrupt its clean-up.
+            process.wait()
+            raise
+    print(title + output if output else "", end="", flush=True)
     return f"{'FAILED' if process.returncode else 'ok':6} {time.monotonic() - began:7.1f} s  {stage.name}"
 
 

@@ -25,6 +25,12 @@ def test_story(): pass
 @mark.campaign
 def test_search(): pass
 """,
+    "slow/test_slow.py": """from pytest import mark
+@mark.story
+def test_tale(): pass
+@mark.campaign
+def test_hours(): pass
+""",
     "test_long.py": "@pytest.mark.campaign\ndef test_alone(): pass",
 }
 
@@ -56,12 +62,14 @@ def test_every_stage_runs_and_one_failure_fails_the_command(monkeypatch, capfd, 
     check, tests = (run.Stage(name, ["python", "-c", name]) for name in (f"exit({status})", "print(6 * 7)"))
     monkeypatch.setattr(run, "list_stages", lambda *arguments, is_all: ([check], [tests]))
     monkeypatch.setattr(run._bootstrap, "main", lambda names: 0)
+    monkeypatch.setenv(INSTALL_VARIABLE, "no")
     assert run.main([]) == expected
     assert "\n42\n" in capfd.readouterr().out
 
 
 def run_examples(folder, files, *arguments):
     for name, text in files.items():
+        (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(f"import pytest\n{text}")
     command = [sys.executable, "-m", "pytest", "-p", "tests.selection", "-rp", *arguments]
     variables = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": str(ROOT)}
@@ -76,9 +84,11 @@ def run_examples(folder, files, *arguments):
         ("test_mixed.py", "short story"),
         ("test_mixed.py::test_search", "search"),
         ("test_long.py", "alone"),
+        ("slow", "tale"),
+        ("slow/test_slow.py", "tale"),
         ("-k test_story", "story"),
-        ("-m campaign", "alone search"),
-        ("--with-campaigns", "alone short story search"),
+        ("-m campaign", "hours alone search"),
+        ("--with-campaigns", "tale hours alone short story search"),
     ],
 )
 def test_a_long_test_runs_only_if_it_is_asked_for(tmp_path, arguments, expected):
@@ -93,6 +103,11 @@ def test_a_test_that_ci_must_run_cannot_be_hidden_from_it(tmp_path, kind, marker
         tmp_path, {"test_it.py": f"@pytest.mark.{kind}\n@pytest.mark.{marker}\ndef test_it(): 0"}
     )
     assert (done.returncode, "cannot belong to a campaign" in done.stderr) == (4, True)
+
+
+def test_a_core_test_cannot_be_hidden_from_the_search_for_its_marker(tmp_path):
+    done = run_examples(tmp_path, {"test_it.py": "from pytest import mark\n@mark.core\ndef test_it(): 0"})
+    assert (done.returncode, "in its own file" in done.stderr) == (4, True)
 
 
 def test_the_tests_of_a_pure_library_start_no_server(tmp_path):
@@ -110,6 +125,7 @@ def test_a_test_installs_a_missing_program_only_in_a_campaign(monkeypatch):
     monkeypatch.setattr(_debian, "is_available", lambda: True)
     for name in ("install", "unpack"):
         monkeypatch.setattr(_debian, name, lambda packages, *folder: installed.extend(packages))
+    monkeypatch.setenv(INSTALL_VARIABLE, "no")
     with pytest.raises(ServiceError, match=r"lacks no-such-program.*bin/test --all"):
         programs.provide("no-such-program")
     monkeypatch.setenv(INSTALL_VARIABLE, "yes")

@@ -34,6 +34,11 @@ jobs:
           # The compatibility tests run the code of earlier releases.
           fetch-depth: 0
           persist-credentials: false
+      # The tests build the Bitcoin node btcd.
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
       # The tests of a file that cannot be fetched are skipped, and the run names the file.
       - run: bin/fetch-vectors
         continue-on-error: true

@@ -7,6 +7,7 @@ own database.
 
 import os
 import shutil
+import sys
 import tempfile
 from collections.abc import Generator
 from contextlib import ExitStack
@@ -58,7 +59,7 @@ def _start_missing_servers(stack: ExitStack) -> None:
 def _keep_temporary_files_in_memory(stack: ExitStack) -> None:
     """Nodes sync their stores at each commit. Set TMPDIR to keep the files of failed tests instead."""
     shared = Path("/dev/shm")
-    if os.environ.get("TMPDIR") or not shared.is_dir():
+    if os.environ.get("TMPDIR") or sys.platform != "linux" or not shared.is_dir():
         return
     room = min(shutil.disk_usage(shared).free, psutil.virtual_memory().available)
     # Some tests run programs that they wrote.

@@ -186,15 +186,8 @@ def test_the_api_accepts_six_layouts():
     assert list(map(str, LAYOUTS)) == ["2of2", "2of2s", "2of3", "2of3s", "3of3", "3of3s"]
 
 
-# The first three vaults have all six layouts between them. The others reshare in the opposite direction.
-@pytest.mark.parametrize(
-    ("main", "reshared"),
-    [
-        pytest.param(*pair, marks=pytest.mark.security if number < 3 else pytest.mark.story)
-        for number, pair in enumerate(zip(LAYOUTS, rotated(3), strict=True))
-    ],
-    ids=str,
-)
+@pytest.mark.security
+@pytest.mark.parametrize(("main", "reshared"), [*zip(LAYOUTS, rotated(3), strict=True)], ids=str)
 def test_a_vault_with_only_a_main_group_survives_each_lost_disk(tmp_path, main, reshared):
     live(tmp_path, main, None, None, reshared)
 
