@@ -26,15 +26,14 @@ action = "auto"
 """
 
 
-@pytest.fixture(
-    params=[pytest.param(Btcd, marks=pytest.mark.story), pytest.param(Knots, marks=pytest.mark.campaign)]
-)
+@pytest.fixture(params=[Btcd, pytest.param(Knots, marks=pytest.mark.campaign)])
 def bitcoin(request, site, monkeypatch):  # noqa: F811
     site.write_rules(RULES.format(key=site.pipeline.api.public_key))
     with start_node(request.param) as node:
         yield Bitcoin(site.pipeline, node, monkeypatch, site.sign)
 
 
+@pytest.mark.story
 @pytest.mark.timeout(900)
 def test_deposits_payments_replacements_and_reorgs(bitcoin):
     node, group = bitcoin.node, str(bitcoin.vault.groups.get().pk)
@@ -105,6 +104,7 @@ def test_two_coins_of_the_largest_parents_pay_200_outputs_and_come_back_after_a_
     assert (bitcoin.state(transfer), len(transfer.outputs), bitcoin.paid()) == ("Confirmed", 200, [0.009])
 
 
+@pytest.mark.story
 @pytest.mark.timeout(900)
 def test_a_large_coin_is_split_so_that_withdrawals_overlap(bitcoin, site):  # noqa: F811
     site.write_rules(RULES.format(key=site.pipeline.api.public_key).replace('"10"', '"11"'))
@@ -134,6 +134,7 @@ def test_rules_sign_a_consolidation_and_a_transfer_of_everything(bitcoin, site):
     assert (bitcoin.paid(), bitcoin.total("balance")) == ([transfer.amount / BTC], "0")
 
 
+@pytest.mark.story
 @pytest.mark.timeout(900)
 def test_the_console_empties_300_coins_apart_from_a_frozen_one(bitcoin, site):  # noqa: F811
     def post(name, query="", **fields):
