@@ -51,9 +51,10 @@ def main(arguments: list[str]) -> int:
         with ThreadPoolExecutor(_CORES + 1) as pool:
             results = list(pool.map(lambda stage: _run(stage, is_buffered=True), preparations))
         results += [_run(stage, is_buffered=False) for stage in tests]
-    verdict = "a stage failed" if any(line.startswith("FAILED") for line in results) else "every stage passed"
+    has_failed = any(line.startswith("FAILED") for line in results)
+    verdict = "a stage failed" if has_failed else "every stage passed"
     print("\n=== summary", *results, f"bin/test: {verdict} ({time.monotonic() - began:.0f} s)", sep="\n")
-    return int(verdict == "a stage failed")
+    return int(has_failed)
 
 
 def list_stages(for_pytest: list[str], folder: Path, *, is_all: bool) -> tuple[list[Stage], list[Stage]]:

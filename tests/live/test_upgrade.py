@@ -75,3 +75,4 @@ def test_a_demo_created_by_an_earlier_release_resumes_after_the_upgrade(version,
     state = unpack_demo(version, tmp_path)
     demo = ("-P", "-m", "quickstart", "--exit", "--port", "0", "--state", str(state))
     assert "steps are not repeated" in TODAY.run(*demo)
+    check_demo(state)
